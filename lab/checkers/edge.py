@@ -95,6 +95,14 @@ def estimate(axis: Axis, outcomes: Sequence[tuple[float, bool]], hint: float | N
     )
 
 
+def runs_needed(axis: Axis, edge: float, hint: float | None = None) -> int:
+    """Runs until a search is settled, if every run beyond this edge does harm and no other; at most `RUNS_MAX`."""
+    outcomes: list[tuple[float, bool]] = []
+    while not (so_far := estimate(axis, outcomes, hint)).settled and len(outcomes) < RUNS_MAX:
+        outcomes.append((so_far.next, axis.step(so_far.next) > axis.step(edge)))
+    return len(outcomes)
+
+
 def _expected(axis: Axis, step: int, hint: float | None) -> float:
     """Starting weight of an edge."""
     if hint is None:

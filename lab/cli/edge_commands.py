@@ -37,7 +37,7 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
             metavar="FIELD=FROM..TO",
             help="a number of the experiment, from harmless to harmful; a fault that lasts as long as the outage changes with it",
         ),
-    ] = "outage_s=30..300",
+    ] = "outage_s=10..300",
     arms: Arms = None,
     changes: Changes = None,
     world: World = "kind",
@@ -75,6 +75,8 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
     by_arm = search(question, folder, console, write)
     for result in by_arm.values():
         console.line(f"{result.arm}: {edge_page.sentence(result)}" if result.arm else edge_page.sentence(result))
+        if hint := edge_page.hint_sentence(result):
+            console.line(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.checkers.edge import Axis, Edge, estimate
+from lab.checkers.edge import Axis, Edge, estimate, runs_needed
 from lab.checkers.verdict import Verdict
 from lab.core.words import counted, number
 from lab.report.exports.junit import Case, Outcome, document
@@ -61,6 +61,13 @@ class Search:
         """Are no nodes lost up to this value? None if no run has a clear result."""
         return self.axis.step(value) <= self.axis.step(self.edge(LOST).middle) if self.outcomes(LOST) else None
 
+    def runs_saved(self) -> int | None:
+        """How many runs the simulator's hint saves in a search for this edge, computed without stray results. None without a hint."""
+        if LOST not in self.hints or not self.outcomes(LOST):
+            return None
+        edge = self.edge(LOST).middle
+        return runs_needed(self.axis, edge) - runs_needed(self.axis, edge, self.hints[LOST])
+
     def formatted(self, value: float) -> str:
         """The value with its unit, if its field names one."""
         return number(value, "s" if self.field.endswith("_s") else "")
@@ -84,6 +91,16 @@ def sentence(search: Search) -> str:
         case "edge":
             survived = f"Your nodes survive {search.named(_about(edge.middle))} ({_likely(edge)})."
     return " ".join(part for part in (survived, _beyond(search, edge), _recovery(search)) if part)
+
+
+def hint_sentence(search: Search) -> str:
+    """Where the simulator has the edge, and what that was worth; "" if it was not asked."""
+    if (saved := search.runs_saved()) is None:
+        return ""
+    hint = search.hints[LOST]
+    outside = "before this range" if search.axis.step(hint) < 0 else "beyond this range"
+    where = f"at {search.formatted(_about(hint))}" if search.axis.has(hint) else outside
+    return f"The simulator has the edge {where}. Beginning there {'costs' if saved < 0 else 'saves'} {counted(abs(saved), 'run')} (computed)."
 
 
 def _beyond(search: Search, edge: Edge) -> str:
@@ -131,7 +148,7 @@ def _arm(search: Search) -> dict[str, Any]:
         for run in search.runs
     ]
     tried = {"field": search.field, "from": search.axis.harmless, "to": search.axis.harmful}
-    return {"arm": search.arm, **tried, "answer": sentence(search), "edges": edges, "runs": runs}
+    return {"arm": search.arm, **tried, "answer": sentence(search), "edges": edges, "runs": runs, "runs_saved": search.runs_saved()}
 
 
 def _edge(search: Search, link: int) -> dict[str, Any] | None:
@@ -197,7 +214,7 @@ def _row(search: Search) -> dict[str, Any]:
     ]
     between = [_about(search.axis.value(search.axis.steps * part / TICKS)) for part in range(1, TICKS)]
     ticks = [(_x(search.axis, value), number(value)) for value in (search.axis.harmless, *between, search.axis.harmful)]
-    return {"arm": search.arm, "answer": sentence(search), "dots": dots, "marks": marks, "ticks": ticks}
+    return {"arm": search.arm, "answer": sentence(search), "hint": hint_sentence(search), "dots": dots, "marks": marks, "ticks": ticks}
 
 
 def _outcome(run: Tried) -> tuple[str, str]:

@@ -112,7 +112,17 @@ def test_a_variant_that_cannot_be_simulated_begins_in_the_middle(platform: Platf
     answer = lab("edge", "cascade", "--arm", "as it is", "--arm", "rsyslog: workload.shipper=rsyslog", "--out", "here")
     assert answer.code == 0, answer.text
     assert "could not simulate workload.shipper" in answer.text
-    assert platform.tried["kind"][:2] == [pytest.approx(120, rel=0.15), pytest.approx(95, rel=0.05)]
+    assert platform.tried["kind"][:2] == [pytest.approx(120, rel=0.15), pytest.approx(55, rel=0.05)]
+
+
+@pytest.mark.parametrize(("simulated_s", "says"), [(1000, "beyond this range. Beginning there saves"), (12, "at 12")])
+def test_the_answer_says_what_the_hint_was_worth(platform, lab, simulated_s, says):
+    platform.edge_s = {"sim": simulated_s, "kind": 1000}
+    answer = lab("edge", "cascade", "--out", "here")
+    assert says in answer.text
+    (arm,) = stored("here")["arms"]
+    assert (arm["runs_saved"] > 0) == (simulated_s == 1000)
+    assert says in Path("here/edge.html").read_text(encoding="utf-8")
 
 
 def test_none_up_to_the_end_is_an_answer(platform: Platform, lab: Lab) -> None:
