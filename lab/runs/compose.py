@@ -277,7 +277,7 @@ def fresh_cluster(
     kube = cluster.kube()
     if why := bring_up.other_runtime(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False):
         kube.close()
-        bring_up.renew(progress, cluster, why, runtime)
+        bring_up.renew(progress, cluster, why, runtime, Arm(lines_per_request=arm.lines_per_request))  # saves restarting its services
         kube = cluster.kube()
     for number, target in enumerate(beside):
         if not target.exists():

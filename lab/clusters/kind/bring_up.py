@@ -26,6 +26,8 @@ from lab.platform.settle import until
 
 FIRST_PODS = 1
 """Chosen: one workload pod is enough to show that the lab works; runs start their own number."""
+USUAL = arms.Arm()
+"""The manifests as they are."""
 READY_ALLOWED_S = 180.0
 """Chosen: takes 20 s on 2 idle cores."""
 EARLY_LOOK_S = 1.0
@@ -44,10 +46,11 @@ ENDPOINTS = {
 }
 
 
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None) -> bool:
+def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, arm: arms.Arm = USUAL) -> bool:
     """Start the lab; returns True if anything had to be created.
 
-    The app nodes get this container `runtime`; without one, an existing cluster keeps its own.
+    The app nodes get this container `runtime`; without one, an existing cluster keeps its own. A new one starts with `arm`, which
+    must need no further image and no Secret.
 
     A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
     it.
@@ -68,11 +71,12 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         cluster.open_vault(progress, arms.storage(carried))  # a restarted pod is sealed
         return False
     cluster.forget_tallies()  # of an earlier cluster
-    _create(progress, cluster, runtime or CONTAINERD)
+    _create(progress, cluster, runtime or CONTAINERD, arm)
     with contextlib.closing(cluster.kube()) as kube, _first(cluster.docker, cluster.control, cluster.core):
         until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
         with _first(cluster.docker, _home(progress, cluster, kube)):
-            await_steady(cluster, kube, progress, FIRST_PODS, arms.Arm())
+            await_steady(cluster, kube, progress, FIRST_PODS, arm)
+        arms.note(kube, arm.annotation)
     write_whole(paths.CLUSTER_STAMP, _lives(cluster))
     cluster.keep_pristine(FIRST_PODS)
     return True
@@ -107,13 +111,13 @@ def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
     return f"its app nodes have {here.words} instead of {wanted.words}"
 
 
-def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None) -> bool:
+def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, arm: arms.Arm = USUAL) -> bool:
     """Recreate the cluster. Keeps the images, the host's settings, and the container runtime of the app nodes without `runtime`."""
     runtime = runtime or cluster.runtime
     with progress.step(f"Removing the old cluster ({why})"):
         cluster.remove()
     paths.CLUSTER_STAMP.unlink(missing_ok=True)
-    return up(progress, cluster, runtime)
+    return up(progress, cluster, runtime, arm)
 
 
 def _lives(cluster: KindCluster) -> str:
@@ -137,7 +141,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime) -> None:
+def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm: arms.Arm) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way pods are already scheduled when the nodes become ready.
@@ -150,7 +154,7 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime) -> N
                 cluster.clock.sleep(EARLY_LOOK_S)
                 with contextlib.suppress(LabError):  # too early: retried below
                     connected = connected or cluster.connect()
-                    applied = applied or _apply_early(cluster)
+                    applied = applied or _apply_early(cluster, arm)
             creating.result()
         except BaseException:  # Ctrl-C does not reach kind, which has its own session
             shell.end_all()
@@ -160,7 +164,7 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime) -> N
         if not connected and not cluster.connect():
             raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
         if not applied:
-            _apply(cluster.kubeconfig)
+            _apply(cluster.kubeconfig, arm)
 
 
 @contextlib.contextmanager
@@ -175,7 +179,7 @@ def _first(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.weigh(node, USUAL_SHARES)
 
 
-def _apply_early(cluster: KindCluster) -> bool:
+def _apply_early(cluster: KindCluster, arm: arms.Arm) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; returns False if its API does not answer yet."""
     place = cluster.config.api
     if not api.answers(place):
@@ -183,17 +187,17 @@ def _apply_early(cluster: KindCluster) -> bool:
     own = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
     EARLY_KUBECONFIG.touch(mode=0o600)
     EARLY_KUBECONFIG.write_text(re.sub(r"server: \S+", f"server: {place}", own), encoding="utf-8")
-    _apply(EARLY_KUBECONFIG)
+    _apply(EARLY_KUBECONFIG, arm)
     return True
 
 
-def _apply(kubeconfig: Path) -> None:
+def _apply(kubeconfig: Path, arm: arms.Arm) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(arms.write(arms.Arm(), FIRST_PODS))], timeout_s=READY_ALLOWED_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(arms.write(arm, FIRST_PODS))], timeout_s=READY_ALLOWED_S)
 
 
 def _home(progress: Progress, cluster: KindCluster, kube: Kube) -> str:
