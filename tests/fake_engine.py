@@ -61,7 +61,7 @@ class FakeDocker:
     def remove_agent(self):
         self.agent = False
 
-    def cap(self, name, cores):
+    def cap(self, name, cores, period_s=0.1):
         self.caps[name] = cores
 
     def pause(self, name):

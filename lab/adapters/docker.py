@@ -17,6 +17,7 @@ from docker.types import IPAMConfig, IPAMPool
 
 from lab.adapters.engine_address import address
 from lab.core.errors import Refused, Unavailable
+from lab.core.nodes import CAP_PERIOD_S
 
 CLUSTER: Final = "cascade-lab"
 NETWORK: Final = "cascade-lab"
@@ -44,8 +45,6 @@ USUAL_SHARES: Final = 1024
 """The engine's default weight of a container."""
 AGENT_SHARES: Final = 16 * USUAL_SHARES
 """Chosen: more than seven nodes together."""
-PERIOD_US: Final = 100_000
-"""The kernel's default CFS period, which `docker update --cpus` uses too."""
 _SHORT: Final = 300
 
 
@@ -129,10 +128,11 @@ class Docker:
         with _translated(f"inspect {container}"):
             return dict(self._api.inspect_container(container))
 
-    def cap(self, container: str, cores: float) -> None:
-        """Limit the container to `cores`; 0 removes the limit."""
+    def cap(self, container: str, cores: float, period_s: float = CAP_PERIOD_S) -> None:
+        """Limit the container to `cores`, on average over each period; 0 removes the limit."""
+        period_us = round(period_s * 1e6)
         with _translated(f"cap {container} at {cores:g} cores"):
-            self._api.update_container(container, cpu_period=PERIOD_US, cpu_quota=quota_us(cores))
+            self._api.update_container(container, cpu_period=period_us, cpu_quota=round(cores * period_us) if cores else -1)
 
     def weigh(self, container: str, shares: int) -> None:
         """Set the container's CPU weight."""
@@ -293,11 +293,6 @@ class Docker:
     def close(self) -> None:
         """Close the connections."""
         self._api.close()
-
-
-def quota_us(cores: float) -> int:
-    """The CFS quota of a cap, in microseconds of each period; -1 for none."""
-    return round(cores * PERIOD_US) if cores else -1
 
 
 def _nodes(containers: Iterable[dict[str, Any]]) -> list[NodeContainer]:

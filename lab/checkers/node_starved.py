@@ -52,8 +52,8 @@ BLOCKED_S = 10
 LIST_AGE_S = 60
 """Chosen: a third of the 180 s after which the kubelet reports its node as not Ready; it lists its containers every second."""
 
-SHARE_OVER_S = 20.0
-"""Chosen: longer than the grace period of 12 s, so that short bursts of work do not count."""
+SHARE_OVER_S = 12.0
+"""The grace period (kind-config.yaml): what a kubelet gets in this time decides whether its node is lost."""
 
 
 Periods = list[tuple[float, float]]

@@ -14,6 +14,8 @@ from lab.core.errors import LabError, NotHealed, Refused, Unavailable
 T = TypeVar("T")
 PODS = "kubelet.slice/kubelet-kubepods.slice"
 """Control group of all pods in a node."""
+CAP_PERIOD_S = 0.1
+"""The kernel's default period of a CPU cap, which `docker update --cpus` uses too."""
 ANSWERS_WITHIN_S = 8.0
 """Chosen: a program takes 0.1 s in an idle node and 2 s in a starved one; a heal may take 10 s."""
 

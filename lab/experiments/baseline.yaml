@@ -7,10 +7,10 @@ hypothesis: >-
 seed: 20190115
 
 # cascade without its fault: what fires there and not here is the work of the outage.
-steady_s: 40
-outage_s: 120
+steady_s: 30
+outage_s: 75
 flood_s: 60
-recovery_s: 105
+recovery_s: 90
 metastable_after_s: 60
 
 workload:
@@ -21,7 +21,8 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.35
+  cap_multiple: 1.25
+  cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
 

@@ -7,10 +7,10 @@ hypothesis_links: [3, 4, 6]   # not the others: the outage is the injected cause
 seed: 20190115
 
 # Its control is the same without the fault: lab run baseline
-steady_s: 40      # chosen: gives 40 samples per series
-outage_s: 120     # chosen: the loggers then need longer to catch up than nodes need to fall
+steady_s: 30      # chosen: gives 30 samples per series
+outage_s: 75      # chosen: the loggers need about as long to catch up, twice the time until pods are evicted
 flood_s: 60       # nothing is ordered: the loggers ship what waited in the pods' files
-recovery_s: 105   # chosen: Consul, Vault and the balancer fail once the nodes are back and replace their pods
+recovery_s: 90    # chosen: Consul, Vault and the balancer fail once the nodes are back and replace their pods
 metastable_after_s: 60
 
 workload:
@@ -21,14 +21,15 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.35    # chosen: as tight as baseline allows
+  cap_multiple: 1.25    # chosen: nodes are 80 % full
+  cap_period_s: 0.5     # in shorter periods the kubelet gets far more than its weight allows
   pinned: true          # otherwise the kubelet also uses this machine's idle cores
   core_cap_cores: 0.3
 
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 120
+    heal_at_s: 75
 
 expected:
   verdict: deviated

@@ -7,6 +7,7 @@ from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Duration, Seconds
+from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import OF_KAFKA, OF_LOG_FILES, OF_RUNTIME, statistic_of
 from lab.core.strict import Strict
 from lab.experiments.consul import Consul
@@ -87,6 +88,12 @@ class Shape(Strict):
     """CPU caps that let a small machine behave like large hosts; see the fidelity statement."""
 
     cap_multiple: float = Field(2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its measured steady use")
+    cap_period_s: Duration = Field(
+        CAP_PERIOD_S,
+        ge=CAP_PERIOD_S,
+        le=1,
+        description="the cap of an app node holds on average over this time; the longer it is, the closer the kernel keeps to pods_weight, and the longer a full node stands still",
+    )
     pods_weight: float = Field(
         96,
         ge=1,

@@ -14,7 +14,7 @@ from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.core.files import write_whole
-from lab.core.nodes import PODS, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, PODS, Nodes, in_parallel
 from lab.core.paths import STATE, VAULT_KEYS
 from lab.core.progress import Progress
 from lab.experiments.vault import Storage
@@ -93,8 +93,8 @@ class PlatformCluster(Cluster, ABC):
         return RollingRedeployment(self, self.kube)
 
     @abstractmethod
-    def cap(self, cores: Mapping[str, float]) -> None:
-        """Limit the CPU of these nodes; 0 removes a limit."""
+    def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:
+        """Limit the CPU of these nodes, on average over each period; 0 removes a limit."""
 
     @abstractmethod
     def freeze(self, nodes: Sequence[str]) -> None:

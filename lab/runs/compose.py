@@ -107,7 +107,8 @@ class LabWorld:
         self.cluster.weigh(self._experiment.shape.pods_weight)
         if self._experiment.shape.pinned:
             self.cluster.pin()
-        self.cluster.cap({**dict.fromkeys(self.cluster.app_nodes, plan.app_cap_cores), self.cluster.core: plan.core_cap_cores})
+        self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, plan.app_cap_cores), self._experiment.shape.cap_period_s)
+        self.cluster.cap({self.cluster.core: plan.core_cap_cores})
         for cluster in self._beside:
             cluster.cap(dict.fromkeys(cluster.app_nodes, plan.neighbour_cap_cores))
         self._cpu_weights = self.cluster.cpu_weights()

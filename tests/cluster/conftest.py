@@ -36,7 +36,7 @@ def _move(items: list[pytest.Item], module: str, behind: str) -> None:
 
 
 BRIEF = ("outage_s=15", "flood_s=15", "recovery_s=30", "metastable_after_s=20", "shape.cap_multiple=1.8")
-"""100 s instead of 325 s, and more CPU: a shared machine can slow down by half, which baseline's own caps would show as link 2."""
+"""90 s instead of 255 s, and more CPU: a shared machine can slow down by half, which baseline's own caps would show as link 2."""
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -19,7 +19,7 @@ from lab.clusters.kind.config import SMALL_MAX, Config, main, small
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.core.nodes import Ask, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, Ask, Nodes, in_parallel
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime, of_image
 from lab.platform.cluster import PlatformCluster
@@ -167,9 +167,9 @@ class KindCluster(PlatformCluster):
         served = (self.with_role("core") or self.with_role("app"))[0]
         return {**{cidr: addresses[node] for node, cidr in self.ranges.items()}, self.config.networking["serviceSubnet"]: addresses[served]}
 
-    def cap(self, cores: Mapping[str, float]) -> None:
+    def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:
         """See `Cluster.cap`."""
-        in_parallel(cores, lambda name: self.docker.cap(name, cores[name]))
+        in_parallel(cores, lambda name: self.docker.cap(name, cores[name], period_s))
 
     def freeze(self, nodes: Sequence[str]) -> None:
         """See `Cluster.freeze`."""

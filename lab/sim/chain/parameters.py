@@ -1,9 +1,20 @@
 """Parameters of the chain's models. Timers are the lab's settings; costs are chosen here and fitted in lab/sim/fit."""
 
+import math
 from dataclasses import dataclass
 
-PINNED_SHARE = 0.6
-"""What `shape.pinned` leaves of `Costs.system_share`. Measured in the flood of `cascade`: 5.3 % of the cap with it, 8.6 % without."""
+from lab.core.nodes import CAP_PERIOD_S
+from lab.experiments.experiment import Shape
+
+EXTRA_SHARE, EXTRA_SHARE_PINNED = 0.065, 0.032
+"""Share of a full node's cap that kubelet and runtime get beyond their weights, because the scheduler favours processes that wake up.
+Measured in floods with a cap period of 0.1 s. Pinned, it was 0.015 with 0.5 s and 0.008 with 1 s: about the inverse square root."""
+
+
+def system_factor(shape: Shape) -> float:
+    """What kubelet and runtime get of a full node of this shape, as a multiple of `Costs.system_share`. Each of the two weighs 1."""
+    extra = (EXTRA_SHARE_PINNED if shape.pinned else EXTRA_SHARE) * math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
+    return (2 / shape.pods_weight + extra) / (2 / Shape().pods_weight + EXTRA_SHARE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,8 +66,7 @@ class Costs:
         start_cores: most CPU that a pod can use for that.
         calibration_excess: a node's CPU use while its cap is measured, divided by its use at rest. It is higher because agents and loggers have just
             started.
-        system_share: share of a full node's cap that kubelet and runtime get, if the pods have 96 times their weight (shape.pods_weight). With another
-            weight w it is 96 / w times as large. The weight alone would give 0.01, but the scheduler favours processes that wake up.
+        system_share: share of a full node's cap that kubelet and runtime get, with the default shape; see `system_factor`.
         lease_call_s: median duration of a lease renewal if the kubelet gets half of the CPU it needs.
         status_call_s: the same for the node's status, which takes several calls, some of them to the runtime.
         call_spread: log-normal spread of both.

@@ -6,12 +6,12 @@ from typing import Any
 
 import numpy as np
 
-from lab.experiments.experiment import Experiment, Shape
+from lab.experiments.experiment import Experiment
 from lab.history.history import Event
 from lab.sim.chain.agents import SERVERS, PodAgents
 from lab.sim.chain.answers import Answers
 from lab.sim.chain.consul import Servers, Watches
-from lab.sim.chain.parameters import PINNED_SHARE, Costs
+from lab.sim.chain.parameters import Costs, system_factor
 from lab.sim.chain.plan import Scenario, arrivals
 from lab.sim.chain.platform import Change, Demand, Platform
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
@@ -63,7 +63,7 @@ class Simulation:
         chance = np.random.default_rng(experiment.seed)
         self.plan = plan = Scenario(experiment)
         shape = experiment.shape
-        system_share = min(1.0, costs.system_share * Shape().pods_weight / shape.pods_weight * (PINNED_SHARE if shape.pinned else 1))
+        system_share = min(1.0, costs.system_share * system_factor(shape))
         lines_per_request = experiment.workload.lines_per_request
         self._costs = costs = replace(costs, lines_per_request=lines_per_request, system_share=system_share)
         lines_per_s = plan.requests_per_s * costs.lines_per_request

@@ -7,7 +7,7 @@ from statistics import NormalDist
 
 import numpy as np
 
-from lab.sim.chain.parameters import PINNED_SHARE, Costs, Timers
+from lab.sim.chain.parameters import Costs, Timers, system_factor
 from lab.sim.fit.observed import SHIPPING_MIN_PER_S, Floats, Observed
 
 CHOSEN = Costs()
@@ -68,7 +68,7 @@ def _add(estimates: dict[str, Estimate], name: str, values: Sequence[Floats]) ->
 
 def _shared_cores(run: Observed) -> float:
     """The cores of which kubelet and runtime get `system_share`."""
-    return run.cap_cores * (PINNED_SHARE if run.pinned else 1)
+    return run.cap_cores * system_factor(run.shape)
 
 
 def _each_line(run: Observed) -> Floats:

@@ -9,6 +9,7 @@ from numpy.typing import NDArray
 
 from lab.core.errors import Refused
 from lab.core.requests import find_requests, read_requests
+from lab.experiments.experiment import Shape
 from lab.history.history import HISTORY_FILE, History
 
 Floats = NDArray[np.float64]
@@ -45,7 +46,7 @@ class Observed:
         load: (W, N, 2) CPU use divided by the cap, and the share of throttled periods.
         renewals_s: (R,) times between two lease renewals of a node whose containers take up its CPU.
         latencies: ms by (`read`, `cri`, `page`) and whether the nodes were full.
-        pinned: each node ran on one core.
+        shape: how the nodes shared their CPU.
     """
 
     cap_cores: float
@@ -59,7 +60,7 @@ class Observed:
     load: Floats
     renewals_s: Floats
     latencies: Mapping[tuple[str, bool], Floats]
-    pinned: bool
+    shape: Shape
 
 
 def observe(folder: Path) -> Observed:
@@ -93,7 +94,7 @@ def observe(folder: Path) -> Observed:
         load=np.stack([np.minimum(1.0, cores / cap_cores), throttled], axis=2),
         renewals_s=grid.renewals_s(full & (loggers >= CROWD_SHARE * cap_cores)),
         latencies=grid.latencies(folder, throttled),
-        pinned=history.header["experiment"]["shape"].get("pinned", False),
+        shape=Shape.model_validate(history.header["experiment"]["shape"]),
     )
 
 

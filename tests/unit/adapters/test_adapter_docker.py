@@ -68,6 +68,12 @@ def test_a_cap_is_a_quota_of_the_kernels_period(engine, docker, cores, quota):
     assert json.loads(engine.bodies[-1]) == {"CpuPeriod": 100_000, "CpuQuota": quota}
 
 
+def test_the_same_cap_in_a_longer_period_is_a_larger_quota(engine, docker):
+    engine.routes[f"POST {API}/containers/n1/update"] = (200, {})
+    docker.cap("n1", 0.25, 0.5)
+    assert json.loads(engine.bodies[-1]) == {"CpuPeriod": 500_000, "CpuQuota": 125_000}
+
+
 def test_a_weight_is_set_as_it_is(engine, docker):
     engine.routes[f"POST {API}/containers/n1/update"] = (200, {})
     docker.weigh("n1", 8192)

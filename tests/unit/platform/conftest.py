@@ -130,7 +130,7 @@ class FakePlatform(PlatformCluster):
     def idle_share(self, window_s):
         return self.idle
 
-    def cap(self, cores):
+    def cap(self, cores, period_s=0.1):
         self.caps |= cores
 
     def freeze(self, nodes):
