@@ -80,7 +80,9 @@ def check(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Exp
     except ValidationError as error:
         wrong = explain(error, written, tree, changed)
         raise Refused(
-            f"use the experiment {name}", "\n".join(wrong), "correct the fields; for an example: lab experiments show cascade"
+            f"use the experiment {name}",
+            "\n         ".join(wrong),  # each mistake below the first, which follows "  cause: "
+            "correct the fields; for an example: lab experiments show cascade",
         ) from error
 
 
