@@ -61,6 +61,11 @@ def tone_of(node: str, nodes: Sequence[str]) -> str:
     return NODE_TONES[app.index(node) % len(NODE_TONES)] if node in app else "grey"
 
 
+def _stroke(node: str) -> Style:
+    """Dashed for the control plane, which has the same colour as the core node."""
+    return "dash" if node.endswith("-control-plane") else "line"
+
+
 def panels(history: History) -> list[Panel]:
     """All charts and lines with samples, from cause to effect."""
     charts = [*_logs(history), *_nodes(history), _pods(history), *_gossip(history), *_consul(history), *_platform(history)]
@@ -120,7 +125,9 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
     if series == "sidecar_cpu_cores" and (cut := _within_nodes(history, sampled)) != sampled:
         sampled, note = cut, f"{note} Counted in bursts in this run, so peaks are cut at that of the node."
     nodes = sorted({event["node"] for event in history.of("node")} | set(sampled))
-    lines = [Line(short_node(node), tone_of(node, nodes), points, "dots" if is_latency else "line") for node, points in sampled.items()]
+    lines = [
+        Line(short_node(node), tone_of(node, nodes), points, "dots" if is_latency else _stroke(node)) for node, points in sampled.items()
+    ]
     note = f"{note} Timed-out calls are shown at their time-out.".strip() if is_latency else note
     lines.sort(key=lambda line: (line.tone != "grey", line.label))
     return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=BOUNDS.get(series))
@@ -152,7 +159,7 @@ def _logs(history: History) -> list[Panel]:
 
 def _nodes(history: History) -> list[Panel]:
     charts = (
-        ("cpu", "CPU of the nodes", "cores", "node_cpu_cores"),
+        ("cpu", "CPU of the nodes", "cores", "node_cpu_cores", "The numbered workers run the app; worker runs Kafka, Consul and Vault."),
         ("services", "CPU of kubelet, runtime and system services", "cores", "system_services_cpu_cores", _services_note(history)),
         ("loggers", "CPU of the loggers", "cores", "sidecar_cpu_cores", "Sum of all pods on a node."),
         ("throttled", "Throttled", "share", "node_throttled_ratio", "Share of scheduler periods in which the node was CPU-throttled."),
