@@ -29,7 +29,7 @@ NOT_EXPECTED, UNKNOWN = 1, 3
 """Exit codes."""
 Arms = Annotated[
     list[str] | None,
-    typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a name and its changes, none or several; can be repeated"),
+    typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),
 ]
 World = Annotated[
     Literal["kind", "sim"],

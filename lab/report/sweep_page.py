@@ -59,7 +59,7 @@ def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], 
         plots=plots,
         total=len(every),
         simulated=simulated,
-        title=f"{experiment}, {counted(len(runs), 'arm')} compared",
+        title=f"{experiment}, {counted(len(runs), 'variant')} compared",
     )
 
 

@@ -99,6 +99,6 @@ def test_a_run_is_drawn_at_its_value_and_an_end_that_was_not_seen_beyond_all_oth
 def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> None:
     runs = {("old",): [Shown("round 1", with_link(lost(70), 4, status="unknown"))], ("<new>",): [Shown("round 1", calm(None), "a.html")]}
     page = render_page("poison", ["steady_s=20"], ["arm"], runs, simulated=is_simulated)
-    assert all(part in page for part in ("poison, 2 arms compared", "steady_s=20", "&lt;new&gt;", '"a.html" title="round 1: not seen"'))
+    assert all(part in page for part in ("poison, 2 variants compared", "steady_s=20", "&lt;new&gt;", '"a.html" title="round 1: not seen"'))
     assert 'style="--share:1.0">1 of 1</td><td>-</td>' in page
     assert ("simulated" in page.split("</style>")[1]) == is_simulated
