@@ -64,6 +64,7 @@ nav:
       - reference/live.md
       - Which Docker: reference/engines.md
       - Longest outage: reference/edge.md
+      - reference/verdict.md
       - reference/files.md
       - reference/exports.md
       - reference/parts.md
