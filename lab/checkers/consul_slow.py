@@ -21,6 +21,7 @@ from lab.checkers.series import (
     waits,
     windows,
 )
+from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import TIMED_OUT_MS
 from lab.core.words import number
 from lab.history.history import History, Sample
@@ -34,7 +35,7 @@ AT_LEAST = 3
 TIMES = 10
 """Chosen: ten times the steady p99 is clearly slow."""
 MS_MIN = 250
-"""Chosen: users do not notice less."""
+"""Chosen: users do not notice less, and a node that has used up its CPU cap stands still for up to 100 ms. Grows with `shape.cap_period_s`."""
 BACK_TIMES = 3
 """The link has recovered below this multiple of the steady p99. Chosen: the p99 of 30 reads varies by a factor of two."""
 FAILED_SHARE = 0.2
@@ -51,7 +52,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     p99 = after(sliding(reads), times)
     failing = after(failing_share(reads, WINDOW_S, WINDOW_N, AT_LEAST), times)
     common = {"steady": usual, "peak": peak(p99), "evidence": _evidence(history, times, calm)}
-    bound = max(TIMES * usual.high, MS_MIN)
+    least_ms, longer_ms = _standstill(history)
+    bound = max(TIMES * (usual.high - longer_ms), least_ms)
     slow_s = [point.at_s for point in p99 if point.value is not None and point.value >= bound]
     failed_s = [point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE]
     onsets = [*slow_s[:1], *failed_s[:1]]
@@ -59,7 +61,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         if len(failing) < WINDOW_N:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
         return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms", **common)
-    back_s = back_for_good(p99, max(BACK_TIMES * usual.high, MS_MIN / 2), min(onsets))
+    back_s = back_for_good(p99, max(BACK_TIMES * usual.high, least_ms / 2), min(onsets))
     served_s = back_for_good(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
     reason = (
         f"the p99 over {WINDOW_S} s, reached by at least {AT_LEAST} reads, rose to {peak(p99) or 0:,.0f} ms; "
@@ -69,6 +71,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
         reason = f"up to {100 * (peak(failing) or 0):.0f} % of the reads within {WINDOW_S} s got no answer"
         common["peak"] = TIMED_OUT_MS["agent_read_ms"]
     return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=latest([back_s, served_s]), **common)
+
+
+def _standstill(history: History) -> tuple[float, float]:
+    """The least that counts as slow, and how much longer than usual a healthy node can stand still, in ms: that is the lab's cap, not Consul."""
+    period_s = history.header["experiment"].get("shape", {}).get("cap_period_s", CAP_PERIOD_S)
+    return MS_MIN * period_s / CAP_PERIOD_S, 1000 * (period_s - CAP_PERIOD_S)
 
 
 def high(numbers: Sequence[float]) -> float:

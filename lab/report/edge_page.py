@@ -100,7 +100,9 @@ def hint_sentence(search: Search) -> str:
     hint = search.hints[LOST]
     outside = "before this range" if search.axis.step(hint) < 0 else "beyond this range"
     where = f"at {search.formatted(_about(hint))}" if search.axis.has(hint) else outside
-    return f"The simulator has the edge {where}. Beginning there {'costs' if saved < 0 else 'saves'} {counted(abs(saved), 'run')} (computed)."
+    return (
+        f"The simulator has the edge {where}. Beginning there {'costs' if saved < 0 else 'saves'} {counted(abs(saved), 'run')} (computed)."
+    )
 
 
 def _beyond(search: Search, edge: Edge) -> str:
