@@ -169,7 +169,7 @@ class PodAgents:
         if self.likeness is not None:
             yield (
                 f"Gossip is approximated: one member in {self.likeness.times} is simulated, and represents the others"
-                " (for the error see docs/simulator.md). Which of them are marked wrongly is random."
+                " (for the error see docs/reference/large.md). Which of them are marked wrongly is random."
             )
         if self.unfollowed:
             yield f"The simulated pool was full: {self.unfollowed:,} agents of replaced pods are missing in it."

@@ -42,7 +42,7 @@ spec:
               value: /var/lib/rsyslog
           resources:
             requests:
-              # The same as the loggers of seven pods, the number of pods on a node in `cascade`.
+              # The same as the loggers of seven pods.
               cpu: 35m
               memory: 64Mi
             limits:

@@ -205,3 +205,10 @@ def test_a_link_has_the_number_by_which_experiments_name_it() -> None:
 def test_of_very_many_nodes_a_sentence_names_the_first():
     assert named(["a", "b"]) == "a, b"
     assert named([f"n{number}" for number in range(4064)]).endswith("n8, n9, and 4,054 more")
+
+
+@pytest.mark.parametrize(("period_s", "steady_ms", "later_ms", "status"), [(0.1, 2, 400, "fired"), (0.5, 2, 400, "quiet"), (0.5, 380, 2500, "fired")])
+def test_the_standstill_of_a_capped_node_neither_fires_link_6_nor_hides_it(period_s, steady_ms, later_ms, status):
+    story = platform().asking(shape={"cap_multiple": 1.25, "cap_period_s": period_s})
+    story.during("agent_read_ms", "agents", (100, 130), later_ms, steady_ms, every_s=0.5)
+    assert story.verdict().link(6).status == status
