@@ -16,6 +16,9 @@ STARTS_WITHIN = timedelta(seconds=60)
 RESTS_WITHIN_S = 40.0
 """Chosen: pods recover within 38 s after a run; a new cluster takes 65 s."""
 
+ENDS_WITHIN_S = 12.0
+"""Chosen: deleted pods end within their grace period of 5 s, unless their nodes are overloaded."""
+
 STRAYS_MAX = 12
 """Largest number of deleted, still running pods worth waiting for. Chosen: 20 were not gone after `RESTS_WITHIN_S`."""
 
@@ -33,6 +36,7 @@ def needs_recreate(cluster: PlatformCluster, kube: Kube, progress: Progress, *, 
             return why
         if not keep and _unready_pods(kube, cluster.clock.utc()):
             discard(cluster, kube)
+            until(progress, cluster.clock, "most of the old pods to end", lambda: _too_many(_strays(cluster, kube)), ENDS_WITHIN_S)
         until(progress, cluster.clock, "pods of the previous run to settle", lambda: _restless(cluster, kube), RESTS_WITHIN_S)
     except Unavailable:
         return "its API server does not answer"
@@ -53,6 +57,10 @@ def _spent(cluster: PlatformCluster, kube: Kube) -> str:
     lost, strays = unready_nodes(kube), _strays(cluster, kube)
     if lost and strays:
         return f"not Ready: {lost}"
+    return _too_many(strays)
+
+
+def _too_many(strays: int) -> str:
     return _given_up(strays) if strays > STRAYS_MAX else ""
 
 
