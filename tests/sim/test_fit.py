@@ -18,8 +18,15 @@ from lab.sim.fit.observed import observe
 TRUE = Costs(line_shipped_s=240e-6, pod_cores=0.0066, starved_pod_cores=0.0105, system_share=0.075, call_spread=0.6, starved_read_ms=900.0)
 """Unlike the chosen ones, so that a fit that stays where it began is found out."""
 
-BUSY = ["workload.pods=35", "workload.watches=0"]
-"""Enough pods that a run shows every cost that is fitted, and servers that are never slow."""
+BUSY = [
+    "workload.pods=35",
+    "workload.watches=0",
+    "shape.cap_period_s=0.1",
+    "shape.cap_multiple=1.35",
+    "outage_s=120",
+    "faults.0.heal_at_s=120",
+]
+"""Enough pods that a run shows every cost that is fitted, servers that are never slow, and kubelets that still renew some leases."""
 
 
 def as_real(folder: Path, experiment: Experiment) -> Path:

@@ -38,12 +38,10 @@ SAVED: dict[str, Callable[[str], bytes]] = {
     "copied from a web page": lambda text: text.replace("  pods: 25", "\u00a0\u00a0pods:\u00a025").encode(),
     "document markers": lambda text: f"---\n{text}\n---\n".encode(),
     "an end marker": lambda text: f"{text}...\n".encode(),
-    "quoted numbers": lambda text: text.replace("pods: 25", 'pods: "25"').replace("outage_s: 120", "outage_s: '120'").encode(),
+    "quoted numbers": lambda text: text.replace("pods: 25", 'pods: "25"').replace("outage_s: 75", "outage_s: '75'").encode(),
     "whole numbers with a fraction": lambda text: text.replace("pods: 25", "pods: 25.0").replace("links: [0,", "links: ['0',").encode(),
     "capital letters": lambda text: text.replace("verdict: deviated", "verdict: Deviated").replace("pause-broker", "Pause-Broker").encode(),
-    "times with units": lambda text: (
-        text.replace("outage_s: 120", "outage_s: 120s").replace("recovery_s: 75", "recovery_s: 1m15s").encode()
-    ),
+    "times with units": lambda text: text.replace("outage_s: 75", "outage_s: 75s").replace("recovery_s: 90", "recovery_s: 1m30s").encode(),
     "an empty list": lambda text: f"{text}\nremedies:\n  # - remedy: redeploy-agents\nconsul:\n".encode(),
     "copied with its code fence": lambda text: f"```yaml\n{text}```\n".encode(),
     "JSON": lambda text: as_json(text).encode(),
@@ -105,7 +103,7 @@ def test_standard_input_and_a_pipe_hold_an_experiment(monkeypatch: pytest.Monkey
         ("name: cascade", "name: kafka_outage", "small letters, digits and hyphens", "lab experiments show"),
         ("seed: 20190115", "seed: -1", "seed is -1; allowed: a whole number, at least 0", "lab experiments show"),
         ("seed: 20190115", f"seed: {'9' * 5000}", "seed is 99999", "lab experiments show"),
-        ("\nsteady_s: 40", "\n  steady_s: 40", "the indentation does not match the lines above", "same indentation"),
+        ("\nsteady_s: 30", "\n  steady_s: 30", "the indentation does not match the lines above", "same indentation"),
         ("\nshape:", "\n// see below\nshape:", "comments start with #, not with //", "replace // by #"),
         ("\nshape:", "\n---\nname: two\nshape:", "it holds 2 documents", "its own file"),
         ("workload:\n", "workload: 5\nworkloads:\n", "workload is 5; allowed: the fields pods, ", "lab experiments show"),
