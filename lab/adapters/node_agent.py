@@ -6,14 +6,10 @@ and the agent undoes the faults that this process has injected.
 
 import contextlib
 import io
-import itertools
-import json
 import socket
 import threading
 import zipfile
 from base64 import b64encode
-from concurrent.futures import Future
-from concurrent.futures import TimeoutError as Late
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -22,6 +18,7 @@ from uuid import uuid4
 
 from docker.utils.socket import frames_iter
 
+from lab.adapters.conversation import Conversation, late
 from lab.adapters.docker import Docker
 from lab.core.errors import Unavailable
 from lab.core.nodes import ANSWERS_WITHIN_S
@@ -64,16 +61,15 @@ class NodeAgent:
     def __init__(self, docker: Docker) -> None:
         self._docker = docker
         self._lock = threading.Lock()
-        self._numbers = itertools.count()
         self._session: _Session | None = None
 
     def __call__(self, order: str, *, within_s: float = ANSWERS_WITHIN_S, **words: Any) -> Any:
         """See `lab.core.nodes.Ask`."""
         with self._lock:
-            if self._session is None or self._session.over:
+            if self._session is None or self._session.talk.over:
                 self._session = _Session(self._docker)
-            session, number = self._session, next(self._numbers)
-        return session.ask(number, {"id": number, "order": order, **words}, within_s)
+            session = self._session
+        return session.ask({"order": order, **words}, within_s)
 
     def close(self) -> None:
         """End the session; the agent undoes what is still open."""
@@ -88,67 +84,43 @@ class _Session:
         self._socket, self._program = docker.converse(docker.ensure_agent(), COMMAND)
         self._docker = docker
         self._socket.sendall(program())
-        self._waiting: dict[int, Future[Any]] = {}
         self._writing = threading.Lock()
-        self._said = b""
-        self.over = False
+        self.talk = Conversation(self._send)
         threading.Thread(target=self._listen, name="node agent", daemon=True).start()
 
-    def ask(self, number: int, order: dict[str, Any], within_s: float) -> Any:
-        answer: Future[Any] = Future()
-        self._waiting[number] = answer
-        tried = f"{order['order'].replace('_', ' ')} on a node"
+    def ask(self, order: dict[str, Any], within_s: float) -> Any:
+        answer = self.talk.begin(order)
         try:
-            if self.over:  # nobody listens any more
-                raise ConnectionResetError("it was stopped")
-            with self._writing:
-                self._socket.sendall(json.dumps(order).encode() + b"\n")
             return answer.result(within_s)
-        except Late as error:
+        except TimeoutError as error:
+            answer.cancel()
             looking = threading.Thread(target=self._look, name="look for the node agent", daemon=True)
             looking.start()
             looking.join(LOOKS_WITHIN_S)
-            raise Unavailable(tried, f"the node agent did not answer within {within_s:g} s", "lab status") from error
-        except OSError as error:
-            self.over = True
-            raise Unavailable(tried, f"the node agent has ended: {error}", "lab heal") from error
-        finally:
-            self._waiting.pop(number, None)
-
-    def _look(self) -> None:
-        with contextlib.suppress(Unavailable):
-            self.over = self.over or not self._docker.converses(self._program)
+            raise late(order["order"], within_s) from error
 
     def close(self) -> None:
-        self.over = True
+        self.talk.over = True
         with contextlib.suppress(OSError):  # it has ended by itself
             self._socket.shutdown(socket.SHUT_RDWR)  # `close` alone would not end it while the other thread reads
 
-    def _listen(self) -> None:
-        rest = b""
-        try:
-            for stream, data in frames_iter(self._socket, tty=False):  # type: ignore[no-untyped-call]
-                if stream != 1:
-                    self._said = (self._said + data)[-500:]
-                    continue
-                *lines, rest = (rest + data).split(b"\n")
-                for line in lines:
-                    self._take(json.loads(line))
-        except (OSError, ValueError) as error:
-            self._said += str(error).encode()
-        self.over = True
-        self._socket.close()
-        for answer in list(self._waiting.values()):
-            if not answer.done():
-                answer.set_exception(
-                    Unavailable("reach the node agent", f"it has ended: {self._said.decode(errors='replace')}", "lab heal")
-                )
+    def _send(self, line: bytes) -> None:
+        with self._writing:
+            self._socket.sendall(line)
 
-    def _take(self, said: dict[str, Any]) -> None:
-        answer = self._waiting.get(said["id"])
-        if answer is None:
-            return  # too late
-        if "failed" in said:
-            answer.set_exception(Unavailable(*said["failed"]))
-        else:
-            answer.set_result(said["answer"])
+    def _look(self) -> None:
+        with contextlib.suppress(Unavailable):
+            self.talk.over = self.talk.over or not self._docker.converses(self._program)
+
+    def _listen(self) -> None:
+        said = b""
+        try:
+            for stream, received in frames_iter(self._socket, tty=False):  # type: ignore[no-untyped-call]
+                if stream == 1:
+                    self.talk.hear(received)
+                else:
+                    said = (said + received)[-500:]
+        except (OSError, ValueError) as error:
+            said += str(error).encode()
+        self.talk.end(said.decode(errors="replace"))
+        self._socket.close()

@@ -1,6 +1,6 @@
-"""The node agent: one small program beside the nodes, and the lab's only way to them.
+"""The node agent: one small program, and the lab's only way to the nodes.
 
-It runs in a privileged container of the nodes' container engine, outside their CPU caps, so that it still answers when a node is starved.
-It reads orders from its standard input and writes one answer for each, in lines of JSON. Uses Python's standard library only, because its
+On kind it runs in a privileged container beside the nodes, outside their CPU caps (`__main__`). On a team's cluster it is a privileged pod
+on each node (`daemon`), which calls a `coordinator`. Orders and answers are lines of JSON. Uses Python's standard library only, because its
 image has nothing else.
 """

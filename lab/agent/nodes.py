@@ -15,6 +15,7 @@ from .processes import GROUPS, PROC, used_s
 
 PODS = "kubelet.slice/kubelet-kubepods.slice"
 """Control group of all pods in a node."""
+KUBELET = "kubelet.slice/kubelet.service"
 KILLED = 137
 """Exit code after SIGKILL, which `timeout` sends when the time is up."""
 CONTAINERS = Path("/var/lib/lab-engine/containers")
@@ -49,11 +50,15 @@ class Node:
         Gone: it is not running.
     """
 
+    _pods = PODS
+
     def __init__(self, container: str, proc: Path = PROC, groups: Path = GROUPS) -> None:
         self._container = container
         self.pid = _first(container, proc)
         self._groups = proc / str(self.pid) / "cgroup"
         self.root = proc / str(self.pid) / "root"
+        self.files = self.root
+        """The files that its programs (`command`) see."""
         own = dict(line.split(":", 2)[1:] for line in self._groups.read_text(encoding="utf-8").splitlines())
         v1_path = next((path for names, path in own.items() if "cpu" in names.split(",")), None)
         self._v1 = v1_path is not None
@@ -76,7 +81,7 @@ class Node:
         """
         pods_used_s = None
         with contextlib.suppress(Failed):
-            pods_used_s = self._accounted_s(PODS)  # before the whole, which must not be smaller
+            pods_used_s = self._accounted_s(self._pods)  # before the whole, which must not be smaller
         stat = dict(line.split() for line in _read(self._folder / "cpu.stat").splitlines())
         used_s = self._accounted_s() if self._v1 else int(stat["usage_usec"]) / 1e6
         periods, throttled = (int(stat.get(name, 0)) for name in ("nr_periods", "nr_throttled"))

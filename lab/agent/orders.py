@@ -3,7 +3,7 @@
 import os
 import time
 from base64 import b64encode
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from . import machine, nodes, processes, runtimes
@@ -22,6 +22,8 @@ COUNTERS_BYTES = 16_384
 class Orders:
     """The orders of one session. Nodes are named by the full ids of their containers."""
 
+    counters_folder = COUNTERS
+
     def __init__(self, owner: str = "") -> None:
         self._nodes: dict[str, nodes.Node] = {}
         self._loops = Loops()
@@ -38,13 +40,10 @@ class Orders:
         """
         words = dict(order)
         name = words.pop("order")
-        method: Callable[..., object] | None = (
-            None if name.startswith("_") or name in {"obey", "undo", "claimed"} else getattr(self, name, None)
-        )
-        if method is None:
+        method = getattr(self, name, None)
+        if name.startswith("_") or name == "obey" or not callable(method):
             raise Failed("give an order to the node agent", f"it does not know {name!r}; it may be of another version")
-        for container in [*words.get("nodes", ()), *([words["node"]] if "node" in words else ())]:
-            nodes.require_ours(container)
+        self._check(name, [*words.get("nodes", ()), *([words["node"]] if "node" in words else ())])
         try:
             return method(**words)
         except (OSError, ValueError, KeyError) as error:
@@ -84,7 +83,7 @@ class Orders:
 
     def pods(self, nodes: Sequence[str]) -> list[str]:
         """See `processes.pods`."""
-        return list(processes.pods(nodes))
+        return list(processes.pods(self._within(nodes)))
 
     def family(self) -> dict[int, tuple[str, float]]:
         """Command line and CPU seconds of this process and all that it has started."""
@@ -96,21 +95,21 @@ class Orders:
 
     def read(self, node: str, path: str) -> str:
         """The text of a file in a node."""
-        return (self._node(node).root / path.lstrip("/")).read_text(encoding="utf-8")
+        return (self._node(node).files / path.lstrip("/")).read_text(encoding="utf-8")
 
     def write(self, node: str, path: str, text: str) -> None:
         """See `machine.write`; the file is in a node."""
-        machine.write(self._node(node).root / path.lstrip("/"), text)
+        machine.write(self._node(node).files / path.lstrip("/"), text)
 
     def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
         """Send a signal to every process of a program in these nodes; returns their number."""
-        targets = processes.of_program(nodes, program)
+        targets = processes.of_program(self._within(nodes), program)
         processes.send(targets, number)
         return len(targets)
 
     def states(self, nodes: Sequence[str], program: str) -> list[str]:
         """The state (proc(5), stat) of every process of a program in these nodes."""
-        return [process.state for process in processes.of_program(nodes, program)]
+        return [process.state for process in processes.of_program(self._within(nodes), program)]
 
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str = "") -> None:
         """See `Loops.start`."""
@@ -164,17 +163,13 @@ class Orders:
 
     def counters(self) -> dict[str, str]:
         """The end of each file in the folder that the workload's pods share, in base64."""
-        return (
-            {file.name: b64encode(machine.end_of(file, COUNTERS_BYTES)).decode() for file in COUNTERS.iterdir()}
-            if COUNTERS.is_dir()
-            else {}
-        )
+        return {file.name: b64encode(machine.end_of(file, COUNTERS_BYTES)).decode() for file in self.counters_folder.glob("*")}
 
     def forget_counters(self) -> None:
         """Delete the files of earlier pods. Creates the folder, in which every pod may write."""
-        COUNTERS.mkdir(parents=True, exist_ok=True)
-        COUNTERS.chmod(0o1777)
-        for file in COUNTERS.iterdir():
+        self.counters_folder.mkdir(parents=True, exist_ok=True)
+        self.counters_folder.chmod(0o1777)
+        for file in self.counters_folder.iterdir():
             file.unlink(missing_ok=True)
 
     def claim(self, who: str) -> str:
@@ -193,6 +188,15 @@ class Orders:
         """Undo the faults of dead sessions, and those of this one; returns the names of those that could not be undone."""
         self.undo.take_over(of_all=True)
         return self.undo.all()
+
+    def _check(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # others refuse by name
+        """Refuse an order that is not allowed for these nodes."""
+        for container in containers:
+            nodes.require_ours(container)
+
+    def _within(self, nodes: Sequence[str]) -> Sequence[str]:
+        """What the control groups of the lab's processes in these nodes have in their names."""
+        return nodes
 
     def _node(self, container: str) -> nodes.Node:
         node = self._nodes.get(container)

@@ -23,7 +23,7 @@ LOOK_S = 0.05
 NEW_S = 10.0
 """How long a new process is checked again. Chosen: on a starved node a container's first process is `runc` for seconds before it becomes
 the agent. Longer costs more file reads."""
-POD = re.compile(r"-pod([0-9a-f_]{36})[.]slice")
+POD = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
 """A pod's control group; systemd replaces `-` in the pod's uid by `_`."""
 LOOP = "lab-"
 """Beginning of the names of loops."""
@@ -45,6 +45,21 @@ class Process:
 def of_program(containers: Collection[str], program: str, proc: Path = PROC) -> list[Process]:
     """Processes of `program` in these containers (ids), in any pod."""
     return list(_found(containers, proc, lambda process: _text(process / "comm") == program))
+
+
+def named(program: str, proc: Path = PROC) -> list[int]:
+    """Pids of all processes of `program`, the oldest first."""
+    return sorted(int(process.name) for process in _all(proc) if _text(process / "comm") == program)
+
+
+def words(pid: int, proc: Path = PROC) -> list[str]:
+    """The command line of a process."""
+    return _words(proc / str(pid))
+
+
+def agent_name(pid: int, proc: Path = PROC) -> str | None:
+    """The name of a Consul agent. As in Consul, the last `-node=` counts."""
+    return next((word.split("=", 1)[1] for word in reversed(words(pid, proc)) if word.lstrip("-").startswith("node=")), None)
 
 
 def shells(name: str, proc: Path = PROC) -> dict[int, int]:
@@ -135,7 +150,7 @@ class ConsulAgents:
         self._lock = threading.Lock()
 
     def living(self) -> set[str]:
-        """The `-node=` names of the running `consul` processes. As in Consul, the last `-node=` counts. Zombies are ignored."""
+        """The `-node=` names of the running `consul` processes. Zombies are ignored."""
         with self._lock:
             pids = {name for name in os.listdir(self._proc) if name.isdigit()}  # noqa: PTH208  # a Path for each of a thousand costs five times as much
             self._strangers = {pid: since_s for pid, since_s in self._strangers.items() if pid in pids}
@@ -149,8 +164,7 @@ class ConsulAgents:
             self._strangers.setdefault(pid, self._now_s())
             return None
         self._strangers.pop(pid, None)
-        words = _words(self._proc / pid)
-        return next((word.split("=", 1)[1] for word in reversed(words) if word.lstrip("-").startswith("node=")), None)
+        return agent_name(int(pid), self._proc)
 
 
 def _free(pid: int, groups: Path = GROUPS) -> None:

@@ -3,9 +3,11 @@
 import asyncio
 import contextlib
 import itertools
+import socket
 import struct
 import sys
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 
 HEADER = struct.Struct("!IHI")
 """Number of the connection, port, and length of what follows. A port opens the connection; neither port nor length closes it."""
@@ -18,12 +20,12 @@ class Tunnel:
 
     Args:
         send: writes to the other end.
-        ports: on 127.0.0.1, which the other end may connect to.
+        ports: those that the other end may connect to, and the host and port that each leads to.
     """
 
-    def __init__(self, send: Callable[[bytes], object], ports: Collection[int] = ()) -> None:
+    def __init__(self, send: Callable[[bytes], object], ports: Mapping[int, tuple[str, int]] | None = None) -> None:
         self._send = send
-        self._ports = ports
+        self._ports = ports or {}
         self._numbers = itertools.count()
         self._inboxes: dict[int, asyncio.Queue[bytes]] = {}
 
@@ -51,8 +53,9 @@ class Tunnel:
 
     async def _connect(self, number: int, port: int) -> None:
         if port in self._ports:
+            host, there = self._ports[port]
             with contextlib.suppress(OSError):
-                await self._carry(number, *await asyncio.open_connection(LOOPBACK, port))
+                await self._carry(number, *await asyncio.open_connection(_address(host), there))
         self._close(number)
 
     async def _carry(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -72,7 +75,16 @@ class Tunnel:
         self._send(HEADER.pack(number, 0, 0))
 
 
-async def _serve(ports: Collection[int]) -> None:
+@cache
+def _address(host: str) -> str:
+    """Looked up once, so that no measured time has a look-up in it."""
+    return socket.gethostbyname(host)
+
+
+async def _serve(words: Sequence[str]) -> None:
+    """Each word is a port on 127.0.0.1, or PORT:HOST:PORT for one that leads elsewhere."""
+    ways = (word.split(":") if ":" in word else (word, LOOPBACK, word) for word in words)
+    ports = {int(port): (host, int(there)) for port, host, there in ways}
     loop, stream = asyncio.get_running_loop(), asyncio.StreamReader()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(stream), sys.stdin)
     output, _ = await loop.connect_write_pipe(asyncio.Protocol, sys.stdout)
@@ -80,4 +92,4 @@ async def _serve(ports: Collection[int]) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(_serve([int(port) for port in sys.argv[1:]]))
+    asyncio.run(_serve(sys.argv[1:]))

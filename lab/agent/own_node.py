@@ -1,0 +1,155 @@
+"""The node that the agent's pod runs on, and the orders that differ there.
+
+The node is somebody else's: only processes of the lab's pods get signals, scripts run in the agent's own container, and nothing is set.
+"""
+
+import contextlib
+import os
+import re
+import shutil
+import socket
+import struct
+from collections.abc import Sequence
+from pathlib import Path
+
+from . import processes
+from .failure import Failed
+from .logs import LOGS
+from .nodes import KUBELET, PODS, Node
+from .orders import Orders
+from .processes import PROC
+
+HOST = PROC / "1/root"
+"""The node's files; the pod shares the node's process table."""
+FILES = "var/lib/cascade-lab"
+"""What the lab's pods keep on a node (manifests/workload/app.yaml)."""
+SOCKETS = ("run/k3s/containerd/containerd.sock", "run/crio/crio.sock", "run/cri-dockerd.sock", "run/containerd/containerd.sock")
+"""Where runtimes usually listen; tried if the kubelet's settings name none."""
+ENDPOINT = re.compile(r"""container-?runtime-?endpoint["']?[\s=:"']+(?:unix://)?(?:/var(?=/run/))?/([^\s"',]+)""", re.IGNORECASE)
+"""As an option of the kubelet, or in its file. /var/run is a link that only works on the node itself."""
+KUBELETS = ("kubelet", "k3s-agent", "k3s-server", "kubelite")
+NOT_HERE = {"pin", "thaw", "raise_inotify", "restore_inotify", "blackhole", "set_niceness"}
+"""Orders that change a machine."""
+SHIMS = "".join(f'{name}() {{ python3 -S -m agent.lab_pids {name} "$@"; }}; ' for name in ("pgrep", "pkill"))
+"""In the scripts of faults, these two see only the lab's pods."""
+
+
+def lab_pods(host: Path = HOST) -> list[str]:
+    """The uids of the lab's pods on this node, as both cgroup drivers write them. The kubelet names each pod's logs NAMESPACE_NAME_UID."""
+    uids = [folder.name.rpartition("_")[2] for folder in (host / LOGS).glob("lab_*")]
+    return [*uids, *(uid.replace("-", "_") for uid in uids)]
+
+
+class OwnNode(Node):
+    """The node, whose control groups are found by what runs in them; cgroup v1 and v2.
+
+    Raises:
+        Failed: it has no control group of pods, no kubelet, or no runtime that listens.
+    """
+
+    def __init__(self, host: Path = HOST, proc: Path = PROC) -> None:
+        groups = host / "sys/fs/cgroup"
+        self.root = host
+        self.files = Path("/")
+        self._v1 = not (groups / "cgroup.controllers").exists()
+        self._folder = groups / "cpu" if self._v1 else groups
+        self._usage = groups / "cpuacct/cpuacct.usage"
+        self._proc = proc
+        self._kubelet = next((pid for name in KUBELETS for pid in processes.named(name, proc)), 0)
+        pods = next((folder for depth in ("", "*/", "*/*/") for folder in self._folder.glob(f"{depth}*kubepods*")), None)
+        if pods is None or not self._kubelet:
+            raise Failed("look at this node", f"found no {'kubelet' if pods else 'control group of pods'}")
+        self._pods = str(pods.relative_to(self._folder))
+        self.socket, runtime = self._runtime()
+        self._named = {PODS: self._pods, KUBELET: self._group_of(self._kubelet), "system.slice": self._group_of(runtime)}
+
+    def runs(self) -> bool:
+        """Is its kubelet still the same?"""
+        return (self._proc / str(self._kubelet)).exists()
+
+    def used_below_s(self, group: str) -> float:
+        """See `Node.used_below_s`; the group is named as on kind."""
+        return super().used_below_s(self._named[group])
+
+    def charge(self, pid: int, group: str) -> None:
+        """Nothing to do: as a part of the agent's pod, a loop has the CPU share of the pods."""
+
+    def command(self, argv: Sequence[str]) -> list[str]:
+        """The command that runs `argv` in the agent's container."""
+        return [f"{SHIMS}{word}" if before in ("-c", "-ec") else word for before, word in zip(["", *argv], argv, strict=False)]
+
+    def cpu_left(self) -> dict[str, float]:
+        """Its cores, and those that kubelet and runtime keep when the pods want all, by the weights of their control groups."""
+        pods, pods_share = Path(self._pods).parts, 1.0
+        services = {Path(self._named[name]).parts for name in (KUBELET, "system.slice")}
+        for depth in range(1, len(pods) + 1):
+            rivals = {parts[:depth] for parts in services if len(parts) >= depth and parts[: depth - 1] == pods[: depth - 1]}
+            pods_share *= self.weight("/".join(pods[:depth])) / sum(self.weight("/".join(parts)) for parts in rivals | {pods[:depth]})
+        cores = self._cores()
+        return {"cores": round(cores, 3), "kept_cores": round(cores * (1 - pods_share), 4)}
+
+    def _cores(self) -> float:
+        """Those of the machine, or the cap of a node that is a container."""
+        cores = float(os.cpu_count() or 1)
+        with contextlib.suppress(OSError, ValueError):  # no cap
+            names = ("cpu.cfs_quota_us", "cpu.cfs_period_us") if self._v1 else ("cpu.max",)
+            quota, period = (int(word) for name in names for word in (self._folder / name).read_text(encoding="ascii").split())
+            return min(cores, quota / period) if quota > 0 else cores
+        return cores
+
+    def _runtime(self) -> tuple[str, int]:
+        """The runtime's socket, and the pid of the process that listens there."""
+        settings = " ".join(processes.words(self._kubelet, self._proc))
+        for file in re.findall(r"--config[= ]/(\S+)", settings):
+            with contextlib.suppress(OSError):
+                settings += " " + (self.root / file).read_text(encoding="utf-8")
+        for place in (*ENDPOINT.findall(settings), *SOCKETS):
+            with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
+                connection.connect(str(self.root / place))
+                peer = connection.getsockopt(socket.SOL_SOCKET, getattr(socket, "SO_PEERCRED", 0), struct.calcsize("3i"))
+                return place, struct.unpack("3i", peer)[0]
+        raise Failed("find the container runtime", "nothing listens where the kubelet's settings say, nor in the usual places")
+
+    def _group_of(self, pid: int) -> str:
+        """Looks in the groups, because the path in the process's own entry depends on who reads it."""
+        for folder, below, _ in os.walk(self._folder):
+            below[:] = [name for name in below if "kubepods" not in name]
+            with contextlib.suppress(OSError):
+                if str(pid) in Path(folder, "cgroup.procs").read_text(encoding="ascii").split():
+                    return str(Path(folder).relative_to(self._folder))
+        raise Failed("look at this node", f"process {pid} is in no control group")
+
+
+class OwnNodeOrders(Orders):
+    """The orders of one session. Whichever node an order names, it is about this one."""
+
+    counters_folder = HOST / FILES / "tally"
+    _own: OwnNode | None = None
+
+    def cpu_left(self, node: str) -> dict[str, float]:
+        """See `OwnNode.cpu_left`."""
+        return self._node(node).cpu_left()
+
+    def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:  # noqa: ARG002  # the node knows its own
+        """See `Orders.runtime`."""
+        return super().runtime(node, self._node(node).socket, timeout_s, container)
+
+    def consul_agents(self) -> list[str]:
+        """The names of the Consul agents in the lab's pods."""
+        return [name for process in processes.of_program(lab_pods(), "consul") if (name := processes.agent_name(process.pid))]
+
+    def remove_files(self) -> None:
+        """Delete what the lab's pods have kept on this node. Idempotent."""
+        shutil.rmtree(HOST / FILES, ignore_errors=True)
+
+    def _check(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # signature of the base class
+        if name in NOT_HERE:
+            raise Failed(f"{name.replace('_', ' ')} on a node", "the lab does not change the nodes of this cluster")
+
+    def _within(self, nodes: Sequence[str]) -> Sequence[str]:  # noqa: ARG002  # signature of the base class
+        return lab_pods()
+
+    def _node(self, container: str) -> OwnNode:  # noqa: ARG002  # signature of the base class
+        if self._own is None or not self._own.runs():
+            self._own = OwnNode()
+        return self._own

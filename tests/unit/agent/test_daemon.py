@@ -1,0 +1,98 @@
+"""Coordinator and agent on loopback; the agent's orders only write into a list."""
+
+import asyncio
+import contextlib
+import json
+import socket
+import threading
+from queue import Queue
+
+import pytest
+
+from lab.agent.claim import Claim
+from lab.agent.coordinator import Coordinator
+from lab.agent.daemon import Sessions
+from lab.agent.orders import Orders
+from lab.agent.undo import Undo
+
+HOLD = {"id": 1, "to": "one", "order": "hold", "name": "fault", "orders": [{"order": "note", "text": "undone"}], "after_s": 600}
+
+
+@pytest.fixture
+def coordinator():
+    """Connects to it as an `agent` or a `session`."""
+    loop, serving, ends = asyncio.new_event_loop(), Coordinator("secret"), contextlib.ExitStack()
+    thread, served = threading.Thread(target=loop.run_forever), []
+    thread.start()
+
+    async def serve(kind, there):
+        await getattr(serving, kind)(*await asyncio.open_connection(sock=there))
+
+    def connect(kind):
+        here, there = socket.socketpair()
+        here.settimeout(20)
+        served.append(asyncio.run_coroutine_threadsafe(serve(kind, there), loop))
+        return ends.enter_context(here)
+
+    with ends:
+        yield connect
+    for one in served:
+        one.result(20)
+    asyncio.run_coroutine_threadsafe(asyncio.sleep(0), loop).result(20)
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+def ask(session, order):
+    session.sendall(json.dumps(order).encode() + b"\n")
+    return json.loads(session.recv(65536))
+
+
+def agent(coordinator, folder, token="secret", silence_s=60.0):
+    notes = Queue()
+
+    class Noting(Orders):
+        def __init__(self, owner):
+            super().__init__(owner)
+            self.undo, self.claimed = Undo(self.obey, owner, folder), Claim(owner, folder)
+
+        def note(self, text):
+            notes.put(text)
+
+    def serve():
+        with contextlib.suppress(OSError):
+            Sessions(connection, Noting, silence_s).serve()
+        notes.put("disconnected")
+
+    connection = coordinator("agent")
+    connection.sendall(json.dumps({"node": "one", "token": token}).encode() + b"\n")
+    threading.Thread(target=serve, daemon=True).start()
+    return notes
+
+
+def holding(coordinator):
+    session = coordinator("session")
+    assert any("answer" in ask(session, HOLD) for _ in range(1000))  # until the agent is connected
+    return session
+
+
+def test_a_fault_is_undone_when_its_session_ends_and_not_when_another_does(coordinator, tmp_path):
+    notes = agent(coordinator, tmp_path)
+    session, other = holding(coordinator), coordinator("session")
+    ask(other, {"id": 1, "to": "one", "order": "note", "text": "first"})
+    other.close()
+    ask(session, {"id": 2, "to": "one", "order": "note", "text": "second"})
+    session.close()
+    assert [notes.get(timeout=20) for _ in range(3)] == ["first", "second", "undone"]
+
+
+def test_a_fault_is_undone_when_nobody_speaks_although_the_connection_stays(coordinator, tmp_path):
+    notes = agent(coordinator, tmp_path, silence_s=1.0)
+    holding(coordinator)
+    assert {notes.get(timeout=20) for _ in range(2)} == {"undone", "disconnected"}
+
+
+def test_an_agent_without_the_token_gets_no_orders(coordinator, tmp_path):
+    assert agent(coordinator, tmp_path, token="guessed").get(timeout=20) == "disconnected"
+    assert ask(coordinator("session"), HOLD)["failed"] == ["reach the agent on one", "it is not connected"]

@@ -1,0 +1,79 @@
+"""The agent on a node of somebody else's, in the layouts that clusters have."""
+
+import os
+import socket
+
+import pytest
+
+from lab.agent import own_node, processes
+from lab.agent.failure import Failed
+from lab.agent.own_node import OwnNode, OwnNodeOrders
+
+UID = "0a1b2c3d-0000-1111-2222-333344445555"
+
+
+def write(file, text):
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+
+
+@pytest.mark.parametrize(
+    ("v1", "groups", "kept_cores"),
+    [
+        (
+            False,
+            {"kubepods.slice": 624, "system.slice": 100, "system.slice/kubelet.service": "kubelet", "system.slice/c.service": "runtime"},
+            2.21,
+        ),
+        (
+            True,
+            {"kubepods": 16384, "system.slice": 1024, "system.slice/kubelet.service": "kubelet", "system.slice/c.service": "runtime"},
+            0.94,
+        ),
+        (
+            False,
+            {"kubepods.slice": 624, "runtime.slice": 100, "system.slice": 100, "runtime.slice/k": "kubelet", "system.slice/c": "runtime"},
+            3.88,
+        ),
+    ],
+    ids=["cgroup v2", "cgroup v1 with cgroupfs", "a slice each"],
+)
+def test_what_kubelet_and_runtime_keep_of_16_cores(tmp_path_factory, monkeypatch, v1, groups, kept_cores):
+    host, proc = tmp_path_factory.mktemp("h"), tmp_path_factory.mktemp("p")
+    root = host / "sys/fs/cgroup" / ("cpu" if v1 else "")
+    write(root / ("cpu.cfs_quota_us" if v1 else "cgroup.controllers"), "-1")
+    for group, what in groups.items():
+        name = "cgroup.procs" if isinstance(what, str) else "cpu.shares" if v1 else "cpu.weight"
+        write(root / group / name, str({"kubelet": 7, "runtime": os.getpid()}.get(what, what)))
+    write(proc / "7/comm", "kubelet\n")
+    write(proc / "7/cmdline", "kubelet\0--config=/kubelet.yaml\0")
+    write(host / "kubelet.yaml", "containerRuntimeEndpoint: unix:///var/run/moved.sock\n")
+    (host / "run").mkdir()
+    monkeypatch.setattr(os, "cpu_count", lambda: 16)
+    with socket.socket(socket.AF_UNIX) as runtime:
+        runtime.bind(str(host / "run/moved.sock"))
+        runtime.listen()
+        node = OwnNode(host, proc)
+    assert node.socket == "run/moved.sock"
+    assert node.cpu_left() == {"cores": 16, "kept_cores": pytest.approx(kept_cores, abs=0.01)}
+
+
+def test_the_java_of_another_team_is_not_the_labs(tmp_path):
+    (tmp_path / "var/log/pods" / f"lab_kafka-0_{UID}").mkdir(parents=True)
+    (tmp_path / "var/log/pods" / f"laboratory_x_{UID[::-1]}").mkdir()
+    groups = {
+        1: f"/kubepods/pod{UID}/c",
+        2: f"/kubepods-pod{UID.replace('-', '_')}.slice/c",
+        3: f"/kubepods/pod{UID[::-1]}/c",
+        4: "/system.slice",
+    }
+    for pid, group in groups.items():
+        for name, text in {"comm": "java", "cgroup": f"0::{group}", "stat": f"{pid} (java) S 0"}.items():
+            write(tmp_path / "proc" / str(pid) / name, text)
+    found = processes.of_program(own_node.lab_pods(tmp_path), "java", tmp_path / "proc")
+    assert sorted((process.pid, process.pod) for process in found) == [(1, UID), (2, UID)]
+
+
+def test_orders_that_change_a_machine_are_refused():
+    with pytest.raises(Failed, match="does not change the nodes"):
+        OwnNodeOrders().obey({"order": "pin", "node": "one", "number": 0})
