@@ -2,13 +2,20 @@
 
 Locust rounds its percentiles to two digits, so each request is written to a CSV file, and percentiles are computed from that.
 
-    LOAD_CSV            file to which each request is appended
+    LOAD_CSV            file to which each request is appended; - for standard output
     LOAD_REQUESTS       page requests per second over all pods
     LOAD_LINES          log lines per second over all pods (flood)
     LOAD_LINES_EACH     log lines per request (flood)
     LOAD_DURATION_S     seconds to run
     LOAD_ZERO_S         monotonic clock at the start of the run; `at_s` counts from there
     LOAD_LEASH_FD       file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits
+
+In pods, Locust runs as a master and workers:
+
+    LOAD_ROLE           master or worker
+    LOAD_MASTER         address of the master
+    LOAD_WORKERS        number of workers
+    LOAD_ZERO_EPOCH_S   instead of LOAD_ZERO_S: wall clock at the start of the run
 """
 
 import csv
@@ -19,7 +26,7 @@ from pathlib import Path
 
 import gevent
 from gevent.os import tp_read
-from locust import FastHttpUser, constant_pacing, task
+from locust import FastHttpUser, constant_pacing, runners, task
 from locust.env import Environment
 
 REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10"))
@@ -27,20 +34,24 @@ LINES_PER_S = float(os.environ.get("LOAD_LINES", "0"))
 LINES_EACH = int(os.environ.get("LOAD_LINES_EACH", "200"))
 """Chosen: larger requests load the pods unevenly, smaller ones cost more CPU."""
 DURATION_S = float(os.environ.get("LOAD_DURATION_S", "60"))
-ZERO_S = float(os.environ.get("LOAD_ZERO_S") or time.monotonic())
+SINCE_ZERO_S = time.time() - float(os.environ.get("LOAD_ZERO_EPOCH_S") or time.time())
+ZERO_S = float(os.environ.get("LOAD_ZERO_S") or time.monotonic() - SINCE_ZERO_S)
+ROLE = os.environ.get("LOAD_ROLE", "")
+WORKERS = int(os.environ.get("LOAD_WORKERS", "1"))
+MASTER = os.environ.get("LOAD_MASTER", ""), int(os.environ.get("LOAD_PORT", "5557"))
 
 OPEN_UP_TO_S = 2.0
 """The rate holds while requests take no longer than this, as each user waits for its answer. Chosen: a higher value needs more users."""
 TIMEOUT_S = 10.0
 """Chosen: how long a user would wait."""
 USERS_MAX = 400
-"""Chosen: limits memory to 20 MB; reached at 200 requests a second."""
+"""Chosen: limits the memory of a worker to 20 MB; reached at 200 requests a second."""
 COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error")
 
 
 def users_for(rate_per_s: float) -> int:
     """Number of users that can keep up `rate_per_s` while a request takes `OPEN_UP_TO_S`; 0 if the rate is 0."""
-    return min(USERS_MAX, max(2, round(rate_per_s * OPEN_UP_TO_S))) if rate_per_s > 0 else 0
+    return min(USERS_MAX * WORKERS, max(2, round(rate_per_s * OPEN_UP_TO_S))) if rate_per_s > 0 else 0
 
 
 class Paced(FastHttpUser):
@@ -54,10 +65,10 @@ class Paced(FastHttpUser):
     started = 0
 
     def on_start(self) -> None:
-        """Spread the users' starts evenly over one period, so that their requests do not come in waves."""
+        """Spread the first requests evenly over one period. Locust paces the later ones from the users' creation, so those come together."""
         number = type(self).started
         type(self).started += 1
-        gevent.sleep(number / self.fixed_count * self.period_s)
+        gevent.sleep(number * WORKERS / self.fixed_count * self.period_s)
 
 
 class Visitor(Paced):
@@ -80,19 +91,25 @@ def run(profile: str, *users: type[Paced]) -> None:
     """
     environment = Environment(user_classes=list(users), host=sys.argv[1])
     _record(profile, environment)
-    runner = environment.create_local_runner()
-    count = sum(user.fixed_count for user in users)
-    runner.start(count, spawn_rate=count)
+    runners.HEARTBEAT_LIVENESS = 60  # by default a worker is given up after 3 s, which a busy node takes
+    if ROLE == "worker":
+        runner = environment.create_worker_runner(*MASTER)
+    else:
+        runner = environment.create_master_runner(*MASTER) if ROLE else environment.create_local_runner()
+        while ROLE and len(runner.clients.ready) < WORKERS:
+            gevent.sleep(0.1)
+        count = sum(user.fixed_count for user in users)
+        runner.start(count, spawn_rate=count)
     gevent.spawn_later(DURATION_S, runner.quit)
     runner.greenlet.join()
 
 
 def _record(profile: str, environment: Environment) -> None:
     """Record each request from now on, and exit when the parent does."""
-    path = Path(os.environ["LOAD_CSV"])
-    file = path.open("a", buffering=1, newline="", encoding="utf-8")
+    place = os.environ["LOAD_CSV"]
+    file = open(1 if place == "-" else place, "a", buffering=1, newline="", encoding="utf-8")  # noqa: SIM115, PTH123 (until the end)
     writer = csv.writer(file)
-    if path.stat().st_size == 0:
+    if place != "-" and Path(place).stat().st_size == 0:
         writer.writerow(COLUMNS)
 
     @environment.events.request.add_listener

@@ -8,6 +8,7 @@ import contextlib
 import os
 import shlex
 import subprocess
+import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO
@@ -21,22 +22,26 @@ class Leashed:
 
     Args:
         argv: program and arguments; not interpreted by a shell.
-        log: file for both output streams; appended to. Without one, standard output is `output`, and errors are dropped.
+        log: file for both output streams; appended to. Without one, standard output is `output`.
         env: variables that override the inherited ones.
+        errors: file for standard error if there is no `log`; dropped by default.
 
     Raises:
         Unavailable: the program cannot be started.
     """
 
-    def __init__(self, argv: Sequence[str], log: Path | None = None, env: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self, argv: Sequence[str], log: Path | None = None, env: Mapping[str, str] | None = None, errors: Path | None = None
+    ) -> None:
         try:
-            with (log or Path(os.devnull)).open("ab") as sink:
+            with (log or errors or Path(os.devnull)).open("ab") as sink:
                 out, env = sink if log else subprocess.PIPE, {**os.environ, **(env or {})}
                 self._child = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=out, stderr=sink, env=env, start_new_session=True)
         except OSError as refused:
             raise Unavailable(f"run {shlex.join(argv)}", str(refused)) from refused
         assert self._child.stdin is not None
         self._leash = self._child.stdin
+        self._sending = threading.Lock()
 
     @property
     def code(self) -> int | None:
@@ -50,8 +55,8 @@ class Leashed:
         return self._child.stdout
 
     def send(self, word: bytes) -> None:
-        """Write to its standard input, unless it has ended."""
-        with contextlib.suppress(OSError):
+        """Write to its standard input, unless it has ended or is released. Thread-safe."""
+        with self._sending, contextlib.suppress(OSError, ValueError):
             os.write(self._leash.fileno(), word)
 
     def release(self, within_s: float | None) -> None:

@@ -84,6 +84,11 @@ def parts_on_request(
     return _with_needs([name for name in wanted if wanted[name]], pull.pulled())
 
 
+def parts_for_a_team() -> list[Part]:
+    """All parts for the images that only a team's cluster needs."""
+    return _with_needs(["locust"], pull.pulled())
+
+
 def build_few(progress: Progress, wanted: Sequence[Part]) -> Made:
     """Build those of these parts that are missing, such as the result of `parts_on_request`.
 
@@ -119,7 +124,7 @@ def _built(name: str) -> Part:
         _image("kindest-node", nodes.kindest_node, 60, _recipe("kube-proxy"), (nodes.LOOSEN, nodes.QUIET)),
         _image("node-core", partial(nodes.bake, "node-core"), 25, _recipe("node-core"), NODE_SETTINGS),
         _image("node-app", partial(nodes.bake, "node-app"), 20, settings=NODE_SETTINGS),
-        _image("workload", _workload, 20, _recipe("workload")),
+        *(_image(part, partial(_with_pip, part), 20, _recipe(part)) for part in ("workload", "locust")),
         _from_dockerfile("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
         _from_dockerfile("consul-template", 3, {"consul-template": golang.binary("consul-template")}, "Dockerfile"),
         _from_dockerfile(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary("fluentd-collector")}),
@@ -164,11 +169,11 @@ def _recipe(name: str, *files: str) -> tuple[Path, ...]:
     return tuple(folder / file for file in files) if files else (folder,)
 
 
-def _workload(bench: Bench) -> dict[str, Any]:
+def _with_pip(part: str, bench: Bench) -> dict[str, Any]:
     """Runs pip with the host's certificates, as a proxy may intercept TLS. They are only in a temporary build stage."""
     places = (os.environ.get("PIP_CERT", ""), os.environ.get("SSL_CERT_FILE", ""), *CA_BUNDLES)
     bundle = next((Path(place) for place in places if place and Path(place).is_file()), None)
-    return containers.build(bench, "workload", by_part("workload").tag, {"host-ca.crt": bundle} if bundle else {})
+    return containers.build(bench, part, by_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
 
 
 def clean(progress: Progress) -> None:

@@ -109,6 +109,7 @@ ON_REQUEST: tuple[Image, ...] = (
         "the same with Docker's logging driver fluentd and images/fluentd-collector",
     ),
     Image("rsyslog", "1", ("debian",), "app", "Debian's rsyslog with omkafka, and images/rsyslog"),
+    Image("locust", "1", ("python",), "core", "Locust from PyPI, for a team's cluster"),
 )
 """Images for some experiments only: built when first needed, and loaded into the nodes of a running cluster instead of the node images."""
 

@@ -1,0 +1,102 @@
+"""The load on a team's cluster: Locust's master and distributed workers in pods, and the program that watches Consul.
+
+Each runs under loadtests/leash.py, so none outlives the lab by more than 10 s. Workers print their requests, which end up in the run's file.
+"""
+
+import math
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from lab.adapters.leashed import Leashed
+from lab.adapters.shell import tail
+from lab.experiments.experiment import Workload
+from lab.workload.locust import GRACE_S, LoadSettings, environment
+
+HOSTS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
+"""By `workload.through`."""
+CONSUL = "consul-external:8500"
+REQUESTS_PER_WORKER = 200
+"""As many a second as the users of one worker can keep up (loadtests/shared.py)."""
+HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
+FIRST_REQUEST_WITHIN_S = 60.0
+"""Chosen: master and worker start in 3 s with a core each, and a small core node has a fraction of one."""
+
+Start = Callable[[str, Sequence[str], Path], Leashed]
+"""Starts a command in a pod, with a file for its errors; see `lab.adapters.coordinator.greeted`."""
+
+
+def workers_for(workload: Workload) -> int:
+    """Number of Locust's workers, each with a pod."""
+    return math.ceil(workload.requests_per_s / REQUESTS_PER_WORKER)
+
+
+class LoadInPods:
+    """A `LoadGenerator`.
+
+    Args:
+        settings: `zero_s` is the start of the run by the nodes' wall clock, in seconds since 1970.
+        pods: returns the address of each pod for a worker, by name. The first one also has the master and the watchers.
+        start: starts a command in a pod.
+    """
+
+    def __init__(self, settings: LoadSettings, pods: Callable[[], Mapping[str, str]], start: Start) -> None:
+        self._settings = settings
+        self._pods = pods
+        self._start = start
+        self._log = settings.csv.with_name("locust.log")
+        self._locust: list[Leashed] = []
+        self._watchers: list[Leashed] = []
+        self._copying: list[threading.Thread] = []
+        self._writing = threading.Lock()
+        self._began = threading.Event()
+
+    def start(self, profile: str, duration_s: float) -> None:
+        """Start `profile` for `duration_s`, after stopping the current one. The first call waits for the first request."""
+        _end(self._locust)
+        pods, settings = self._pods(), self._settings
+        first = next(iter(pods))
+        variables = {**environment(settings, duration_s), "LOAD_CSV": "-", "LOAD_MASTER": pods[first], "LOAD_WORKERS": str(len(pods))}
+        variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
+        for pod, role in [(first, "master"), *((pod, "worker") for pod in pods)]:
+            self._locust.append(self._run(pod, {**variables, "LOAD_ROLE": role}, f"{profile}.py", settings.host))
+        if settings.watches and not self._watchers:
+            self._watchers.append(self._run(first, {}, "watchers.py", str(settings.watches), CONSUL))
+        for _ in range(round(FIRST_REQUEST_WITHIN_S)):
+            if self._began.wait(1.0) or self.problem():
+                return
+
+    def stop(self) -> None:
+        """Stop all programs, and wait for their last requests. Idempotent."""
+        _end(self._locust)
+        _end(self._watchers)
+        for thread in self._copying:
+            thread.join(GRACE_S)
+
+    def problem(self) -> str | None:
+        """Why a program stopped early, with the end of their output; None if none did."""
+        code = next((program.code for program in (*self._locust, *self._watchers) if program.code), None)
+        return f"a program of the load stopped with exit code {code}: {tail(self._log)}" if code else None
+
+    def _run(self, pod: str, variables: Mapping[str, str], program: str, *words: str) -> Leashed:
+        command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/leash.py"]
+        running = self._start(pod, [*command, f"loadtests/{program}", *words], self._log)
+        self._copying.append(thread := threading.Thread(target=self._copy, args=(running,), name=f"requests of {pod}", daemon=True))
+        thread.start()
+        return running
+
+    def _copy(self, running: Leashed) -> None:
+        with running.output:
+            for row in running.output:
+                with self._writing, self._settings.csv.open("ab") as file:
+                    file.write((b"" if file.tell() else HEADER) + (row if row.endswith(b"\n") else b""))
+                self._began.set()
+
+
+def _end(programs: list[Leashed]) -> None:
+    for program in programs:
+        program.release(0)
+    while programs:
+        program = programs.pop()
+        program.release(GRACE_S)
+        program.end(GRACE_S)

@@ -1,0 +1,33 @@
+"""Runs a program of this folder in a pod, and kills it as soon as the lab is gone: when standard input ends, or is silent for 10 s.
+
+    python loadtests/leash.py PROGRAM ARGUMENT...
+
+Locust's workers alone would go on for a minute without their master.
+"""
+
+import os
+import subprocess
+import sys
+import time
+from select import select
+
+SILENCE_S = 10.0
+"""Chosen: five missed greetings of the lab."""
+
+
+def main() -> int:
+    """Returns the program's exit code; 0 if it was killed."""
+    with subprocess.Popen([sys.executable, *sys.argv[1:]], stdin=subprocess.PIPE, env={**os.environ, "LOAD_LEASH_FD": "0"}) as program:
+        heard_s = time.monotonic()
+        while program.poll() is None and time.monotonic() - heard_s < SILENCE_S:
+            if select([0], [], [], 0.5)[0]:
+                if not os.read(0, 4096):
+                    break
+                heard_s = time.monotonic()
+        code = program.poll() or 0
+        program.kill()
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,72 @@
+"""Locust's master and two workers as real processes on loopback, where a cluster would have them in pods."""
+
+import csv
+import socket
+import subprocess
+import sys
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from lab.adapters.leashed import Leashed
+from lab.core.paths import project
+from lab.workload.in_pods import LoadInPods
+from lab.workload.locust import LoadSettings
+
+
+@pytest.fixture
+def app():
+    """Its address, and an event for its 60th request."""
+    enough, asked = threading.Event(), []
+
+    class Page(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+            asked.append(self.path)
+            if len(asked) >= 60:
+                enough.set()
+
+        def log_message(self, *_): ...
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Page) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_address[1]}", enough
+        server.shutdown()
+
+
+def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, monkeypatch):
+    host, enough = app
+    monkeypatch.chdir(project())
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = str(free.getsockname()[1])
+
+    def start(_, argv, errors):
+        program = Leashed([sys.executable if word == "python3" else word for word in argv], env={"LOAD_PORT": port}, errors=errors)
+        threading.Thread(target=greet, args=(program,), daemon=True).start()
+        return program
+
+    def greet(program):
+        while not enough.wait(1):
+            program.send(b"{}\n")
+
+    settings = LoadSettings(tmp_path / "requests.csv", 10, 0, time.time() - 100, host)  # noqa: TID251
+    load = LoadInPods(settings, lambda: {"one": "127.0.0.1", "two": "127.0.0.1"}, start)
+    try:
+        load.start("steady", 120)
+        assert enough.wait(60), load.problem()
+    finally:
+        load.stop()
+    with settings.csv.open() as file:
+        times = sorted(float(row["at_s"]) for row in csv.DictReader(file) if row["status"] == "200")
+    assert 100 < times[0] < 160
+    assert times[44] - times[0] > 3  # with each worker at the whole rate it would be 2 s
+
+
+def test_a_program_ends_when_the_lab_is_silent():
+    script = "import sys, leash; leash.SILENCE_S = 0.2; sys.argv[1:] = ['-c', 'import time; time.sleep(600)']; sys.exit(leash.main())"
+    with subprocess.Popen([sys.executable, "-c", script], cwd=project() / "loadtests", stdin=subprocess.PIPE) as leash:
+        assert leash.wait(60) == 0
