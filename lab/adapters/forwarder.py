@@ -1,13 +1,17 @@
 """Brings the ports that an engine publishes on its own 127.0.0.1 to this machine's, through the connection to the engine.
 
 A background process for each cluster, so that `kubectl`, browsers and the watchdog have the ports too. It opens no port to the network.
+On a team's cluster it forwards through a pod instead, and only while a command needs it.
 """
 
 import asyncio
 import contextlib
+import json
+import os
 import resource
 import socket
 import sys
+import threading
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -20,6 +24,8 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 
 MODULE = "lab.adapters.forwarder"
+LEASHED = "--leashed"
+"""First argument of a forwarder that ends with its standard input; the command of the other end follows, as JSON."""
 LISTENS_WITHIN_S = 30.0
 """Chosen: it starts in under a second, and in several while nodes boot."""
 CONNECTIONS_MAX = 8192
@@ -45,9 +51,18 @@ def start(cluster: str, ports: Sequence[int], clock: Clock) -> None:
         return
     log = paths.cache() / "logs" / "forwarder.log"
     shell.spawn([sys.executable, "-m", MODULE, cluster, *map(str, missing)], log=log)
+    await_port(cluster, missing[-1], clock, log)
+
+
+def await_port(cluster: str, port: int, clock: Clock, log: Path) -> None:
+    """Wait until a forwarder that writes to `log` listens on its last port.
+
+    Raises:
+        Unavailable: it is not there in time.
+    """
     end_s = clock.now_s() + LISTENS_WITHIN_S
     while clock.now_s() < end_s:
-        with contextlib.suppress(OSError), socket.create_connection((tunnel.LOOPBACK, missing[-1]), LISTENS_WITHIN_S):
+        with contextlib.suppress(OSError), socket.create_connection((tunnel.LOOPBACK, port), LISTENS_WITHIN_S):
             return
         clock.sleep(0.1)
     raise Unavailable(f"forward the ports of {cluster}", f"timed out after {LISTENS_WITHIN_S:.0f} s", f"cat {log}")
@@ -74,6 +89,10 @@ async def forward(far_end: Sequence[str], ports: dict[int, int]) -> None:
 if __name__ == "__main__":
     with contextlib.suppress(ValueError):  # `lab doctor` reports a lower hard limit
         resource.setrlimit(resource.RLIMIT_NOFILE, (CONNECTIONS_MAX, CONNECTIONS_MAX))
-    source = Path(tunnel.__file__).read_text(encoding="utf-8")
-    command = ["docker", "exec", "--interactive", Docker().ensure_agent(), "python3", "-S", "-c", source, *sys.argv[2:]]
-    asyncio.run(forward(command, {int(port): int(port) for port in sys.argv[2:]}))
+    if sys.argv[1] == LEASHED:
+        command, wanted = json.loads(sys.argv[2]), sys.argv[3:]
+        threading.Thread(target=lambda: (os.read(0, 1), os._exit(0)), daemon=True).start()
+    else:
+        source, wanted = Path(tunnel.__file__).read_text(encoding="utf-8"), sys.argv[2:]
+        command = ["docker", "exec", "--interactive", Docker().ensure_agent(), "python3", "-S", "-c", source, *wanted]
+    asyncio.run(forward(command, {int(port): int(port) for port in wanted}))

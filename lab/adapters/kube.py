@@ -152,6 +152,23 @@ class KubeCollection:
         return self.kube.watch(self.path, version, self.query)
 
 
+def configured(files: str, context: str | None, room: Path | None = None) -> Any:
+    """The client's settings for a context of a kubeconfig, or for its current one.
+
+    The client writes certificates to files that a killed process leaves behind: in `room`, or the folder for temporary files.
+
+    Raises:
+        Refused: there is no usable kubeconfig.
+    """
+    configuration: Any = Configuration()
+    try:
+        _load(files, context, client_configuration=configuration, persist_config=False, temp_file_path=room and str(room))
+    except (ConfigException, YAMLError, OSError) as error:
+        raise Refused(f"read the kubeconfig {files}", str(error)[:_SHORT], "lab up") from error
+    configuration.retries = False  # by default it would retry three times after a time-out
+    return configuration
+
+
 class Kube:
     """The API of one cluster, by its kubeconfig.
 
@@ -160,13 +177,8 @@ class Kube:
     """
 
     def __init__(self, kubeconfig: Path = KUBECONFIG) -> None:
-        configuration: Any = Configuration()
-        try:  # it writes certificates to files that a killed process leaves behind; next to the kubeconfig, lab down removes them
-            _load(config_file=str(kubeconfig), client_configuration=configuration, temp_file_path=str(kubeconfig.parent))
-        except (ConfigException, YAMLError, OSError) as error:
-            raise Refused(f"read the kubeconfig {kubeconfig}", str(error)[:_SHORT], "lab up") from error
+        configuration = configured(str(kubeconfig), None, kubeconfig.parent)
         configuration.proxy = None  # the API server is on this host, so no proxy
-        configuration.retries = False  # by default it would retry three times after a time-out
         self._client: Any = ApiClient(configuration)
 
     def get(self, path: str, query: Mapping[str, str] | None = None, *, timeout_s: float = _ANSWER_S) -> Object:
@@ -227,7 +239,7 @@ class Kube:
         """Delete the object at `path`; objects that it owns follow later. Idempotent."""
         try:
             self._call("DELETE", path, {}, {"propagationPolicy": "Background"})
-        except _NotFound:
+        except NotFound:
             return
 
     def delete_pods(self, selector: str, *, grace_s: int = 0) -> None:
@@ -242,9 +254,9 @@ class Kube:
         """All nodes."""
         return KubeCollection(self, NODES)
 
-    def leases_source(self) -> KubeCollection:
+    def leases_sources(self) -> list[KubeCollection]:
         """The kubelets' leases."""
-        return KubeCollection(self, LEASES)
+        return [KubeCollection(self, LEASES)]
 
     def events_source(self) -> KubeCollection:
         """New Kubernetes events of all namespaces."""
@@ -269,13 +281,21 @@ class Kube:
         )
         response = self._client.call_api(*request, _request_timeout=timeout_s)
         if response.status >= 400:
-            kind = {404: _NotFound, 410: VersionTooOld}.get(response.status, Unavailable)
-            raise kind(f"{method} {path}", f"{response.status} {response.read()[:_SHORT].decode(errors='replace')}")
+            kind = {404: NotFound, 410: VersionTooOld}.get(response.status, Unavailable)
+            raise kind(f"{method} {path}", f"{response.status} {_message(response.read())}")
         return response
 
 
-class _NotFound(Unavailable):
+class NotFound(Unavailable):
     """Status 404."""
+
+
+def _message(answer: bytes) -> str:
+    """The server's own words in an error."""
+    try:
+        return str(json.loads(answer)["message"])[: 2 * _SHORT]
+    except (ValueError, LookupError, TypeError):
+        return answer[:_SHORT].decode(errors="replace")
 
 
 @contextmanager

@@ -76,6 +76,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     onsets = {node: at_s for node, at_s in starved.items() if at_s is not None}
     shares = services_shares(history, times)
     evidence = _evidence(onsets, throttled, cri, times) | ({"system_services_share": shares} if shares else {})
+    evidence |= {"margin": smallest} if (smallest := margin(history, times)) else {}
     common: dict[str, Any] = {"steady": usual, "peak": peak(later), "evidence": evidence}
     blocked = _all_blocked(history, capped, times)
     if blocked and min(blocked.values()) < min(onsets.values(), default=math.inf):
@@ -109,6 +110,17 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
         if node in apps and any(usual) and any(used):
             shares[node] = round(min(fmean(window) for window in used if window) / fmean(usual), 3)
     return shares
+
+
+def margin(history: History, times: RunTimes) -> dict[str, Any] | None:
+    """On a team's cluster: the node whose kubelet and runtime keep the least when pods want all CPU, compared with what they use at rest."""
+    left = (history.header.get("settings") or {}).get("cpu_left") or {}
+    used = {node: values(steady(points, times)) for node, points in by_target(read(history, "system_services_cpu_cores")).items()}
+    at_rest = {node: fmean(used[node]) for node in left if any(used.get(node, ()))}
+    if not at_rest:
+        return None
+    node = min(at_rest, key=lambda node: left[node]["kept_cores"] / at_rest[node])
+    return {"node": node, "kept_cores": left[node]["kept_cores"], "at_rest_cores": round(at_rest[node], 4)}
 
 
 def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes, common: dict[str, Any]) -> LinkResult:

@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
+from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, context_of, visit_of
 from lab.cli.help import GIVEN_UP, HEALED, command
 from lab.cli.image_commands import Registry
 from lab.clusters.kind import bring_up, doctor, engine
@@ -24,7 +25,7 @@ from lab.live import command_log
 from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
 from lab.runner.lock import run_lock
-from lab.runs import compose, this_machine
+from lab.runs import compose, this_machine, visit
 
 MARKS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
 RUNTIME_HELP = "container runtime of the app nodes: containerd or dockerd; an existing cluster with the other one is recreated; default: keep the current one"
@@ -51,18 +52,37 @@ def doctor_command(as_json: AsJson = False) -> None:
         raise typer.Exit(Refused.exit_code)
 
 
-@command("lab up", "lab up --images build", exits=GIVEN_UP, see=("lab doctor", "lab run", "lab images", "lab down"))
-def up(
+@command(
+    "lab up",
+    "lab up --images build",
+    "lab up --context staging --pull-secret login.json",
+    exits=GIVEN_UP,
+    see=("lab doctor", "lab run", "lab images", "lab down"),
+)
+def up(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them from the signature
     images: Annotated[auto.Mode, typer.Option(help="how to get missing images: auto, pull or build")] = "auto",
     registry: Registry = "",
     runtime: Annotated[Runtime | None, typer.Option(help=RUNTIME_HELP)] = None,
+    context: ContextName = None,
+    kubeconfig: Kubeconfig = None,
+    images_from: ImagesFrom = "",
+    pull_secret: PullSecret = None,
+    yes: Yes = False,
 ) -> None:
     """Start the lab: engine, images, cluster, platform.
 
     The platform is Kafka, Consul, Vault and the load balancer. This takes about a minute. The first time it also pulls the images, or
     builds them from package registries, which takes about 7 minutes on 2 cores. If the lab is already running, nothing changes.
+    With `--context` it checks that cluster, shows its plan, and puts the platform into the namespace lab there.
     """
     console = terminal()
+    if there := visit_of(context, kubeconfig, images_from, pull_secret, yes=yes):
+        if runtime or images != "auto":
+            raise Refused("use --runtime or --images with --context", "they are for the lab's own nodes", "leave them out")
+        with visit.visiting(there, [], console):
+            options = there.context.options
+            console.line(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
+        return
     made = this_machine.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)
     console.line("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
@@ -70,17 +90,25 @@ def up(
     console.line("Next: lab run cascade (about 8 minutes) or lab run baseline. To remove it: lab down")
 
 
-@command("lab down", "lab down --all", exits=GIVEN_UP, see=("lab status", "lab heal"))
+@command("lab down", "lab down --all", "lab down --context staging", exits=GIVEN_UP, see=("lab status", "lab heal"))
 def down(
     *,
     everything: Annotated[bool, typer.Option("--all", help="also remove the lab's images, downloads, logs and measurements")] = False,
+    context: ContextName = None,
+    kubeconfig: Kubeconfig = None,
 ) -> None:
     """Heal all faults, then remove the lab.
 
     Removes the cluster, its network and routes, restores kernel settings, and stops the container engine if the lab started it. Keeps the
-    images, the cache and your runs.
+    images, the cache and your runs. With `--context` it removes all that has the lab's label from that cluster instead.
     """
     console = terminal()
+    if there := context_of(context, kubeconfig):
+        if everything:
+            raise Refused("use --all with --context", "images and cache are on this machine", "run one after the other")
+        visit.down(there, console)
+        console.line("The lab is removed from that cluster.")
+        return
     this_machine.take_lab_down(console, engine_too=not everything)
     if everything:
         _remove_images_and_cache(console)
@@ -100,14 +128,17 @@ def _remove_images_and_cache(console: LabConsole) -> None:
         file.unlink()
 
 
-@command("lab heal", exits=HEALED, see=("lab status",))
-def heal() -> None:
+@command("lab heal", "lab heal --context staging", exits=HEALED, see=("lab status",))
+def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
     Also removes the small clusters that it left. Every run does this at its start. Refused while a run is active, because it heals its own
     faults.
     """
     console = terminal()
+    if there := context_of(context, kubeconfig):
+        console.line(f"healed: {', '.join(healed)}" if (healed := visit.heal(there, console)) else "nothing to heal")
+        return
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         ledger = Ledger(paths.LEDGER)

@@ -1,11 +1,15 @@
 """`lab edge`: searches how far a setting can go before nodes are lost."""
 
 import json
+import re
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, visit_of
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import command
 from lab.cli.output import path_option
@@ -25,6 +29,7 @@ from lab.runs.worlds import refuse_unsupported
     "lab edge cascade --world sim",
     "lab edge cascade --arm 'as it is' --arm 'limit: components=[manifests/mitigations/sidecar-limit]' --out remedies",
     "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 150 --out lines",
+    "lab edge cascade --vary outage_s=60..900 --context staging",
     exits="0 done, 1 the edge is lower than --at-least, 2 usage or refused, 3 no run has a clear result, 4 failed or interrupted, 5 not healed",
     see=("lab run", "lab sweep", "lab experiments fields"),
 )
@@ -37,7 +42,7 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
             metavar="FIELD=FROM..TO",
             help="a number of the experiment, from harmless to harmful; a fault that lasts as long as the outage changes with it",
         ),
-    ] = "outage_s=10..300",
+    ] = "outage_s=5..300",
     arms: Arms = None,
     changes: Changes = None,
     world: World = "kind",
@@ -46,6 +51,11 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
         float | None, typer.Option(metavar="VALUE", help="for CI: exit code 1 if nodes are lost before this value, with any --arm")
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="print only the result, as JSON; everything else goes to standard error")] = False,
+    context: ContextName = None,
+    kubeconfig: Kubeconfig = None,
+    images_from: ImagesFrom = "",
+    pull_secret: PullSecret = None,
+    yes: Yes = False,
 ) -> None:
     """Find how long Kafka may be away until nodes are lost.
 
@@ -53,25 +63,28 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
     earlier ones leave the most doubt. Writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
     search.
     """
-    plan = Sweep(experiment, tuple(changes or ()), (varied,), 0, world, tuple(arms or ()))
+    visit = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
+    place = visit.context.server if visit else world
+    plan = Sweep(experiment, tuple(changes or ()), (varied,), 0, place, tuple(arms or ()))
     question = searching.Question.of(plan, read(experiment))
     if at_least is not None and not question.axis.has(at_least):
         raise Refused(f"see if nodes survive {question.field}={at_least:g}", f"it is not within --vary {varied}", "choose a wider range")
     chosen = {arm: question.base(arm) for arm in question.arms}
     name = next(iter(chosen.values())).name
-    folder = out or Path("runs") / (f"edge-{name}" if world == "kind" else f"edge-{name}-sim")
+    where = re.sub(r"\W+", "-", f"-{context}") if visit else "-sim" * (world == "sim")
+    folder = out or Path("runs") / f"edge-{name}{where}"
     console = terminal(on_stderr=as_json)
 
     def write(by_arm: searching.Searches) -> None:
         searches = list(by_arm.values())
         write_whole(folder / "edge.html", edge_page.render_page(name, plan.changes, searches, simulated=world == "sim"))
-        write_whole(folder / "edge.json", json.dumps(edge_page.as_json(name, world, searches), indent=1, ensure_ascii=False) + "\n")
-        write_whole(folder / "junit.xml", edge_page.as_junit(name, world, searches, at_least))
+        write_whole(folder / "edge.json", json.dumps(edge_page.as_json(name, place, searches), indent=1, ensure_ascii=False) + "\n")
+        write_whole(folder / "junit.xml", edge_page.as_junit(name, place, searches, at_least))
 
     for variant in chosen.values():
-        refuse_unsupported(variant, world)
-    keep(plan, chosen, folder)
-    search = searching.simulate if world == "sim" else searching.on_containers
+        refuse_unsupported(variant, world, of_a_team=visit is not None)
+    keep(replace(plan, varied=(question.field,)), chosen, folder)  # another range may continue it
+    search = partial(searching.on_existing, visit) if visit else searching.simulate if world == "sim" else searching.on_containers
     by_arm = search(question, folder, console, write)
     for result in by_arm.values():
         console.line(f"{result.arm}: {edge_page.sentence(result)}" if result.arm else edge_page.sentence(result))

@@ -102,6 +102,22 @@ def pull_command(registry: Registry = "") -> None:
     auto.ensure(shown, "pull", registry)
 
 
+@images.command("push", epilog=examples("lab images push registry.example/team", exits=GIVEN_UP, see=("lab up", "lab run")))
+def push_command(
+    registry: Annotated[str, typer.Argument(metavar="REGISTRY", help="HOST[:PORT][/PATH]; log in first with docker login")],
+) -> None:
+    """Push the images for a cluster that the lab did not make.
+
+    Gets missing images first. Also pushes those that were built on request. Later commands with --context use this registry, and push an
+    image again when it has changed.
+    """
+    from lab.runs.visit import push_images  # noqa: PLC0415  # it needs the clients of a cluster
+
+    shown = terminal()
+    push_images(shown, registry)
+    shown.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
+
+
 @images.command("list", epilog=examples("lab images list", see=("lab images ensure",)))
 def list_command() -> None:
     """List all images, with their state and origin."""

@@ -10,6 +10,7 @@ import typer
 
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
+from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, changes_there, visit_of
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import JUDGED, command
 from lab.cli.output import path_option
@@ -45,6 +46,7 @@ World = Annotated[
     "lab run cascade --dry-run",
     "lab run cascade --world sim --repeat 10",
     "lab run cascade --json > result.json",
+    "lab run cascade --context staging",
     exits=f"{JUDGED}, 4 aborted or interrupted, 5 not healed",
     see=("lab experiments", "lab watch", "lab why", "lab sweep", "lab heal"),
 )
@@ -65,30 +67,35 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     as_json: Annotated[
         bool, typer.Option("--json", help="print only the result, one line of JSON per run; everything else goes to standard error")
     ] = False,
+    context: ContextName = None,
+    kubeconfig: Kubeconfig = None,
+    images_from: ImagesFrom = "",
+    pull_secret: PullSecret = None,
+    yes: Yes = False,
 ) -> None:
     """Run an experiment, judge it, and write its report.
 
     Uses the lab's cluster, and starts it if needed. Phases: steady state, faults, flood, recovery. A terminal shows the run live (keys:
     `lab watch --help`). The run's folder has experiment.json, history.jsonl, the users' requests, verdict.json and report.html. Ctrl-C
     heals all faults, then stops.
-    `--world sim` simulates the run without containers.
+    `--world sim` simulates the run without containers. With `--context` the lab checks that cluster, shows its plan, runs there, and
+    leaves again, unless `lab up` has put it there.
     """
-    chosen = load_experiment(experiment, [*(changes or []), *([f"seed={seed}"] if seed is not None else [])])
+    visit = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
+    changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
+    chosen = load_experiment(experiment, changes_there(experiment, changes) if visit else changes)
     _refuse_options(world, repeat, dry_run=dry_run)
-    refuse_unsupported(chosen, world)
+    refuse_unsupported(chosen, world, of_a_team=visit is not None)
     console = terminal(on_stderr=as_json)
     if dry_run:
-        from lab.runs.plan import lines  # noqa: PLC0415  # it needs the clients of the cluster, which a simulated run does not
-
-        for line in lines(chosen):
-            console.line(line)
+        worlds.rehearse(chosen, console, visit)
         return
     if repeat > 1:
         from lab.runs.simulated import run_seeds  # noqa: PLC0415  # it takes seconds to load
 
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
-        done = worlds.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console)
+        done = worlds.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, visit)
         verdicts = {done.folder: done.verdict}
         judging.print_summary(done, console)
     for folder, verdict in verdicts.items() if as_json else ():
@@ -134,4 +141,4 @@ def _refuse_options(world: str, repeat: int, *, dry_run: bool) -> None:
     if world == "sim" and dry_run:
         raise Refused("do a dry run of a simulated run", "it executes no commands", "remove --dry-run or --world sim")
     if world == "kind" and repeat > 1:
-        raise Refused("repeat a run on containers", "--repeat only works with --world sim", "lab run NAME --world sim --repeat 10")
+        raise Refused("repeat a run on containers", "--repeat only works with --world sim", "add --world sim")

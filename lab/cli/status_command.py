@@ -5,6 +5,7 @@ from typing import Annotated
 
 import typer
 
+from lab.cli.context_options import ContextName, Kubeconfig, context_of
 from lab.cli.help import command
 from lab.clusters.kind import engine, leftovers
 from lab.clusters.kind.cluster import open_all
@@ -13,13 +14,20 @@ from lab.live.console import terminal
 from lab.runner.lock import is_held
 
 
-@command("lab status", "lab status --json", see=("lab heal", "lab down"))
-def status(as_json: Annotated[bool, typer.Option("--json", help="print JSON")] = False) -> None:
+@command("lab status", "lab status --json", "lab status --context staging", see=("lab heal", "lab down"))
+def status(
+    as_json: Annotated[bool, typer.Option("--json", help="print JSON")] = False, context: ContextName = None, kubeconfig: Kubeconfig = None
+) -> None:
     """Show what the lab has on this machine.
 
-    Lists clusters, active faults and leftovers of earlier runs. Changes nothing.
+    Lists clusters, active faults and leftovers of earlier runs. Changes nothing. With `--context`: on that cluster.
     """
-    present = leftovers.status(open_all() if engine.find() else [], is_held(paths.LOCK))
+    if there := context_of(context, kubeconfig):
+        from lab.runs import visit  # noqa: PLC0415  # it takes a second to load
+
+        present = visit.status(there, terminal(on_stderr=as_json))
+    else:
+        present = leftovers.status(open_all() if engine.find() else [], is_held(paths.LOCK))
     console = terminal()
     if as_json:
         console.rich.print_json(data=asdict(present))

@@ -56,15 +56,20 @@ def watch(
         if speed is not None:
             said = watching.replay(folder, console.rich, SystemClock(), speed)
         else:
-            said = watching.follow(folder, console.rich, SystemClock(), lambda: running(paths.LOCK) == folder.absolute())
+            said = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in _active())
     except KeyboardInterrupt:
         said = f"no longer watching {folder}"
     console.line(said)
 
 
+def _active() -> list[Path]:
+    """The folders of the active runs, on this machine's cluster and on others."""
+    return list(filter(None, map(running, (paths.LOCK, *paths.contexts().glob(f"*/{paths.LOCK.name}")))))
+
+
 def _newest() -> Path:
     """The active run, otherwise the latest in this folder."""
-    now = running(paths.LOCK)
+    now = next(iter(_active()), None)
     if now is not None and find_stored(now / HISTORY_FILE):
         return now
     for folder in reversed(list(folders_with(HISTORY_FILE, completion.RUNS))):

@@ -202,13 +202,13 @@ class Nodes:
         self.ask("forget_counters")
 
     def claim(self) -> None:
-        """Take the lab of this container engine for this process, until it ends.
+        """Take the lab on these nodes for this process, until it ends.
 
         Raises:
             Refused: a process on another machine or in another container has it.
         """
         if holder := self.ask("claim", who=f"process {os.getpid()} on {platform.node()}"):
-            raise Refused("use the lab of this container engine", f"{holder} is using it", "wait until it ends, or stop it with Ctrl-C")
+            raise Refused("use this lab", f"{holder} is using it", "wait until it ends, or stop it with Ctrl-C")
 
     def noting(self, orders: list[dict[str, Any]]) -> "Nodes":
         """The same nodes, whose orders are only added to this list."""

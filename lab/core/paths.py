@@ -30,6 +30,11 @@ def cache() -> Path:
     return given(chosen) if chosen else given(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "cascade-lab"
 
 
+def contexts() -> Path:
+    """Has a state folder for each cluster of a team on which the lab is."""
+    return cache() / "contexts"
+
+
 INSTALLED = Path(__file__).resolve().parents[1] / "project"
 """Exists only in an installed package (pyproject.toml)."""
 

@@ -38,7 +38,7 @@ Link = Annotated[int, AfterValidator(_existing_link)]
 class Workload(Strict):
     """Pods and user traffic. `requests_per_s` and `flood_lines_per_s` are totals over all pods."""
 
-    pods: int = Field(50, ge=1, le=110, description="workload pods on all app nodes together; cascade has 25, for 2 cores")
+    pods: int = Field(50, ge=1, le=5000, description="workload pods on all app nodes together; more than 110 only with --context")
     agents_per_pod: int = Field(
         1,
         ge=1,

@@ -20,6 +20,7 @@ class ChurnPods(Fault):
     target = "workload"
     title = "Pods scaled up and down"
     agents_lost = "Pods were scaled up and down"
+    only_on_kind = "it acts as the cluster's administrator"
     pods_low: int = Field(ge=0, le=110, description="number of pods after scaling down")
     pods_high: int = Field(ge=1, le=110, description="number of pods after scaling up, and after the heal; must be workload.pods")
     half_period_s: Period = Field(15, description="seconds between scaling up and down; chosen: pods start within 10 s")

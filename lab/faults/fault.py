@@ -25,6 +25,8 @@ class Act(Strict, ABC):
     """How charts call the time in which it is active."""
     agents_lost: ClassVar[str] = ""
     """How it takes agents from the gossip pool, as a clause; empty if it does not. After it the pool's recovery is measured."""
+    only_on_kind: ClassVar[str] = ""
+    """Why it is refused on a cluster that the lab did not make, as a clause; empty if it works there."""
 
     inject_at_s: Seconds = 0
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s, and for a fault within the outage phase")

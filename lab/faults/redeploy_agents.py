@@ -14,6 +14,7 @@ class RedeployAgents(Remedy):
     remedy: Literal["redeploy-agents"]
     target = "agents"
     title = "Agents redeployed"
+    only_on_kind = "it reads the kubelet's files"
     key: Literal["new", "unchanged"] = Field(
         "new",
         description="new: a key that the old agents do not have, which is the fix; unchanged: only redeploy, which is the control arm",

@@ -7,12 +7,11 @@ applied by the same field manager, so fields that the next arm does not set are 
 import hashlib
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, Literal
 
-from lab.adapters import shell
 from lab.adapters.kube import NAMESPACE, NAMESPACES, Kube
 from lab.core import paths
 from lab.experiments.consul import DEFAULT_VERSION, LIMITS_CONNECTIONS, Encryption
@@ -23,8 +22,8 @@ from lab.platform.gossip_key import gossip_file, gossip_key
 
 ANNOTATION = "cascade-lab/arm"
 MADE_FROM = "cascade-lab/manifests"
-NOT_OF_AN_ARM = ("coredns-patch.yaml", "neighbour")
-"""Parts of manifests/ that are only applied by `lab up`, or by runs with a neighbour."""
+NOT_OF_AN_ARM = ("coredns-patch.yaml", "existing", "neighbour")
+"""Parts of manifests/ that are only applied by `lab up`, on a team's cluster, or by runs with a neighbour."""
 UNFINISHED = "unfinished"
 """Annotation during a change. No arm has this name, so an interrupted change is repeated."""
 SECRET, SECRET_FILE = "gossip", "gossip.json"
@@ -32,8 +31,6 @@ SECRET, SECRET_FILE = "gossip", "gossip.json"
 GOSSIP_MS = {"GOSSIP_INTERVAL": 200, "PROBE_INTERVAL": 1000, "PROBE_TIMEOUT": 500}
 """Defaults of the variables in manifests/factors/slow-gossip. Source: hashicorp/memberlist config.go, DefaultLANConfig."""
 FOLDER = paths.STATE / "arm"
-APPLY_ALLOWED_S = 60.0
-"""Chosen: kubectl takes 1 to 2 s for all objects on an idle machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,8 +140,8 @@ def note(kube: Kube, words: str) -> None:
     kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {ANNOTATION: words or None}}})
 
 
-def apply(arm: Arm, kube: Kube) -> None:
-    """Apply this arm with 0 workload pods. The caller restarts the pods of stateful sets.
+def apply(arm: Arm, kube: Kube, objects: Callable[[Arm], None]) -> None:
+    """Apply this arm with 0 workload pods; `objects` gives its manifests to the cluster. The caller restarts the pods of stateful sets.
 
     Raises:
         LabError: kubectl failed; the message has its output.
@@ -153,18 +150,17 @@ def apply(arm: Arm, kube: Kube) -> None:
     if arm.encryption:  # before the servers, so that all of them start with the same key
         key = None if arm.encryption == "off" else gossip_key(1)
         kube.fill_secret(SECRET, {SECRET_FILE: gossip_file(key, verify=arm.encryption != "on-without-verify")})
-    folder = write(arm, pods=0)
-    kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(paths.KUBECONFIG)]
-    shell.run([*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(folder)], timeout_s=APPLY_ALLOWED_S)
+    objects(arm)
     note(kube, arm.annotation)
 
 
-def write(arm: Arm, pods: int) -> Path:
-    """Write the arm as a folder for `kubectl apply -k`, with this number of workload pods."""
-    FOLDER.mkdir(parents=True, exist_ok=True)
-    text = json.dumps(kustomization(arm, paths.project() / "manifests", FOLDER, pods), indent=1)
-    (FOLDER / "kustomization.yaml").write_text(text, encoding="utf-8")  # JSON is YAML
-    return FOLDER
+def write(arm: Arm, pods: int, folder: Path | None = None) -> Path:
+    """Write the arm for `kubectl apply -k`, with this number of workload pods; by default into `FOLDER`."""
+    folder = folder or FOLDER
+    folder.mkdir(parents=True, exist_ok=True)
+    text = json.dumps(kustomization(arm, paths.project() / "manifests", folder, pods), indent=1)
+    (folder / "kustomization.yaml").write_text(text, encoding="utf-8")  # JSON is YAML
+    return folder
 
 
 def kustomization(arm: Arm, manifests: Path, folder: Path, pods: int = 0) -> dict[str, Any]:

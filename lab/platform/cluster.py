@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from lab.adapters.balancer import Balancer
+from lab.adapters import shell
+from lab.adapters.balancer import CANARY, Balancer
 from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube
@@ -15,17 +16,19 @@ from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.core.files import write_whole
 from lab.core.nodes import CAP_PERIOD_S, PODS, Nodes, in_parallel
-from lab.core.paths import STATE, VAULT_KEYS
+from lab.core.paths import STATE, VAULT_KEYS, cache
 from lab.core.progress import Progress
 from lab.experiments.vault import Storage
-from lab.platform import vault
+from lab.platform import arms, vault
 from lab.platform.caps import CPU_WEIGHTS, KUBELET, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
 
 __all__ = ["Cluster", "PlatformCluster"]
 
 Role = Literal["control-plane", "core", "app"]
-PRISTINE = STATE / "pristine"
+APPLY_ALLOWED_S = 60.0
+"""Chosen: kubectl takes 1 to 2 s for all objects on an idle machine."""
+PRISTINE = "pristine"
 """File with the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
 WEIGHED_WITHIN_S = 30.0
 """Chosen: systemd answers within a second, on a busy node much later."""
@@ -40,7 +43,12 @@ class PlatformCluster(Cluster, ABC):
         roles: role of each node, by name, in a fixed order.
         nodes: the way to its nodes.
         clock: for all durations.
+
+    Attributes:
+        state: folder of what the lab keeps about it on this machine.
     """
+
+    state = STATE
 
     def __init__(self, name: str, kubeconfig: Path, roles: Mapping[str, Role], nodes: Nodes, clock: Clock) -> None:
         self.name = name
@@ -67,6 +75,19 @@ class PlatformCluster(Cluster, ABC):
     def with_role(self, *roles: str) -> list[str]:
         """The nodes with one of these roles."""
         return [name for name, role in self.roles.items() if role in roles]
+
+    def canary(self) -> tuple[str, int]:
+        """Address and port of the service behind every canary, as the balancer reaches it."""
+        return CANARY
+
+    def apply(self, arm: arms.Arm) -> None:
+        """Give it the manifests of an arm, with 0 workload pods.
+
+        Raises:
+            LabError: it does not take them; the message has its answer.
+        """
+        kubectl = [str(cache() / "bin" / "kubectl"), "--kubeconfig", str(self.kubeconfig)]
+        shell.run([*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(arms.write(arm, pods=0))], timeout_s=APPLY_ALLOWED_S)
 
     def kube(self) -> Kube:
         """Open its API; the caller closes it."""
@@ -151,19 +172,20 @@ class PlatformCluster(Cluster, ABC):
 
     def open_vault(self, progress: Progress, storage: Storage) -> None:
         """Initialise Vault and unseal all instances of this storage. Idempotent; see `lab.platform.vault`."""
-        vault.ensure(progress, self.clock, vault.instances(storage), VAULT_KEYS)
+        vault.ensure(progress, self.clock, vault.instances(storage), self.state / VAULT_KEYS.name)
 
     def pristine_pods(self) -> int | None:
         """Number of pods if no run has used the cluster, otherwise None."""
-        return int(PRISTINE.read_text(encoding="ascii")) if PRISTINE.exists() else None
+        file = self.state / PRISTINE
+        return int(file.read_text(encoding="ascii")) if file.exists() else None
 
     def keep_pristine(self, pods: int) -> None:
         """Record that no run has used the cluster, with its number of pods."""
-        write_whole(PRISTINE, str(pods))
+        write_whole(self.state / PRISTINE, str(pods))
 
     def touch(self) -> None:
         """Record that a run uses the cluster."""
-        PRISTINE.unlink(missing_ok=True)
+        (self.state / PRISTINE).unlink(missing_ok=True)
 
     def forget_tallies(self) -> None:
         """Delete the counters of earlier pods."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from lab.experiments.experiment import Shape, Workload
+from lab.experiments.experiment import Experiment, Shape, Workload
 from lab.experiments.neighbour import Neighbour
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.experiments.shipper import Shipper
@@ -66,6 +66,18 @@ _NEIGHBOUR = (
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
 )
 _POOLS = {"shared": "the gossip pool of the first cluster and ask its Consul servers", "own": "their own pool, with one Consul server"}
+_OF_A_TEAM = (
+    "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is not used. Kubernetes gives up a node after 40 or 50 s by default; only the lab's pods leave it 10 s later instead of 300 s.",
+    "Not your workload: the lab's {pods} pods with {shipper} shippers, one Kafka broker and Consul {consul}, changed by your components.",
+    "Probes reach Consul, Vault and Kafka through the API server, so their latencies include the way from where `lab` runs. Locust runs in pods.",
+)
+
+
+def on_a_teams_cluster(experiment: Experiment, app_nodes: int) -> list[str]:
+    """The fidelity statement for a cluster that the lab did not make."""
+    workload, consul = experiment.workload, experiment.consul.version
+    own = [sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul) for sentence in _OF_A_TEAM]
+    return [*own, *fidelity(consul, workload, experiment.vault.storage)[len(_FIDELITY) :]]
 
 
 def fidelity(

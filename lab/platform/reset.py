@@ -13,7 +13,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, labelled
 from lab.core.agents import member, pod_of
-from lab.core.errors import Aborted, LabError, Unavailable
+from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
 from lab.platform import arms
@@ -54,7 +54,7 @@ class StaleGossipMembers(Aborted):
     """The pool remembers failed members for 72 hours and departed ones for 24 hours, so waiting does not help."""
 
 
-class PlatformNotReady(Aborted):
+class PlatformNotReady(TimedOut):
     """The restarted Kafka, Consul, Vault or balancer does not become ready; restarting again is faster than waiting."""
 
 
@@ -168,7 +168,7 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
 
 def unready_nodes(kube: Kube) -> str:
     """Names of the nodes that are not Ready, or ""."""
-    return ", ".join(node["metadata"]["name"] for node in kube.nodes() if not _is_ready(node))
+    return ", ".join(node["metadata"]["name"] for node in kube.nodes() if not is_ready(node))
 
 
 def _strangers(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tuple[str, list[str]]:
@@ -253,7 +253,7 @@ def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Arm) 
     until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
     with progress.step(f"Applying the arm {arm.annotation or 'with the default manifests'}"):
         settle(kube)
-        arms.apply(arm, kube)
+        arms.apply(arm, kube, cluster.apply)
 
 
 def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
@@ -261,11 +261,11 @@ def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
     for name, number in wanted.items():
         new = [pod for pod in kube.pods(labelled(name)) if uid_of(pod) not in old]
         if (ready := sum(map(pod_ready, new))) != number:
-            missing.append(f"{ready} of {number} {name} ready{_held_up(new)}")
+            missing.append(f"{ready} of {number} {name} ready{held_up(new)}")
     return ", ".join(missing)
 
 
-def _held_up(pods: Sequence[Object]) -> str:
+def held_up(pods: Sequence[Object]) -> str:
     """Kubernetes' reasons why containers of these pods are not running, such as CrashLoopBackOff."""
     states = [container["state"] for pod in pods for container in pod["status"].get("containerStatuses", [])]
     reasons = {state["waiting"].get("reason", "waiting") for state in states if "waiting" in state}
@@ -275,7 +275,7 @@ def _held_up(pods: Sequence[Object]) -> str:
 def _missing_pods(kube: Kube, pods: int) -> str:
     existing = kube.pods(labelled("app"))
     ready = sum(pod_ready(pod) for pod in existing)
-    return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist"
+    return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{held_up(existing)}"
 
 
 def _missing_agents(cluster: PlatformCluster, agents: int) -> str:
@@ -302,8 +302,9 @@ def uid_of(pod: Object) -> str:
 
 def pod_ready(pod: Object) -> bool:
     """Is the pod Ready and not being deleted?"""
-    return "deletionTimestamp" not in pod["metadata"] and _is_ready(pod)
+    return "deletionTimestamp" not in pod["metadata"] and is_ready(pod)
 
 
-def _is_ready(item: Object) -> bool:
+def is_ready(item: Object) -> bool:
+    """Does the pod or node have the condition Ready?"""
     return any((entry["type"], entry["status"]) == ("Ready", "True") for entry in item.get("status", {}).get("conditions", []))

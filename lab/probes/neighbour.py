@@ -65,12 +65,13 @@ class NeighbourHandles:
         # Keeps asking the same agent of the neighbour, as the programs on its node do.
         self.members = MemberWatch(Consul(agents_port, timeout_s=5.0), living)
         self.ready = NodeWatch(kube.nodes_source())
-        self.leases = LeaseWatch(kube.leases_source())
+        self.leases = [LeaseWatch(source) for source in kube.leases_sources()]
 
 
 def neighbour_watches(handles: NeighbourHandles) -> list[Watch]:
     """Watch a neighbour's nodes, their leases, and the gossip pool as one of its agents sees it."""
-    return [NeighbourWatch(watch, handles.mark) for watch in (handles.ready, handles.leases, handles.members)]
+    watches: list[Watch] = [handles.ready, *handles.leases, handles.members]
+    return [NeighbourWatch(watch, handles.mark) for watch in watches]
 
 
 def neighbour_probes(handles: NeighbourHandles) -> list[Probe]:

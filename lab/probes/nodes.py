@@ -141,15 +141,16 @@ class LeaseWatch(Reflector):
             self._renewed[item["metadata"]["name"]] = datetime.fromisoformat(renewed).astimezone(UTC)
 
 
-def node_health(nodes: NodeWatch, leases: LeaseWatch, clock: Clock) -> Probe:
+def node_health(nodes: NodeWatch, leases: Sequence[LeaseWatch], clock: Clock) -> Probe:
     """The number of nodes that are not Ready, and the age of each lease by the nodes' `clock`. Interval chosen: leases are renewed every 2 s."""
 
     def sample() -> list[Reading]:
-        now, nodes_problem, leases_problem = clock.utc(), nodes.problem, leases.problem
+        now, nodes_problem = clock.utc(), nodes.problem
         not_ready = sum(ready != "True" for ready in nodes.ready().values())
         gaps = [
-            Reading("lease_gap_s", node, None if leases_problem else round((now - renewed).total_seconds(), 3), leases_problem)
-            for node, renewed in sorted(leases.renewed().items())
+            Reading("lease_gap_s", node, None if problem else round((now - renewed).total_seconds(), 3), problem)
+            for watch, problem in [(watch, watch.problem) for watch in leases]
+            for node, renewed in sorted(watch.renewed().items())
         ]
         return [Reading("nodes_not_ready", "cluster", None if nodes_problem else not_ready, nodes_problem), *gaps]
 

@@ -53,6 +53,7 @@ class Handles:
         storage: where Vault keeps its data, which says how many instances it has.
         runtime: what runs the containers of the app nodes.
         living: names of the agents whose processes run.
+        canary: where the balancer reaches the canaries.
     """
 
     clock: Clock
@@ -66,17 +67,18 @@ class Handles:
     storage: Storage = DEFAULT_STORAGE
     runtime: NodeRuntime = CONTAINERD
     living: Callable[[], set[str]] = set
+    canary: tuple[str, int] = balancer.CANARY
 
     def __post_init__(self) -> None:
         self.pods = PodWatch(self.kube.pods_source())
         self.ready = NodeWatch(self.kube.nodes_source())
-        self.leases = LeaseWatch(self.kube.leases_source())
+        self.leases = [LeaseWatch(source) for source in self.kube.leases_sources()]
         self.members = MemberWatch(Consul(SERVERS_PORT, timeout_s=5.0), self.living)
 
 
 def standard_watches(handles: Handles) -> list[Watch]:
     """The watches of a run. Start them before the probes, which read their caches."""
-    return [handles.pods, handles.ready, handles.leases, EventWatch(handles.kube.events_source(), handles.clock), handles.members]
+    return [handles.pods, handles.ready, *handles.leases, EventWatch(handles.kube.events_source(), handles.clock), handles.members]
 
 
 def standard_probes(handles: Handles) -> list[Probe]:
@@ -106,7 +108,7 @@ def standard_probes(handles: Handles) -> list[Probe]:
         VaultLogins([Vault(number, timeout_s=10.0) for number in range(len(vaults))], handles.deployer, clock),
         balancer_answers(balancer.Balancer(timeout_s=10.0), clock),
         balancer_config(front, catalog, clock),
-        DeployProbe(vaults, handles.deployer, catalog, front, balancer.CANARY, clock),
+        DeployProbe(vaults, handles.deployer, catalog, front, handles.canary, clock),
         CpuProbe(handles.all_nodes, nodes.cpu, clock),
         runtime_latency(handles.app_nodes, partial(_runtime_s, handles)),
         *_runtime_probes(handles),

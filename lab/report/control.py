@@ -60,7 +60,8 @@ def control_of(folder: Path, history: History) -> Control | None:
 def _is_control(opening: Mapping[str, Any], run: Mapping[str, Any]) -> bool:
     own, other = run["experiment"], opening["experiment"]
     same = all(_alike(own.get(name), other.get(name)) for name in SAME)
-    return same and not other["faults"] and not other["remedies"] and opening.get("world") == run.get("world")
+    places = [(fields.get("world"), (fields.get("host") or {}).get("server")) for fields in (opening, run)]
+    return same and not other["faults"] and not other["remedies"] and places[0] == places[1]
 
 
 def _alike(own: Any, other: Any) -> bool:

@@ -50,6 +50,7 @@ NODE_TONES = ("n1", "n2", "n3", "n4", "n5", "n6")
 
 BOUNDS = {"lease_gap_s": (LEASE_S, "lease duration"), "kubelet_list_age_s": (180.0, "not Ready")}
 """Limits of the kubelet, by series."""
+BOUNDS_OF_A_TEAM = {"lease_gap_s": (40.0, "default lease duration")}
 
 
 WAITED = "Log scale. Requests without an answer are shown at their time-out."
@@ -130,7 +131,8 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
     ]
     note = f"{note} Timed-out calls are shown at their time-out.".strip() if is_latency else note
     lines.sort(key=lambda line: (line.tone != "grey", line.label))
-    return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=BOUNDS.get(series))
+    bounds = BOUNDS_OF_A_TEAM if "server" in (history.header.get("host") or {}) else BOUNDS
+    return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=bounds.get(series))
 
 
 def _within_nodes(history: History, cores: dict[str, list[Sample]]) -> dict[str, list[Sample]]:
@@ -159,11 +161,17 @@ def _logs(history: History) -> list[Panel]:
 
 def _nodes(history: History) -> list[Panel]:
     charts = (
-        ("cpu", "CPU of the nodes", "cores", "node_cpu_cores", "The numbered workers run the app; worker runs Kafka, Consul and Vault."),
+        ("cpu", "CPU of the nodes", "cores", "node_cpu_cores", "The core node (on kind: worker) runs Kafka, Consul and Vault."),
         ("services", "CPU of kubelet, runtime and system services", "cores", "system_services_cpu_cores", _services_note(history)),
         ("loggers", "CPU of the loggers", "cores", "sidecar_cpu_cores", "Sum of all pods on a node."),
         ("throttled", "Throttled", "share", "node_throttled_ratio", "Share of scheduler periods in which the node was CPU-throttled."),
-        ("lease", "Lease gap", "s", "lease_gap_s", "Time since the kubelet last renewed its lease; normally 2 s."),
+        (
+            "lease",
+            "Lease gap",
+            "s",
+            "lease_gap_s",
+            "Time since the kubelet last renewed its lease; normally up to a quarter of its duration.",
+        ),
         ("cri", "Container runtime's answer", "ms", "cri_latency_ms"),
         ("status", "State of a stopping container", "ms", "container_status_ms", "Time until the runtime reported it."),
         ("listed", "Kubelet's last list of containers", "s", "kubelet_list_age_s", "Time since it started; normally 1 s."),

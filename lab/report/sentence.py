@@ -83,10 +83,20 @@ def what_became_of_the_neighbour(neighbour: NeighbourVerdict) -> str:
 
 
 def also(verdict: Verdict) -> list[str]:
-    """Further sentences, on the pool after kills and on a second cluster."""
+    """Further sentences, on the margin of a team's nodes, on the pool after kills and on a second cluster."""
     evidence = verdict.evidence
     pool = [] if evidence.pool is None else [what_the_pool_did(evidence.pool)]
-    return [*pool, *([] if evidence.neighbour is None else [what_became_of_the_neighbour(evidence.neighbour)])]
+    return [*_margin(verdict), *pool, *([] if evidence.neighbour is None else [what_became_of_the_neighbour(evidence.neighbour)])]
+
+
+def _margin(verdict: Verdict) -> list[str]:
+    starved = verdict.link(2)
+    if not (margin := starved.evidence.get("margin")):
+        return []
+    kept, at_rest = margin["kept_cores"], margin["at_rest_cores"]
+    cpu = f"kubelet and runtime of {margin['node']} keep {kept:.2g} cores, {kept / at_rest:.1f} times what they use at rest"
+    lease = f"The longest lease gap was {starved.peak or 0:.0f} s; by default a node is lost after 40 to 50 s"
+    return [f"The margin: when pods want all CPU, {cpu}. {lease}."]
 
 
 def _short(reason: str) -> str:

@@ -24,7 +24,7 @@ class WatchdogSpec:
     """What a watchdog needs.
 
     Args:
-        cluster: `module:function` that opens the cluster without arguments.
+        cluster: `module:function` that opens the cluster, given `arguments`.
         ledger: path of the ledger.
         state: folder for `watchdog.jsonl`.
     """
@@ -32,6 +32,7 @@ class WatchdogSpec:
     cluster: str
     ledger: Path
     state: Path
+    arguments: tuple[str, ...] = ()
 
 
 class Watchdog:
@@ -48,7 +49,9 @@ class Watchdog:
         if self._process is None or self._process.code is not None:
             self.end()
             spec, self._ready = self._spec, False
-            self._process = Leashed([sys.executable, "-m", "lab.runner.watchdog", spec.cluster, str(spec.ledger), str(spec.state)])
+            self._process = Leashed(
+                [sys.executable, "-m", "lab.runner.watchdog", spec.cluster, str(spec.ledger), str(spec.state), *spec.arguments]
+            )
         return self._process
 
     def ensure(self) -> None:

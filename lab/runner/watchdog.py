@@ -12,6 +12,7 @@ import signal
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from select import select
 from typing import Any
@@ -89,12 +90,12 @@ class Healer:
         return 0 if healed else 1
 
 
-def main(cluster: str, ledger: str, state: str) -> int:
+def main(cluster: str, ledger: str, state: str, *arguments: str) -> int:
     """Import what healing needs, print `ready`, and watch. The arguments are those of `WatchdogSpec`."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     try:
-        open_cluster = pkgutil.resolve_name(cluster)
+        open_cluster = partial(pkgutil.resolve_name(cluster), *arguments)
     except (ImportError, AttributeError, ValueError) as error:
         note(Path(state), "cannot start", why=f"{type(error).__name__}: {error}")
         return 2

@@ -33,6 +33,7 @@ from lab.images.table import by_part
 from lab.platform import calibrate as calibration
 from lab.platform import caps, components, fidelity, neighbour, reset
 from lab.platform.arms import Arm
+from lab.platform.cluster import PlatformCluster
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.platform.settle import until
 from lab.platform.shipped import tallies
@@ -204,7 +205,7 @@ class LabWorld:
             raise
 
 
-def handles(experiment: Experiment, cluster: KindCluster, kube: Kube) -> Handles:
+def handles(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> Handles:
     """What the standard probes of this experiment share."""
     workload = experiment.workload
     living, _ = by_pool(cluster.nodes.consul_agents, experiment.neighbour)
@@ -214,12 +215,13 @@ def handles(experiment: Experiment, cluster: KindCluster, kube: Kube) -> Handles
         cluster.nodes,
         list(cluster.roles),
         cluster.app_nodes,
-        deployer=_deployer(),
+        deployer=_deployer(cluster),
         logging=workload.logging,
         shipper=workload.shipper,
         storage=experiment.vault.storage,
         runtime=_runtime_of(experiment),
         living=living,
+        canary=cluster.canary(),
     )
 
 
@@ -329,9 +331,9 @@ def _load(workload: Workload, folder: Path, cluster: KindCluster) -> Load:
     return Load(LoadSettings.of(workload, folder, cluster.clock.now_s()))
 
 
-def _deployer() -> Deployer | None:
+def _deployer(cluster: PlatformCluster) -> Deployer | None:
     """Credentials of the deployer, if it was set up."""
-    keys = VaultKeys.recall(paths.VAULT_KEYS)
+    keys = VaultKeys.recall(cluster.state / paths.VAULT_KEYS.name)
     return keys.deployer if keys else None
 
 

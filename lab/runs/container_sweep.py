@@ -3,7 +3,8 @@
 import itertools
 import json
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
@@ -21,6 +22,9 @@ from lab.report.sweep_table import as_csv, markdown
 from lab.runner.interrupts import Interrupted
 from lab.runs import compose, on_containers
 from lab.runs.sweep import CSV_FILE, PAGE_FILE, TABLE_FILE, Planned, Sweep, Variant, order, results
+
+Start = Callable[[Experiment, Path, str, LabConsole], object]
+"""Makes a run, given its folder and the command that repeats it."""
 
 
 def sweep(out: Path, plan: Sweep, chosen: Mapping[Variant, Experiment], repeat: int, console: LabConsole) -> None:
@@ -53,8 +57,8 @@ def sweep(out: Path, plan: Sweep, chosen: Mapping[Variant, Experiment], repeat: 
         raise Aborted("finish the sweep", f"{failed} of {len(waiting)} runs failed", "run the same command again to retry them")
 
 
-def run(plan: Sweep, planned: Planned, experiment: Experiment, out: Path, console: LabConsole) -> None:
-    """Run one of the planned runs in its folder; what is left there of an incomplete one is put aside.
+def run(plan: Sweep, planned: Planned, experiment: Experiment, out: Path, console: LabConsole, start: Start | None = None) -> None:
+    """Run one of the planned runs in its folder, by default on this machine's cluster; what is left there of an incomplete one is put aside.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -64,7 +68,7 @@ def run(plan: Sweep, planned: Planned, experiment: Experiment, out: Path, consol
         names = (out / f"broken-{number}-{folder.name}" for number in itertools.count(1))
         folder.rename(next(name for name in names if not name.exists()))
     words = [setting for text in (*plan.changes, *planned.cell.settings) for setting in ("--set", text)]
-    on_containers.run(experiment, folder, shlex.join(["lab", "run", plan.experiment, *words]), console, in_sweep=True)
+    (start or partial(on_containers.run, in_sweep=True))(experiment, folder, shlex.join(["lab", "run", plan.experiment, *words]), console)
 
 
 def _write_tables(out: Path, plan: Sweep, rounds: Sequence[Planned], cells: Sequence[Variant]) -> None:

@@ -1,12 +1,14 @@
 """Searches how far a setting can go before nodes are lost: each run is where the earlier ones leave the most doubt.
 
-Which run comes next follows from the results of the earlier ones, so an interrupted search continues from the stored runs.
+Which run comes next follows from the results of the earlier ones, so an interrupted search continues from the stored runs, also with
+another range.
 """
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from lab.adapters.clock import SystemClock
@@ -17,11 +19,16 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import Written, load_experiment, location
 from lab.live.console import LabConsole
 from lab.report.edge_page import LOST, STAYS_DOWN, Search, Tried
+from lab.runner.folder import EXPERIMENT_FILE
 from lab.runner.timeline import end_s
 from lab.runs.sweep import Planned, Sweep, Variant, cells
 from lab.runs.worlds import refuse_unsupported
 
-PREPARING_S = 180.0
+if TYPE_CHECKING:
+    from lab.runs.container_sweep import Start
+    from lab.runs.visit import Visit
+
+PREPARING_S = 120.0
 """Chosen: what a run on containers takes besides its phases."""
 HINTS = "simulated"
 """Folder of the simulated runs that show a search on containers where to begin."""
@@ -180,23 +187,48 @@ def on_containers(question: Question, out: Path, console: LabConsole, show: Call
         LabError: a run was refused, aborted or not healed; the same command continues.
     """
     from lab.platform import calibrate  # noqa: PLC0415  # a simulated search needs no clients for containers
-    from lab.runs import compose, container_sweep  # noqa: PLC0415
-
-    def run(planned: Planned, experiment: Experiment) -> Tried:
-        folder = out / planned.folder
-        if (verdict := container_sweep.judged(folder)) is None:
-            console.line(f"run {planned.round}: {planned.cell.title}")
-            container_sweep.run(question.plan, planned, experiment, out, console)
-            verdict = container_sweep.judged(folder)
-        if verdict is None:
-            raise Aborted("finish the search", f"{folder} has no complete verdict", "run the same command again to retry")
-        return Tried(_value(experiment, question.field), verdict, f"{quote(planned.folder)}/report.html")
+    from lab.runs import compose  # noqa: PLC0415
 
     console.line(_takes(question))
     if not any(out.glob("01*/verdict.json")):  # later, all runs need the same CPU caps
         calibrate.forget_stale(SystemClock().utc())
         compose.build_ahead(console, map(question.base, question.arms))
-    return search(question, (LOST,), _hints(question, out, console), run, show)
+    return search(question, (LOST,), _hints(question, out, console), partial(_stored_or_run, question, out, console, None), show)
+
+
+def on_existing(visit: "Visit", question: Question, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
+    """As `on_containers`, on a team's cluster. The simulator does not know its nodes, so the search begins in the middle of the range.
+
+    Raises:
+        LabError: as for `on_containers`; or the field is one of `shape`, which has no effect there.
+    """
+    from lab.runs import on_existing as existing  # noqa: PLC0415  # as above
+    from lab.runs.visit import visiting  # noqa: PLC0415
+
+    if location(question.field)[0] == "shape":
+        raise Refused(f"vary {question.field} on your cluster", "the lab does not change its nodes", "--vary outage_s=30..600")
+    harshest = [question.experiment(question.run(arm, 1, question.axis.harmful)) for arm in question.arms]
+    console.line(_takes(question))
+    with visiting(visit, harshest, console, RUNS_MAX) as cluster:
+        return search(question, (LOST,), {}, partial(_stored_or_run, question, out, console, partial(existing.run, cluster)), show)
+
+
+def _stored_or_run(
+    question: Question, out: Path, console: LabConsole, start: "Start | None", planned: Planned, experiment: Experiment
+) -> Tried:
+    from lab.runs import container_sweep  # noqa: PLC0415  # as above
+
+    for folder in out.glob(f"{planned.round:02d}-*"):  # another range, or another fit of the simulator, may have chosen another value
+        if verdict := container_sweep.judged(folder):
+            value = _value(Experiment.model_validate_json((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), question.field)
+            if folder.name == question.run(Variant((), planned.cell.arm.rpartition(" ")[0]), planned.round, value).folder:
+                return Tried(value, verdict, f"{quote(folder.name)}/report.html")
+    folder = out / planned.folder
+    console.line(f"run {planned.round}: {planned.cell.title}")
+    container_sweep.run(question.plan, planned, experiment, out, console, start)
+    if (verdict := container_sweep.judged(folder)) is None:
+        raise Aborted("finish the search", f"{folder} has no complete verdict", "run the same command again to retry")
+    return Tried(_value(experiment, question.field), verdict, f"{quote(planned.folder)}/report.html")
 
 
 def _takes(question: Question) -> str:

@@ -14,7 +14,7 @@ from lab.live.view import live_view
 from lab.runner.folder import choose_folder
 from lab.runner.guard import Watchdog, WatchdogSpec
 from lab.runner.lock import run_lock
-from lab.runner.run import Parts, Request, run_experiment
+from lab.runner.run import Parts, Request, RunOutcome, run_experiment
 from lab.runs import compose, judging, provenance, this_machine
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.LEDGER, paths.STATE)
@@ -48,6 +48,15 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     finally:
         if experiment.neighbour.pods:
             _dismiss_neighbours(console)
+    return judged(outcome, console)
+
+
+def judged(outcome: RunOutcome, console: LabConsole) -> judging.Judged:
+    """Judge a run that has ended, and write its report.
+
+    Raises:
+        LabError: it was aborted or not healed.
+    """
     if outcome.error is not None:
         _report_incomplete(console, outcome.folder)
         raise outcome.error

@@ -1,11 +1,12 @@
 """The worlds in which an experiment can run: containers or the simulator. Checks what each of them supports."""
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
+from lab.adapters.clock import SystemClock
 from lab.core.errors import Refused
 from lab.core.paths import in_project
 from lab.core.series import NOT_SIMULATED, statistic_of
@@ -15,16 +16,22 @@ from lab.experiments.runtime import DEFAULT_RUNTIME
 from lab.experiments.shipper import DEFAULT_SHIPPER
 from lab.experiments.vault import DEFAULT_STORAGE
 from lab.live.console import LabConsole
+from lab.runner.folder import choose_folder
 from lab.runs.judging import Judged
 from lab.sim.chain.plan import Scenario
 
+if TYPE_CHECKING:
+    from lab.runs.visit import Visit
+
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """The names that kustomize accepts."""
+PODS_MAX = 110
+"""When all other nodes are lost, one takes them all. Source: the kubelet's default of maxPods."""
 COMPILING_TAKES = "about half a minute"
 """Before the first simulation. Measured: 23 s on an idle virtual machine."""
 
 
-def run(experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole) -> Judged:
+def run(experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole, visit: "Visit | None" = None) -> Judged:
     """Run the experiment in a world that supports it, judge it and write the report.
 
     Args:
@@ -33,6 +40,7 @@ def run(experiment: Experiment, world: str, out: Path | None, command: str, cons
         out: folder of the run; None for `runs/UTC-name`.
         command: the command that repeats it, for the history.
         console: shows the progress.
+        visit: a team's cluster to use instead of this machine's.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -42,13 +50,34 @@ def run(experiment: Experiment, world: str, out: Path | None, command: str, cons
         from lab.runs import simulated  # noqa: PLC0415
 
         return simulated.run(experiment, out, console)
-    from lab.runs import on_containers  # noqa: PLC0415
+    from lab.runs import on_containers, on_existing  # noqa: PLC0415
+    from lab.runs.visit import visiting  # noqa: PLC0415
 
-    return on_containers.run(experiment, out, command, console)
+    if visit is None:
+        return on_containers.run(experiment, out, command, console)
+    choose_folder(experiment.name, out, Path("runs"), SystemClock())  # fail now, not after minutes
+    with visiting(visit, [experiment], console) as cluster:
+        return on_existing.run(cluster, experiment, out, command, console)
 
 
-def refuse_unsupported(chosen: Experiment, world: str) -> None:
-    """Check that there is such a world, and that it supports the experiment.
+def rehearse(experiment: Experiment, console: LabConsole, visit: "Visit | None" = None) -> None:
+    """Print what a run on containers would do.
+
+    Raises:
+        Refused: it could not begin.
+    """
+    from lab.runs import plan  # noqa: PLC0415  # as in `run`
+    from lab.runs import visit as visits  # noqa: PLC0415
+
+    if visit:
+        visits.rehearse(visit, [experiment], console)
+        return
+    for line in plan.lines(experiment):
+        console.line(line)
+
+
+def refuse_unsupported(chosen: Experiment, world: str, *, of_a_team: bool = False) -> None:
+    """Check that there is such a world, and that it supports the experiment; `of_a_team` for a cluster that the lab did not make.
 
     Raises:
         Refused: it does not.
@@ -56,7 +85,12 @@ def refuse_unsupported(chosen: Experiment, world: str) -> None:
     if world not in ("kind", "sim"):
         allowed = '"kind" (containers on this machine) or "sim" (the simulator)'
         raise Refused(f"run {chosen.name}", f"world is {world!r}; allowed: {allowed}", 'world="sim"')
-    (_refuse_to_simulate if world == "sim" else _refuse_on_containers)(chosen)
+    if of_a_team and world == "sim":
+        raise Refused("simulate a run on your cluster", "the simulator has only the lab's own nodes", "remove --context or --world sim")
+    if chosen.workload.pods > PODS_MAX and not of_a_team:
+        why = f"workload.pods is {chosen.workload.pods}; allowed on five nodes: 1 to {PODS_MAX}"
+        raise Refused(f"run {chosen.name}", why, "on a larger cluster: --context NAME; in the simulator: --set agents=N")
+    (_refuse_to_simulate if world == "sim" else _refuse_on_a_teams_cluster if of_a_team else _refuse_on_containers)(chosen)
 
 
 def _refuse_to_simulate(chosen: Experiment) -> None:
@@ -82,8 +116,25 @@ def _refuse_to_simulate(chosen: Experiment) -> None:
         knows = "the simulator only supports the default Consul, shipper, storage of Vault and container runtime, one agent per pod, one cluster, no remedies, and no components but a CPU limit on the logging sidecars"
         raise Refused(f"simulate {', '.join(real)}", knows, "run the same command without --world sim")
     if limit := next((limit for limit in chosen.limits if statistic_of(limit.series)[0] in NOT_SIMULATED), None):
-        raise Refused(f"simulate the limit {limit.name}", f"the simulator has no {limit.series}", "remove the limit, or lab run NAME")
+        raise Refused(f"simulate the limit {limit.name}", f"the simulator has no {limit.series}", "remove the limit, or --world sim")
     Scenario(chosen)  # refuses faults without a model
+
+
+def _refuse_on_a_teams_cluster(chosen: Experiment) -> None:
+    """Check that a cluster that the lab did not make supports the experiment.
+
+    Raises:
+        Refused: it needs nodes that the lab may change.
+    """
+    _refuse_on_containers(chosen)
+    needs = {
+        **{act.name: act.only_on_kind for act in chosen.acts},
+        "neighbour.pods": "it makes a second cluster" * bool(chosen.neighbour.pods),
+        "consul.encryption": "its keys are kept for this machine's lab" * (chosen.consul.encryption != "off"),
+        "shape.runtime": "it replaces the nodes" * (chosen.shape.runtime != DEFAULT_RUNTIME),
+    }
+    if reasons := [f"{name}: {why}" for name, why in needs.items() if why]:
+        raise Refused(f"run {chosen.name} on a cluster that the lab did not make", "; ".join(reasons), "run it without --context")
 
 
 def _refuse_on_containers(chosen: Experiment) -> None:
@@ -96,7 +147,7 @@ def _refuse_on_containers(chosen: Experiment) -> None:
         raise Refused(
             f"run {chosen.agents} agents on containers",
             "`agents` only works in the simulator",
-            "lab run NAME --world sim, or --set workload.pods=50",
+            "add --world sim, or use --set workload.pods=50",
         )
     for component in chosen.components:
         _kustomization(component)

@@ -158,7 +158,9 @@ LIMITS = (
 def limits(agents: int) -> tuple[str, ...]:
     """LIMITS, and whether the largest pool was not simulated member by member."""
     members = SERVERS + agents
-    thinned = f"In the pool of {members:,} members one in {times_of(members)} is simulated, and represents the others (docs/reference/large.md)."
+    thinned = (
+        f"In the pool of {members:,} members one in {times_of(members)} is simulated, and represents the others (docs/reference/large.md)."
+    )
     return LIMITS if is_exact(members) else (*LIMITS, thinned)
 
 

@@ -7,6 +7,7 @@ from lab.checkers.nodes_not_ready import named
 from lab.checkers.result import SteadyRange
 from lab.core.words import GAP
 from lab.experiments.links import FILES
+from lab.report.sentence import also
 from tests import histories
 from tests.histories import APP_NODES, END, FLOOD, OUTAGE, RECOVERY, Shape, baseline, between, cascade, constant, contained, platform
 
@@ -191,7 +192,7 @@ def test_the_cpu_that_kubelet_and_runtime_got_is_told_as_a_share_of_their_use_at
     story = contained()
     lost, other = APP_NODES[:2]
     story.series("system_services_cpu_cores", lost, between(94, 114, constant(0.01), constant(0.04)), 2)
-    story.series("system_services_cpu_cores", other, between(120, 130, constant(0.02), constant(0.04)), 2)
+    story.series("system_services_cpu_cores", other, between(120, 126, constant(0.02), constant(0.04)), 2)
     story.series("system_services_cpu_cores", histories.NODES[0], constant(0.01), 2)
     found = story.link(2)
     assert found.evidence["system_services_share"] == {lost: 0.25, other: 0.75}
@@ -207,8 +208,18 @@ def test_of_very_many_nodes_a_sentence_names_the_first():
     assert named([f"n{number}" for number in range(4064)]).endswith("n8, n9, and 4,054 more")
 
 
-@pytest.mark.parametrize(("period_s", "steady_ms", "later_ms", "status"), [(0.1, 2, 400, "fired"), (0.5, 2, 400, "quiet"), (0.5, 380, 2500, "fired")])
+@pytest.mark.parametrize(
+    ("period_s", "steady_ms", "later_ms", "status"), [(0.1, 2, 400, "fired"), (0.5, 2, 400, "quiet"), (0.5, 380, 2500, "fired")]
+)
 def test_the_standstill_of_a_capped_node_neither_fires_link_6_nor_hides_it(period_s, steady_ms, later_ms, status):
     story = platform().asking(shape={"cap_multiple": 1.25, "cap_period_s": period_s})
     story.during("agent_read_ms", "agents", (100, 130), later_ms, steady_ms, every_s=0.5)
     assert story.verdict().link(6).status == status
+
+
+def test_on_a_teams_cluster_the_margin_is_that_of_the_tightest_node():
+    left = {NODE: {"cores": 16, "kept_cores": 2.2}, "busy": {"cores": 16, "kept_cores": 2.2}}
+    story = platform().opened(settings={"cpu_left": left})
+    story.series("system_services_cpu_cores", NODE, constant(0.1), 2).series("system_services_cpu_cores", "busy", constant(0.4), 2)
+    assert "of busy keep 2.2 cores, 5.5 times what they use at rest" in also(story.verdict())[0]
+    assert also(platform().verdict()) == []

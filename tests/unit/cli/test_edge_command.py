@@ -44,6 +44,7 @@ class Platform:
         out.mkdir(parents=True)
         if len(self.commands) == self.fails_at:
             raise Aborted("finish the run", "a node is gone", "run it again")
+        (out / "experiment.json").write_text(experiment.model_dump_json(), encoding="utf-8")
         (out / "verdict.json").write_text(found.to_json(), encoding="utf-8")
 
 
@@ -88,7 +89,18 @@ def test_the_same_command_goes_on_where_a_run_failed_and_repeats_none(platform: 
     assert len(tried) == runs + 1
     assert lab("edge", "cascade", "--out", "here").code == 0
     assert len(platform.tried["kind"]) == runs + 1
-    assert lab("edge", "cascade", "--vary", "outage_s=20..200", "--out", "here").code == 2  # another search
+    assert lab("edge", "cascade", "--vary", "workload.lines_per_request=20..200", "--out", "here").code == 2  # another search
+
+
+def test_a_wider_range_keeps_the_runs_of_each_variant(platform: Platform, lab: Lab) -> None:
+    arms = ("--arm", "a", "--arm", "a 1: workload.pods=10", "--out", "here")
+    assert lab("edge", "cascade", "--vary", "outage_s=10..100", *arms).text.count("the most that was tried") == 2
+    before = [arm["runs"] for arm in stored("here")["arms"]]
+    assert lab("edge", "cascade", "--vary", "outage_s=10..400", *arms).code == 0
+    after = stored("here")["arms"]
+    assert [arm["runs"][: len(runs)] for arm, runs in zip(after, before, strict=True)] == before
+    assert sum(len(arm["runs"]) for arm in after) == len(platform.tried["kind"])
+    assert [arm["edges"]["nodes_lost"]["value"] for arm in after] == [pytest.approx(140, rel=0.15), pytest.approx(280, rel=0.15)]
 
 
 @pytest.mark.parametrize(("at_least", "code"), [("90", 0), ("200", 1)])
@@ -112,7 +124,7 @@ def test_a_variant_that_cannot_be_simulated_begins_in_the_middle(platform: Platf
     answer = lab("edge", "cascade", "--arm", "as it is", "--arm", "rsyslog: workload.shipper=rsyslog", "--out", "here")
     assert answer.code == 0, answer.text
     assert "could not simulate workload.shipper" in answer.text
-    assert platform.tried["kind"][:2] == [pytest.approx(120, rel=0.15), pytest.approx(55, rel=0.05)]
+    assert platform.tried["kind"][:2] == [pytest.approx(120, rel=0.15), pytest.approx(39, rel=0.05)]
 
 
 @pytest.mark.parametrize(("simulated_s", "says"), [(1000, "beyond this range. Beginning there saves"), (12, "at 12")])
@@ -121,7 +133,7 @@ def test_the_answer_says_what_the_hint_was_worth(platform, lab, simulated_s, say
     answer = lab("edge", "cascade", "--out", "here")
     assert says in answer.text
     (arm,) = stored("here")["arms"]
-    assert (arm["runs_saved"] > 0) == (simulated_s == 1000)
+    assert (arm["runs_saved"] >= 2) == (simulated_s == 1000)
     assert says in Path("here/edge.html").read_text(encoding="utf-8")
 
 

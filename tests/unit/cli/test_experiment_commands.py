@@ -41,14 +41,14 @@ def test_validate_names_all_that_is_wrong_in_each_file_and_ends_with_2(lab: Lab)
     Path("c.yaml").write_text(good.replace("verdict: deviated", "verdict: broken"))
     answer = lab("experiments", "validate", "a.yaml", "b.yaml", "c.yaml")
     assert answer.code == 2
-    assert "workload.pods is many; allowed: a whole number, 1 to 110" in answer.text
+    assert "workload.pods is many; allowed: a whole number, 1 to 5000" in answer.text
     assert "b.yaml: valid (cascade" in answer.text
     assert "expected.verdict is broken; allowed: held or deviated" in answer.text
 
 
 def test_every_field_is_listed_with_what_is_allowed(lab: Lab) -> None:
     rows = {row["field"]: row for row in json.loads(lab("experiments", "fields", "--json").text)}
-    assert rows["workload.pods"]["allowed"] == "a whole number, 1 to 110"
+    assert rows["workload.pods"]["allowed"] == "a whole number, 1 to 5000"
     assert {"faults.N.loss_ratio", "seed", "expected.links"} <= set(rows)
     text = lab("experiments", "fields").text
     assert {line.split()[0] for line in text.splitlines()} >= set(rows), "no name is cut"

@@ -11,7 +11,7 @@ from tests.command_line import Lab
 REFUSED = {
     "experiments new 'my file.txt'": "lab experiments new 'my file.txt.yaml'",
     "experiments new mine.yaml --from cascad": "did you mean cascade?",
-    "experiments new mine.yaml --set workload.pods=111": "workload.pods is 111; allowed: a whole number, 1 to 110",
+    "experiments new mine.yaml --set workload.pods=5001": "workload.pods is 5001; allowed: a whole number, 1 to 5000",
     "experiments new 2024.yaml": "the name must begin with a letter",
     "experiments new nowhere/mine.yaml": "No such file or directory",
     "experiments show zzz": "one of baseline, cascade",

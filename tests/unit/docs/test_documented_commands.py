@@ -102,7 +102,7 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def rehearsed(line: str) -> str:
     """What is run here for this line; "" if that needs a cluster, minutes, or a program that is not the lab's."""
     words = shlex.split(line)
-    if words[0] != "lab" or "sim" in words:
+    if words[0] != "lab" or "sim" in words or "--context" in words:
         return ""
     if words[1] == "run":
         return line if "--dry-run" in words else re.sub("^lab run", "lab run --dry-run", line)

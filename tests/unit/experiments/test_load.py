@@ -36,7 +36,7 @@ def test_the_cascade_orders_no_flood() -> None:
     ("old", "new", "said"),
     [
         ("pods: 25", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, flood_lines_per_s"),
-        ("pods: 25", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 110"),
+        ("pods: 25", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
         ("pods: 25", "pods:", "workload.pods is empty"),
         ("pods: 25", "pods: true", "workload.pods is true"),
         ("steady_s: 40", "steady_s: .nan", "steady_s is .nan; allowed: a number of seconds, 10 to 3600, or a time such as 90s or 5m"),

@@ -145,7 +145,7 @@ class FakePlatform(PlatformCluster):
 @pytest.fixture
 def cluster(tmp_path, monkeypatch):
     cluster = FakePlatform()
-    monkeypatch.setattr("lab.platform.cluster.PRISTINE", tmp_path / "pristine")
+    cluster.state = tmp_path
     monkeypatch.setattr(arms, "FOLDER", tmp_path / "arm")
     monkeypatch.setattr(gossip_key, "FOLDER", tmp_path / "secrets")
     monkeypatch.setattr(shell, "run", cluster.api.kubectl)

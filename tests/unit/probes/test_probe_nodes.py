@@ -55,7 +55,10 @@ def test_nodes_that_are_not_ready_and_ages_of_leases_each_depend_on_their_own_wa
     nodes = listed(NodeWatch, node("n1"), node("n2", "Unknown"), node("n3", "False"))
     leases = listed(LeaseWatch, node("n1") | {"spec": {"renewTime": JUST_NOW}}, node("n2") | {"spec": {}})
     nodes.problem, leases.problem = problems
-    assert sampled(node_health(nodes, leases, clock)) == {"nodes_not_ready cluster": problems[0] or 2, "lease_gap_s n1": problems[1] or 1.5}
+    assert sampled(node_health(nodes, [leases], clock)) == {
+        "nodes_not_ready cluster": problems[0] or 2,
+        "lease_gap_s n1": problems[1] or 1.5,
+    }
 
 
 def test_runtimes_are_asked_in_turn():

@@ -13,7 +13,7 @@ from lab.probes.neighbour import NeighbourHandles, NeighbourWatch, by_pool, neig
 from lab.probes.table import Handles, standard_probes, standard_watches
 from tests.fakes import FakeCluster, silent
 
-KUBE = SimpleNamespace(pods_source=ignore, nodes_source=ignore, leases_source=ignore, events_source=ignore)
+KUBE = SimpleNamespace(pods_source=ignore, nodes_source=ignore, leases_sources=lambda: [None], events_source=ignore)
 
 
 @pytest.fixture

@@ -1,0 +1,1 @@
+"""A cluster that the lab did not make, known by a context of a kubeconfig."""

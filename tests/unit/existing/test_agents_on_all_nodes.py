@@ -1,0 +1,58 @@
+"""Orders go to the agents that they concern, and come back as one answer."""
+
+from signal import SIGCONT
+
+import pytest
+
+from lab.clusters.existing.agents import Agents
+from lab.core.errors import Unavailable
+from lab.core.nodes import Nodes
+
+NODES = ["core", "one", "two"]
+
+
+def nodes_answering(answers, sent):
+    def ask_each(orders, within_s):
+        sent.update(orders)
+        if isinstance(answers, Exception):
+            raise answers
+        return [answers.get(node) for node in orders]
+
+    return Nodes(Agents(ask_each, "core", NODES), lambda: {node: node for node in NODES})
+
+
+@pytest.mark.parametrize(
+    ("ask", "answers", "joined"),
+    [
+        (lambda nodes: nodes.signal(["one", "two"], "consul", SIGCONT), {"one": 2, "two": 3}, 5),
+        (lambda nodes: nodes.stopped(["core"], "java"), {"core": ["T"]}, True),
+        (lambda nodes: nodes.counters(), {"core": {}, "one": {"a": "eA=="}, "two": {"b": ""}}, {"a": b"x", "b": b""}),
+        (lambda nodes: nodes.used_s("lab-x"), {node: {"running": 1, "used_s": 0.5} for node in NODES}, 1.5),
+        (lambda nodes: nodes.claim(), {"core": ""}, None),
+        (lambda nodes: nodes.dropped_messages("two"), {"two": 7}, 7),
+    ],
+)
+def test_answers_are_joined(ask, answers, joined):
+    sent = {}
+    assert ask(nodes_answering(answers, sent)) == joined
+    assert sent.keys() == answers.keys()
+
+
+def test_each_agent_holds_only_its_own_part_of_an_undo():
+    sent, undo = {}, []
+    nodes = nodes_answering({}, sent)
+    nodes.noting(undo).end("lab-flap")
+    nodes.noting(undo).signal(["core"], "java", SIGCONT)
+    nodes.hold("run/0", undo, 60)
+    assert {node: [step["order"] for step in order["orders"]] for node, order in sent.items()} == {
+        "core": ["end_loop", "send_signal"],
+        "one": ["end_loop"],
+        "two": ["end_loop"],
+    }
+
+
+def test_a_silent_agent_stops_a_fault_from_being_injected_but_not_from_being_closed():
+    nodes = nodes_answering(Unavailable("reach the agent on two", "it is not connected"), {})
+    nodes.release("run/0")
+    with pytest.raises(Unavailable):
+        nodes.hold("run/0", [{"order": "end_loop", "name": "lab-flap"}], 60)
