@@ -1,6 +1,7 @@
 """The command line as a user drives it, for the cluster tests."""
 
 import json
+import shlex
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -8,8 +9,9 @@ from pathlib import Path
 
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
-from lab.core.paths import cache
+from lab.core.paths import cache, project
 from lab.platform.calibrate import KEPT
+from tests.unit.docs.pages import blocks
 
 CALIBRATION = cache() / KEPT
 """Deleted before a run whose verdict counts: the last one may be of another engine or cgroup version."""
@@ -53,6 +55,17 @@ def wait_for(condition, within_s):
 def verdict(run: Path):
     """The run's verdict.json."""
     return dict(json.loads((run / "verdict.json").read_text(encoding="utf-8")))
+
+
+def build_the_tutorials_logger(folder):
+    """The files and the build of docs/your-image.md, word by word."""
+    page = list(blocks(project() / "docs" / "your-image.md"))
+    for block in page:
+        if "/" in block.title:
+            (folder / block.title).parent.mkdir(exist_ok=True)
+            (folder / block.title).write_text("\n".join(block.lines), encoding="utf-8")
+    (build,) = [line for block in page for line in block.commands if line.startswith("docker build")]
+    subprocess.run(shlex.split(build), check=True, cwd=folder)
 
 
 def cascade_happens(tmp_path):

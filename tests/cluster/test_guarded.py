@@ -4,9 +4,7 @@ The key is in a file of its own, used by every agent, and in nothing that a real
 """
 
 import json
-import shlex
 import stat
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -25,9 +23,8 @@ from lab.core.errors import LabError, Unavailable
 from lab.experiments.vault import ACTIVE, INSTANCES
 from lab.platform import arms
 from lab.platform.gossip_key import FOLDER
-from tests.cluster.command import verdict
+from tests.cluster.command import build_the_tutorials_logger, verdict
 from tests.cluster.watched import WatchedRun, watched
-from tests.unit.docs.pages import blocks
 
 pytestmark = pytest.mark.cluster
 
@@ -174,13 +171,7 @@ def test_the_tutorial_brings_an_image_of_the_users_own_into_every_pod(
     """docs/your-image.md word by word, with a shorter run."""
     up()
     monkeypatch.chdir(tmp_path)
-    page = list(blocks(paths.project() / "docs" / "your-image.md"))
-    for block in page:
-        if "/" in block.title:
-            (tmp_path / block.title).parent.mkdir(exist_ok=True)
-            (tmp_path / block.title).write_text("\n".join(block.lines), encoding="utf-8")
-    (build,) = [line for block in page for line in block.commands if line.startswith("docker build")]
-    subprocess.run(shlex.split(build), check=True)
+    build_the_tutorials_logger(tmp_path)
     run = watched("baseline", tmp_path / "run", *SHORT, "components=[plain-logger]")
     logs = dict(verdict(run.folder)["logs"])
     assert run.code in {0, 3}, run.said.decode()  # 3: too short to judge every link

@@ -66,10 +66,7 @@ def serving(progress: Progress, port: int = 0) -> Iterator[str]:
     place = cache() / FOLDER
     place.mkdir(parents=True, exist_ok=True)
     (place / "registry.yml").write_text(CONFIG.format(folder=place / "registry", address=address), encoding="utf-8")
-    if not shell.found("docker-registry"):
-        with progress.step("Installing docker-registry with apt-get"):
-            quiet = {"DEBIAN_FRONTEND": "noninteractive"}
-            shell.run(["apt-get", "install", "--yes", "--no-install-recommends", "docker-registry"], timeout_s=300, env=quiet)
+    install_registry(progress)
     pid = shell.spawn(["docker-registry", "serve", str(place / "registry.yml")], log=place / "registry.log")
     try:
         _await(address)
@@ -78,6 +75,14 @@ def serving(progress: Progress, port: int = 0) -> Iterator[str]:
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
+
+
+def install_registry(progress: Progress) -> None:
+    """Debian's, unless it is there."""
+    if not shell.found("docker-registry"):
+        with progress.step("Installing docker-registry with apt-get"):
+            quiet = {"DEBIAN_FRONTEND": "noninteractive"}
+            shell.run(["apt-get", "install", "--yes", "--no-install-recommends", "docker-registry"], timeout_s=300, env=quiet)
 
 
 def _await(address: str) -> None:

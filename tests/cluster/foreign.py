@@ -1,0 +1,190 @@
+"""A cluster that the lab did not make: kind with another name, default timers and no ports, a registry with a password, and nodes of kwok.
+
+The lab gets its kubeconfig and nothing else. All addresses are in the lab's range, which this machine routes nowhere else.
+"""
+
+import base64
+import contextlib
+import json
+import os
+import signal
+import socket
+from pathlib import Path
+
+from lab.adapters import shell
+from lab.clusters.kind import cluster, engine, host, network
+from lab.core.paths import cache
+from lab.images import golang
+from lab.images.table import by_part
+from lab.platform.caps import cpu_weights
+from tests.cluster.command import docker, wait_for
+from tests.fakes import FakeProgress
+from tests.official.look_alikes import install_registry
+
+NAME = "staging"
+CONTEXT = f"kind-{NAME}"
+CONTROL, CORE, *APPS = NODES = [f"{NAME}-control-plane", f"{NAME}-worker", *(f"{NAME}-worker{number}" for number in (2, 3, 4))]
+SUBNET, GATEWAY, PODS, SERVICES = "198.19.178.0/24", "198.19.178.1", "198.19.64.0/20", "198.19.80.0/20"
+HOST = "127.0.0.1:15999"
+REGISTRY = f"{HOST}/team"
+LOGIN = {"auths": {HOST: {"auth": base64.b64encode(b"team:sesame").decode()}}}
+PASSWORDS = "team:$2b$04$abcdefghijklmnopqrstuuinwY/tkBVrn3xrxQI/TgnMHhkvl85RW\n"
+KWOK = "sigs.k8s.io/kwok@v0.8.0"
+PODS_WEIGHT = 6.24
+"""As on 16 cores with cgroup v2."""
+CORES = {CORE: 0.6, **dict.fromkeys(APPS, 0.3)}
+
+
+class Foreign:
+    """Its files are in `folder`."""
+
+    def __init__(self, folder: Path):
+        self.folder = folder
+        self.kubeconfig = folder / "kubeconfig"
+        self.login = folder / "docker" / "config.json"
+
+    def kubectl(self, *words, stdin=None):
+        if stdin is not None:
+            (self.folder / "stdin").write_text(json.dumps(stdin))
+        argv = [str(golang.binary("kubectl")), "--kubeconfig", str(self.kubeconfig), "--context", CONTEXT, *words]
+        return shell.run(argv, timeout_s=300, stdin=None if stdin is None else self.folder / "stdin")
+
+    def create(self):
+        engine.ensure(FakeProgress())
+        install_registry(FakeProgress())
+        host.prepare(cluster.open_main().nodes.ask)  # lab down undoes it
+        docker("network", "create", "--subnet", SUBNET, "--gateway", GATEWAY, NAME)
+        (self.folder / "kind.json").write_text(json.dumps(_config()))
+        create = [cluster.program(), "create", "cluster", "--config", str(self.folder / "kind.json"), "--kubeconfig", str(self.kubeconfig)]
+        shell.run(create, timeout_s=300, env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": NAME})
+        self._connect()
+        self._serve_images()
+        real = {"spec": {"template": {"spec": {"nodeSelector": {"real": "yes"}}}}}
+        self.kubectl("patch", "daemonset", "kube-proxy", "--namespace=kube-system", "--patch", json.dumps(real))
+        self.kubectl("patch", "deployment", "coredns", "--namespace=kube-system", "--patch-file", str(COREDNS))
+        self.kubectl("wait", "--for=condition=Ready", "--all", "nodes", "--timeout=120s")
+        for made in ("daemonset/kube-proxy", "deployment/coredns"):
+            self.kubectl("rollout", "status", made, "--namespace=kube-system", "--timeout=120s")
+        self._start("kwok", *kwok(), f"--kubeconfig={self.kubeconfig}", *KWOK_OPTIONS)
+
+    def remove(self):
+        for file in self.folder.glob("*.pid"):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(file.read_text()), signal.SIGKILL)
+            file.unlink()
+        shell.attempt(["docker", "rm", "--force", "--volumes", *NODES], timeout_s=120)
+        shell.attempt(["docker", "network", "rm", NAME], timeout_s=60)
+
+    def sell(self):
+        """Give the nodes the CPU and the weights that a cloud sells."""
+        for node, cores in CORES.items():
+            docker("update", f"--cpus={cores}", node)
+        for node in APPS:
+            for group, weight in cpu_weights(PODS_WEIGHT).items():
+                docker("exec", node, "systemctl", "set-property", "--runtime", group.split("/")[-1], f"CPUWeight={weight}")
+
+    def set_aside(self):
+        self.kubectl("label", "node", CORE, "lab.role=core")
+        self.kubectl("label", "node", *APPS, "lab.role=app")
+        self.kubectl("taint", "node", CORE, *APPS, "lab.role:NoSchedule")
+
+    def add_fake_nodes(self, numbers):
+        """Nodes of kwok, which take no pods."""
+        about = {"annotations": {"kwok.x-k8s.io/node": "fake"}, "labels": {"type": "kwok"}}
+        spec = {"taints": [{"key": "kwok.x-k8s.io/node", "effect": "NoSchedule"}]}
+        nodes = [{"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"fake-{n}", **about}, "spec": spec} for n in numbers]
+        self.kubectl("create", "--validate=false", "-f", "-", stdin={"apiVersion": "v1", "kind": "List", "items": nodes})
+        wait_for(lambda: all(" Ready " in line for line in self.kubectl("get", "nodes", "--no-headers").splitlines()), 180)
+
+    def objects(self):
+        """Everything in the cluster but events, without what its controllers keep changing."""
+        kinds = [kind for kind in self.kubectl("api-resources", "--verbs=list,watch", "--output=name").split() if "events" not in kind]
+        found = {}
+        for item in json.loads(self.kubectl("get", ",".join(kinds), "--all-namespaces", "--output=json"))["items"]:
+            about = item["metadata"]
+            about.get("annotations", {}).pop("node.alpha.kubernetes.io/ttl", None)  # follows the number of nodes
+            fields = (about["uid"], about.get("labels"), about.get("annotations"), item.get("data"), item.get("rules"))
+            found[item["kind"], about.get("namespace"), about["name"]] = (*fields, item["kind"] != "Lease" and item.get("spec"))
+        return found
+
+    def as_user(self, name, server=None):
+        """A kubeconfig of a user without rights; its context is `name`."""
+        self.kubectl("create", "serviceaccount", name)
+        config = json.loads(self.kubectl("config", "view", "--raw", "--output=json"))
+        config["users"] = [{"name": name, "user": {"token": self.kubectl("create", "token", name, "--duration=4h").strip()}}]
+        config["contexts"] = [{"name": name, "context": {"cluster": CONTEXT, "user": name}}]
+        config["clusters"][0]["cluster"] |= {"server": server} if server else {}
+        (file := self.folder / f"{name}.kubeconfig").write_text(json.dumps({**config, "current-context": name}))
+        return file
+
+    def _connect(self):
+        addresses = {node: docker("inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", node) for node in NODES}
+        ranges = network.ranges(NODES, PODS)
+        for node in NODES:
+            routes = [f"ip route replace {ranges[other]} via {addresses[other]}" for other in NODES if other != node]
+            script = "; ".join([f"ip route replace unreachable {SERVICES}", *routes, f'mkdir -p /etc/cni/net.d; echo "$0" > {network.CNI}'])
+            docker("exec", node, "sh", "-ec", script, network.conflist(ranges[node]))
+
+    def _serve_images(self):
+        """One registry on loopback for Docker, and one with the same files on the cluster's network for the nodes."""
+        self.login.parent.mkdir(exist_ok=True)
+        self.login.write_text(json.dumps(LOGIN))
+        (self.folder / "passwords").write_text(PASSWORDS)
+        for address in ("127.0.0.1", GATEWAY):
+            config = {
+                "version": 0.1,
+                "log": {"level": "error"},
+                "storage": {"filesystem": {"rootdirectory": str(cache() / "look-alikes" / "team")}},
+                "auth": {"htpasswd": {"realm": NAME, "path": str(self.folder / "passwords")}},
+                "http": {"addr": HOST.replace("127.0.0.1", address)},
+            }
+            (file := self.folder / f"registry-{address}.yml").write_text(json.dumps(config))
+            self._start(file.stem, "docker-registry", "serve", file)
+        wait_for(_registry_listens, 30)
+
+    def _start(self, name, *argv):
+        (self.folder / f"{name}.pid").write_text(str(shell.spawn(list(map(str, argv)), log=self.folder / f"{name}.log")))
+
+
+COREDNS = Path(__file__).parents[2] / "manifests" / "coredns-patch.yaml"
+KWOK_OPTIONS = (
+    "--manage-nodes-with-annotation-selector=kwok.x-k8s.io/node=fake",
+    "--node-lease-duration-seconds=120",  # a renewal every 30 s, which two cores can take a thousand of
+    "--node-ip=198.19.179.1",
+    "--cidr=198.19.180.1/24",
+)
+
+
+def _config():
+    image, (_, port) = by_part("kindest-node").tag, HOST.split(":")
+    return {
+        "kind": "Cluster",
+        "apiVersion": "kind.x-k8s.io/v1alpha4",
+        "name": NAME,
+        "networking": {"podSubnet": PODS, "serviceSubnet": SERVICES, "disableDefaultCNI": True},
+        "kubeadmConfigPatches": [
+            json.dumps({"kind": "KubeletConfiguration", "featureGates": {"KubeletInUserNamespace": True}}),
+            json.dumps({"kind": "ClusterConfiguration", "controllerManager": {"extraArgs": {"allocate-node-cidrs": "false"}}}),
+        ],
+        "containerdConfigPatches": [
+            f'[plugins."io.containerd.grpc.v1.cri".registry.mirrors."{HOST}"]\nendpoint = ["http://{GATEWAY}:{port}"]'
+        ],
+        "nodes": [
+            {"role": "worker" if number else "control-plane", "image": image, "labels": {"real": "yes"}} for number in range(len(NODES))
+        ],
+    }
+
+
+def kwok():
+    """The command, with the rules of kwok's own for nodes that are Ready at once. Compiling it takes two minutes."""
+    program, go = golang.binary("kwok"), str(golang.go())
+    env = {**golang.environment(), "GOBIN": str(program.parent)}
+    if not program.exists():
+        shell.run([go, "install", golang.UNDEBUGGED, "-ldflags=-s -w", KWOK.replace("@", "/cmd/kwok@")], timeout_s=1800, env=env)
+    stages = Path(json.loads(shell.run([go, "mod", "download", "-json", KWOK], timeout_s=600, env=env))["Dir"]) / "kustomize/stage/node"
+    return [program, *(f"--config={file}" for kind in ("fast", "heartbeat-with-lease") for file in (stages / kind).glob("node-*.yaml"))]
+
+
+def _registry_listens():
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", int(HOST.split(":")[1]))) == 0
