@@ -50,6 +50,7 @@ nav:
       - experiments.md
       - remedies.md
       - your-image.md
+      - Your own cluster: your-cluster.md
       - compare.md
       - ci.md
       - simulator.md
