@@ -4,8 +4,10 @@ import ctypes
 import os
 import sys
 
-EVERY = range(41)
-"""All of Linux 5.9 and later: CAP_CHOWN (0) to CAP_CHECKPOINT_RESTORE (40)."""
+NAMES = """CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN
+NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG
+MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE""".split()  # noqa: SIM905
+"""All capabilities of Linux 5.9 and later, by number, without CAP_."""
 _READ_BOUNDING_SET = 23
 """PR_CAPBSET_READ of prctl(2): 1 if this process could pass the capability on, 0 if not, -1 if the kernel does not know it."""
 
@@ -21,4 +23,4 @@ def withheld() -> list[int]:
     """Capabilities that `docker run --privileged` needs, and that this host lacks; none if containers run in a virtual machine."""
     if sys.platform != "linux":
         return []
-    return [number for number in EVERY if ctypes.CDLL(None).prctl(_READ_BOUNDING_SET, number, 0, 0, 0) == 0]
+    return [number for number in range(len(NAMES)) if ctypes.CDLL(None).prctl(_READ_BOUNDING_SET, number, 0, 0, 0) == 0]

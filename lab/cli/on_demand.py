@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from importlib import import_module
 from typing import Any
 
+from typer import BadParameter
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_group
 
@@ -66,6 +67,15 @@ class OnDemand(TyperGroup):
         for title, group in GROUPS.items():
             with formatter.section(title):
                 formatter.write_dl([(f"{name:<{WIDTH}}", sentence) for name, (_, sentence) in group.items()])
+
+    def invoke(self, ctx: Any) -> Any:
+        """Like the base class, with plainer words for a wrong value and a hint for a missing experiment."""
+        try:
+            return super().invoke(ctx)
+        except BadParameter as error:
+            hint = "lab experiments list has their names." if error.param and error.param.name == "experiment" else ""
+            error.message = error.message.removeprefix("Value error, ") or hint
+            raise
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Like the base class, but with all names, so that it can suggest one for a typo."""

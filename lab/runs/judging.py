@@ -80,8 +80,8 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # otherwise the reasons below have it
         yield f"  limit {limit.name}: {limit.status}{why}"
     yield f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {'as expected' if verdict.as_expected else 'NOT as expected'}"
-    for reason in verdict.reasons:
-        yield f"  {reason}"
+    told = {f"link {link.link} ({link.title}) fired: {link.reason}" for link in verdict.links}
+    yield from (f"  {reason}" for reason in verdict.reasons if reason not in told)
     for warning in verdict.warnings:
         yield f"  warning: {warning}"
 
@@ -89,7 +89,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
 def chain(verdict: Verdict) -> Iterator[str]:
     """One line for each link."""
     for link in verdict.links:
-        when = f"fired at {link.fired_at_s:.0f} s" if link.fired_at_s is not None else link.status
+        when = f"fired at {link.fired_at_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
         yield f"  link {link.link:<3}{link.title:<34}{when}"
 
 

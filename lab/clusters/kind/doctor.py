@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from lab.adapters import packages
-from lab.adapters.capabilities import cores, withheld
+from lab.adapters.capabilities import NAMES, cores, withheld
 from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_free
 from lab.adapters.packages import Distribution
@@ -228,7 +228,7 @@ def _capabilities(host: Host) -> Finding:
     return Finding(
         "capabilities",
         "warn",
-        f"the host withholds {len(host.capabilities_withheld)} of the rights that privileged containers ask for",
+        f"the host withholds {', '.join(f'CAP_{NAMES[number]}' for number in host.capabilities_withheld)}, which privileged containers ask for",
         "nothing to do: the lab's engine starts containers without them (scripts/boundcaps)",
     )
 

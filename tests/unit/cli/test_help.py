@@ -54,3 +54,8 @@ def test_every_example_is_understood_by_the_command_line(example: str) -> None:
         path.append(words.pop(0))
     command: Any = ALL[" ".join(path)]
     command.make_context(command.name, words)
+
+
+def test_a_missing_or_wrong_argument_is_told_in_plain_words(lab):
+    assert "lab experiments list has their names" in lab("run").text
+    assert "'--format': 'xml' is not one of" in lab("export", "run", "--format", "xml").text

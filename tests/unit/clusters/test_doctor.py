@@ -60,7 +60,7 @@ def test_a_well_host_has_nothing_to_mend() -> None:
         ({"tools_missing": ("dockerd",), "root": False, "engine": "installed"}, "tools", "missing", "dockerd"),
         ({"cgroup": "v1"}, "cgroups", "ok", "up to 1.34"),
         ({"cgroup": ""}, "cgroups", "ok", "once Docker is running"),
-        ({"capabilities_withheld": (24,)}, "capabilities", "warn", "withholds 1 of the rights"),
+        ({"capabilities_withheld": (24,)}, "capabilities", "warn", "withholds CAP_SYS_RESOURCE,"),
         ({"open_files": 1024}, "open files", "missing", "1024"),
         (
             {"conflicts": ("network cascade-lab", "volume cascade-lab-node-agent", "route 198.18.0.0/15 dev tun0")},
