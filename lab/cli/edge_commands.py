@@ -28,7 +28,7 @@ from lab.runs.worlds import refuse_unsupported
     "lab edge cascade",
     "lab edge cascade --world sim",
     "lab edge cascade --arm 'as it is' --arm 'limit: components=[manifests/mitigations/sidecar-limit]' --out remedies",
-    "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 150 --out lines",
+    "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 100 --out lines",
     "lab edge cascade --vary outage_s=60..900 --context staging",
     exits="0 done, 1 the edge is lower than --at-least, 2 usage or refused, 3 no run has a clear result, 4 failed or interrupted, 5 not healed",
     see=("lab run", "lab sweep", "lab experiments fields"),

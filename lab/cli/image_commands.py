@@ -74,7 +74,7 @@ def build_command(
 ) -> None:
     """Build all images from package registries.
 
-    Continues an interrupted build. Takes about 6 minutes on 2 cores, and 20 where conda-forge does not answer.
+    Continues an interrupted build. Takes about 5 minutes on 2 cores, and 11 where conda-forge does not answer.
     """
     single = any(wanted is not None for wanted in (consul, shipper, vault, runtime))
     if clean and single:

@@ -25,7 +25,7 @@ NICENESS = 10
 @command(
     "lab watch",
     "lab watch runs/20260101T120000Z-cascade --speed 20",
-    "lab watch runs/20260101T120000Z-cascade --at 190",
+    "lab watch runs/20260101T120000Z-cascade --at 240",
     see=("lab run", "lab serve"),
 )
 def watch(

@@ -25,9 +25,8 @@ class Needs:
     minutes: int
 
 
-NEEDS: dict[Way, Needs] = {"pull": Needs(10 * GIB, 8), "build": Needs(12 * GIB, 7), "compile": Needs(17 * GIB, 20)}
-"""Measured: 2.5 GB of images and 4 GB of nodes; and in the cache 1.5 GB to compile Consul and kind, 3.5 GB to build all, or 8 GB with
-Kubernetes. The rest is room for runs."""
+NEEDS: dict[Way, Needs] = {"pull": Needs(10 * GIB, 8), "build": Needs(12 * GIB, 6), "compile": Needs(15 * GIB, 12)}
+"""Measured with a running cluster: 8 GB with pulled images, 10 GiB with built ones, 12 GiB if Kubernetes is compiled. The rest is room for runs."""
 
 DISK_TO_RUN = 5 * GIB
 """Chosen: space for the nodes' file systems and logs, without the images."""
