@@ -69,13 +69,13 @@ def build_the_tutorials_logger(folder):
 
 
 def cascade_happens(tmp_path):
-    """Kafka's return starves the nodes and slows Consul down. Only some runs lose nodes (docs/results.md), so that is not asked for here.
+    """Kafka's return starves the nodes until they are lost, their pods are evicted, and Consul slows down.
 
     A busy machine can leave a run without a verdict, so there is a second try.
     """
     for run in (tmp_path / "run", tmp_path / "again"):
         CALIBRATION.unlink(missing_ok=True)
-        answer = lab("run", "cascade", "--out", str(run), "--set", "expected.links=[0, 1, 2, 6]")
+        answer = lab("run", "cascade", "--out", str(run), "--set", "expected.links=[0, 1, 2, 3, 4, 6]")
         if answer.code == 0:
             break
     assert answer.code == 0, answer.text

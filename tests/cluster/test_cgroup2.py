@@ -1,4 +1,4 @@
-"""The whole chain on cgroup v2, where all other tests run on version 1. With an ordered flood: Kafka's return alone loses no node there."""
+"""The whole chain on cgroup v2, where all other tests run on version 1. With an ordered flood: `cascade` is not measured there."""
 
 import json
 import os
