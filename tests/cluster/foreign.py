@@ -97,7 +97,7 @@ class Foreign:
         wait_for(lambda: all(" Ready " in line for line in self.kubectl("get", "nodes", "--no-headers").splitlines()), 180)
 
     def objects(self):
-        """Everything in the cluster but events, without what its controllers keep changing."""
+        """Everything in the cluster but events and kwok's nodes, without what its controllers keep changing."""
         kinds = [kind for kind in self.kubectl("api-resources", "--verbs=list,watch", "--output=name").split() if "events" not in kind]
         found = {}
         for item in json.loads(self.kubectl("get", ",".join(kinds), "--all-namespaces", "--output=json"))["items"]:
@@ -105,7 +105,7 @@ class Foreign:
             about.get("annotations", {}).pop("node.alpha.kubernetes.io/ttl", None)  # follows the number of nodes
             fields = (about["uid"], about.get("labels"), about.get("annotations"), item.get("data"), item.get("rules"))
             found[item["kind"], about.get("namespace"), about["name"]] = (*fields, item["kind"] != "Lease" and item.get("spec"))
-        return found
+        return {name: fields for name, fields in found.items() if not name[2].startswith("fake-")}
 
     def as_user(self, name, server=None):
         """A kubeconfig of a user without rights; its context is `name`."""
