@@ -55,7 +55,7 @@ class Search:
 
     def edge(self, link: int) -> Edge:
         """The edge from which on the link fires."""
-        return estimate(self.axis, self.outcomes(link), self.hints.get(link))
+        return estimate(self.axis, self.outcomes(link), self.hints.get(link) if link == LOST else None)  # no run tests the other hint
 
     def survives(self, value: float) -> bool | None:
         """Are no nodes lost up to this value? None if no run has a clear result."""
@@ -89,7 +89,7 @@ def sentence(search: Search) -> str:
         case "all":
             survived = f"Your nodes do not even survive {search.named(search.axis.harmless)}, the least that was tried."
         case "edge":
-            survived = f"Your nodes survive {search.named(_about(edge.middle))} ({_likely(edge)})."
+            survived = f"Your nodes survive {search.named(_survived(search, edge))} ({_likely(edge)})."
     return " ".join(part for part in (survived, _beyond(search, edge), _recovery(search)) if part)
 
 
@@ -103,6 +103,13 @@ def hint_sentence(search: Search) -> str:
     return (
         f"The simulator has the edge {where}. Beginning there {'costs' if saved < 0 else 'saves'} {counted(abs(saved), 'run')} (computed)."
     )
+
+
+def _survived(search: Search, edge: Edge) -> float:
+    """The edge, rounded; a step before it if a run right there has lost nodes."""
+    axis, about = search.axis, _about(edge.middle)
+    there = [axis.step(run.value) for run in search.runs if run.fired(LOST) and 0 <= axis.step(about) - axis.step(run.value) < 1]
+    return _about(axis.value(min(there) - 1)) if there else about
 
 
 def _beyond(search: Search, edge: Edge) -> str:

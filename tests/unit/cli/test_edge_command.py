@@ -7,9 +7,12 @@ from typing import Any
 
 import pytest
 
+from lab.checkers.edge import Axis
 from lab.checkers.judge import judge
 from lab.core.errors import Aborted
+from lab.core.words import GAP
 from lab.experiments.experiment import Experiment
+from lab.report.edge_page import Search, Tried, sentence
 from lab.report.sweep_table import Simulated
 from lab.runs import simulated, simulated_sweep
 from tests import histories
@@ -142,3 +145,11 @@ def test_none_up_to_the_end_is_an_answer(platform: Platform, lab: Lab) -> None:
     answer = lab("edge", "cascade", "--world", "sim", "--at-least", "300")
     assert answer.code == 0
     assert "the most that was tried" in answer.text
+
+
+def test_nobody_is_said_to_survive_what_a_run_did_not():
+    runs = (Tried(15.5, LOST), Tried(12, KEPT), Tried(14.2, KEPT))
+    answer = sentence(Search("", "outage_s", Axis(5, 150), runs, {3: 15.5, 10: 31})).replace(GAP, " ")
+    assert "survive Kafka being away for 14 s" in answer
+    assert "With 15.5 s" in answer
+    assert "From 29 s" not in answer
