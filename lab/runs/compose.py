@@ -145,10 +145,7 @@ class LabWorld:
 
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went."""
-        living = {pod["metadata"]["name"] for pod in self._kube.pods(labelled("app"))}
-        if not self._experiment.workload.logging:
-            return asdict(account(tallies(self.cluster.nodes.counters()), {}, living))
-        return asdict(account_arrived(self.cluster.clock, living, self.cluster.nodes.counters))
+        return accounting(self._experiment, self.cluster, self._kube)
 
     def _shared(self) -> Handles:
         if self._handles is None:
@@ -223,6 +220,14 @@ def handles(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> Han
         living=living,
         canary=cluster.canary(),
     )
+
+
+def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> dict[str, Any]:
+    """Count where every log line of a run went."""
+    living = {pod["metadata"]["name"] for pod in kube.pods(labelled("app"))}
+    if not experiment.workload.logging:
+        return asdict(account(tallies(cluster.nodes.counters()), {}, living))
+    return asdict(account_arrived(cluster.clock, living, cluster.nodes.counters))
 
 
 def build_ahead(progress: Progress, wanted: Iterable[Experiment]) -> None:

@@ -3,7 +3,7 @@
 import contextlib
 import platform
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, astuple, replace
+from dataclasses import astuple, replace
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path
@@ -26,14 +26,11 @@ from lab.live.view import live_view
 from lab.platform import calibrate, fidelity, reset
 from lab.platform.arms import Arm
 from lab.platform.settle import until
-from lab.platform.shipped import tallies
 from lab.probes.table import Handles, standard_probes, standard_watches
 from lab.runner.guard import Watchdog, WatchdogSpec
 from lab.runner.run import Parts, Request, run_experiment
 from lab.runs import compose, judging, on_containers, provenance
 from lab.workload import in_pods
-from lab.workload.accounting import account
-from lab.workload.delivered import account_arrived
 from lab.workload.locust import LoadSettings
 
 LEFT_OUT = ("container_list", "lab_cpu")
@@ -116,10 +113,7 @@ class ExistingWorld:
 
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went."""
-        living = {pod["metadata"]["name"] for pod in self._kube.pods(labelled("app"))}
-        if not self._experiment.workload.logging:
-            return asdict(account(tallies(self.cluster.nodes.counters()), {}, living))
-        return asdict(account_arrived(self.cluster.clock, living, self.cluster.nodes.counters))
+        return compose.accounting(self._experiment, self.cluster, self._kube)
 
     def close(self) -> None:
         """Delete the workload if this run has started one: it may keep nodes down, and clouds replace those after some minutes."""
