@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
+from typing import Any
 from urllib.parse import quote
 
 from lab.adapters.clock import SystemClock
@@ -84,7 +85,7 @@ def _write_tables(out: Path, plan: Sweep, rounds: Sequence[Planned], cells: Sequ
 
 def _describe_caps(folders: Sequence[Path]) -> str:
     """A sentence on the CPU caps of the app nodes, which can change between rounds."""
-    caps = sorted({cap for folder in folders if (cap := _cap_cores(folder)) is not None})
+    caps = sorted({found["caps"]["app_cap_cores"] for found in map(_settings, folders) if found})
     if not caps:
         return ""
     if len(caps) == 1:
@@ -92,15 +93,21 @@ def _describe_caps(folders: Sequence[Path]) -> str:
     return f"\nApp nodes had {caps[0]:g} to {caps[-1]:g} cores, depending on the run.\n"
 
 
-def _cap_cores(folder: Path) -> float | None:
+def keep_caps_of(folder: Path) -> None:
+    """Give the next runs of its workload the CPU caps of this run, whatever was measured since."""
+    if measured := _settings(folder).get("calibration"):
+        calibrate.remember(calibrate.Calibration(**measured))
+
+
+def _settings(folder: Path) -> dict[str, Any]:
     """Read from the preparation phase, without reading the complete history."""
     with open_stored(folder / HISTORY_FILE) as lines:
         for event in map(json.loads, lines):
             if event["kind"] == "sample":
-                return None
+                break
             if event.get("phase") == "prepare" and event.get("settings"):
-                return float(event["settings"]["caps"]["app_cap_cores"])
-    return None
+                return dict(event["settings"])
+    return {}
 
 
 def judged(folder: Path) -> Verdict | None:

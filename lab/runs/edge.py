@@ -187,10 +187,13 @@ def on_containers(question: Question, out: Path, console: LabConsole, show: Call
         LabError: a run was refused, aborted or not healed; the same command continues.
     """
     from lab.platform import calibrate  # noqa: PLC0415  # a simulated search needs no clients for containers
-    from lab.runs import compose  # noqa: PLC0415
+    from lab.runs import compose, container_sweep  # noqa: PLC0415
 
     console.line(_takes(question))
-    if not any(out.glob("01*/verdict.json")):  # later, all runs need the same CPU caps
+    stored = sorted(out.glob("[0-9]*/verdict.json"))
+    for verdict in stored:  # all runs of a search need the same CPU caps
+        container_sweep.keep_caps_of(verdict.parent)
+    if not stored:
         calibrate.forget_stale(SystemClock().utc())
         compose.build_ahead(console, map(question.base, question.arms))
     return search(question, (LOST,), _hints(question, out, console), partial(_stored_or_run, question, out, console, None), show)
