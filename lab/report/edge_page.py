@@ -90,7 +90,7 @@ def sentence(search: Search) -> str:
             survived = f"Your nodes do not even survive {search.named(search.axis.harmless)}, the least that was tried."
         case "edge":
             survived = f"Your nodes survive {search.named(_survived(search, edge))} ({_likely(edge)})."
-    return " ".join(part for part in (survived, _beyond(search, edge), _recovery(search)) if part)
+    return " ".join(part for part in (survived, _beyond(search, edge), _strays(search, edge), _recovery(search)) if part)
 
 
 def hint_sentence(search: Search) -> str:
@@ -123,6 +123,15 @@ def _beyond(search: Search, edge: Edge) -> str:
     first = min(links, key=lambda link: link.fired_at_s or 0.0)
     broke = dict.fromkeys(re.split("[,:;]", link.reason)[0] for link in (first, run.verdict.link(LOST)))
     return f"With {search.formatted(run.value)}, {', then '.join(broke)}."
+
+
+def _strays(search: Search, edge: Edge) -> str:
+    """Names the losses within what the nodes are said to survive."""
+    if edge.found == "all":
+        return ""
+    end = search.axis.step(_survived(search, edge) if edge.found == "edge" else search.axis.harmful)
+    within = [lost for value, lost in search.outcomes(LOST) if search.axis.step(value) <= end]
+    return f"That edge is not sharp: {sum(within)} of {counted(len(within), 'run')} up to it lost nodes." if any(within) else ""
 
 
 def _recovery(search: Search) -> str:

@@ -2,6 +2,7 @@
 
 import json
 import xml.etree.ElementTree as ET
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ from lab.checkers.judge import judge
 from lab.core.errors import Aborted
 from lab.core.words import GAP
 from lab.experiments.experiment import Experiment
+from lab.platform import calibrate
 from lab.report.edge_page import Search, Tried, sentence
 from lab.report.sweep_table import Simulated
 from lab.runs import simulated, simulated_sweep
@@ -20,6 +22,7 @@ from tests.command_line import Lab
 
 LOST = judge(histories.cascade().history(), histories.requests())
 KEPT = judge(histories.baseline().history(), histories.requests())
+MEASURED = calibrate.Calibration(25, 10, 0.08, 0.09, 20, "2026-01-01T00:00:00+00:00", lines_per_request=150)
 
 
 class Platform:
@@ -30,6 +33,7 @@ class Platform:
         self.tried: dict[str, list[float]] = {"sim": [], "kind": []}
         self.commands: list[str] = []
         self.fails_at = 0
+        self.calibrations = []
         self.built: list[int] = []
 
     def verdict(self, world: str, experiment: Experiment) -> Any:
@@ -49,6 +53,9 @@ class Platform:
             raise Aborted("finish the run", "a node is gone", "run it again")
         (out / "experiment.json").write_text(experiment.model_dump_json(), encoding="utf-8")
         (out / "verdict.json").write_text(found.to_json(), encoding="utf-8")
+        self.calibrations.append(calibrate.recall(experiment.workload))
+        prepared = {"kind": "phase", "phase": "prepare", "settings": {"calibration": asdict(MEASURED)}}
+        (out / "history.jsonl").write_text(json.dumps(prepared), encoding="utf-8")
 
 
 @pytest.fixture
@@ -93,6 +100,14 @@ def test_the_same_command_goes_on_where_a_run_failed_and_repeats_none(platform: 
     assert lab("edge", "cascade", "--out", "here").code == 0
     assert len(platform.tried["kind"]) == runs + 1
     assert lab("edge", "cascade", "--vary", "workload.lines_per_request=20..200", "--out", "here").code == 2  # another search
+
+
+def test_a_search_goes_on_with_its_own_caps_whatever_was_measured_since(platform, lab):
+    platform.fails_at = 2
+    assert lab("edge", "cascade", "--out", "here").code == Aborted.exit_code
+    calibrate.remember(replace(MEASURED, use_cores=0.2))
+    assert lab("edge", "cascade", "--out", "here").code == 0
+    assert set(platform.calibrations[1:]) == {MEASURED}
 
 
 def test_a_wider_range_keeps_the_runs_of_each_variant(platform: Platform, lab: Lab) -> None:
@@ -153,3 +168,9 @@ def test_nobody_is_said_to_survive_what_a_run_did_not():
     assert "survive Kafka being away for 14 s" in answer
     assert "With 15.5 s" in answer
     assert "From 29 s" not in answer
+    assert "not sharp" not in answer
+
+
+def test_a_loss_before_the_edge_is_named():
+    runs = (Tried(15.5, LOST), Tried(15.5, KEPT), Tried(18.4, KEPT), Tried(22, KEPT), Tried(26, LOST))
+    assert "1 of 4 runs up to it lost nodes" in sentence(Search("", "outage_s", Axis(5, 150), runs, {3: 22})).replace(GAP, " ")
