@@ -80,9 +80,9 @@ test: setup
 	@# Python keeps what it compiles, even if the shell says otherwise: else each process compiles all tests again, which takes 7 s.
 	@PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile -m 'not cluster and not timing and not docs'
 
-## test-cluster: the tests on the real stack (brings the lab up, takes it down)
+## test-cluster: the tests on the real stack (brings the lab up, takes it down; QUICK=1 leaves out the long ones)
 test-cluster: setup
-	@.venv/bin/pytest -v -m cluster --log-level=INFO --durations=12
+	@.venv/bin/pytest -v -m 'cluster$(if $(QUICK), and not long)' --log-level=INFO --durations=12
 
 ## timing: the ratios of times that the lab promises, and the whole comparison of the simulator's pools; wants a quiet machine
 timing: setup

@@ -30,7 +30,7 @@ def engine_pid(before):
     assert machine() == before
 
 
-@pytest.fixture(scope="module", params=[apart.forwarded_ports, apart.container_with_socket])
+@pytest.fixture(scope="module", params=[apart.forwarded_ports, pytest.param(apart.container_with_socket, marks=pytest.mark.long)])
 def caller(request, engine_pid):
     with request.param(engine_pid) as words:
         try:

@@ -177,6 +177,7 @@ def test_nothing_happens_without_consent(foreign, admin):
     assert re.search(r"(?s)pause-broker for 75 s.*not confirmed", refused(foreign, "run", "cascade", *admin))
 
 
+@pytest.mark.long
 def test_a_run_with_the_tutorials_logger_comes_and_leaves_nothing(foreign, admin, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
@@ -237,6 +238,7 @@ def killed_in_the_outage(sam, folder, *, with_agent):
         assert run.poll() is None
         assert not is_healed()
         if with_agent:
+            run.send_signal(signal.SIGSTOP)  # or it starts a new watchdog within half a second
             watchdog = subprocess.run(["pgrep", "-P", str(run.pid), "-f", "lab.runner.watchdog"], capture_output=True, check=True)
             os.kill(int(watchdog.stdout), signal.SIGKILL)
             docker("exec", CORE, "pkill", "-KILL", "-f", "agent[.]daemon")
@@ -257,6 +259,7 @@ def test_after_runner_watchdog_and_agent_were_killed_heal_heals(sam, tmp_path):
     assert is_healed()
 
 
+@pytest.mark.long
 def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(foreign, sam, counting, tmp_path):
     few = measured_baseline(foreign, sam, counting, tmp_path / "few")
     foreign.add_fake_nodes(range(3, 1003))

@@ -72,6 +72,7 @@ def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> No
     assert [name for name in set(containers.image_ids()) - before if not name.startswith(("cascade-lab/", "<none>"))] == []
 
 
+@pytest.mark.long
 def test_a_node_with_a_docker_daemon_is_made_from_the_pulled_one(bare: Path) -> None:
     """The official node has a containerd of its own, and not Debian's package."""
     answer = lab("images", "build", "--runtime", "dockerd", timeout_s=1800)
