@@ -22,7 +22,7 @@ from lab.core.errors import Aborted, LabError, Refused
 from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment, Workload
-from lab.experiments.runtime import NodeRuntime, runtime_for
+from lab.experiments.runtime import CONTAINERD, NodeRuntime, runtime_for
 from lab.experiments.shipper import RSYSLOG
 from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import versions
@@ -91,7 +91,8 @@ class LabWorld:
             if not self._in_sweep:
                 calibration.forget_stale(self.cluster.clock.utc())
             if calibration.recall(experiment.workload) is None and not self._measures():
-                calibrate(self._progress, experiment.workload, self.cluster)
+                runtime = CONTAINERD if self._in_sweep else None  # not the one that the last arm happened to have
+                calibrate(self._progress, experiment.workload, self.cluster, runtime)
 
     def reset(self, pods: int) -> None:
         """See `World.reset`."""
@@ -256,10 +257,12 @@ def _build_parts(progress: Progress, cluster: KindCluster, wanted: Experiment) -
     build_few(progress, parts)
 
 
-def calibrate(progress: Progress, workload: Workload, cluster: KindCluster | None = None) -> calibration.Calibration:
-    """Start the workload without CPU caps, measure, and store the result."""
+def calibrate(
+    progress: Progress, workload: Workload, cluster: KindCluster | None = None, runtime: NodeRuntime | None = None
+) -> calibration.Calibration:
+    """Start the workload without CPU caps, measure, and store the result. Without `runtime` the app nodes keep theirs."""
     cluster = cluster or open_all()[0]
-    fresh_cluster(progress, cluster, workload.pods, Arm.of_workload(workload)).close()
+    fresh_cluster(progress, cluster, workload.pods, Arm.of_workload(workload), runtime).close()
     measured = _measured(progress, cluster, workload, calibration.await_calm(cluster, progress))
     cluster.keep_pristine(workload.pods)
     return measured

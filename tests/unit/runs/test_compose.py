@@ -71,6 +71,16 @@ def test_a_faster_machine_is_measured_again_but_not_by_an_arm_that_takes_less_by
     assert calibrate.recall(WORKLOAD).use_cores == use_cores
 
 
+def test_a_sweep_measures_on_containerd_whichever_arm_comes_first(uses, monkeypatch):
+    runtimes = []
+    monkeypatch.setattr(compose, "fresh_cluster", lambda *call: runtimes.append(call[4].name) or SimpleNamespace(close=lambda: None))
+    calibrate.forget(WORKLOAD)
+    run = world("shape.runtime=dockerd", in_sweep=True)
+    run.cluster.keep_pristine = lambda _: None
+    run.provide()
+    assert runtimes == ["containerd"]
+
+
 class Prepared:
     """A cluster that keeps what it is asked to do."""
 
