@@ -139,6 +139,8 @@ def _recovery(search: Search) -> str:
     recovered = sum(not fired for _, fired in outcomes)
     if not outcomes:
         return ""
+    if 0 < recovered < len(outcomes) and outcomes == search.outcomes(LOST):
+        return "No run that lost nodes recovered by itself."
     edge = search.edge(STAYS_DOWN)
     if edge.found == "edge" and 0 < recovered < len(outcomes):
         return f"From {search.formatted(_about(edge.middle))} ({_likely(edge)}) on, the platform does not recover by itself."

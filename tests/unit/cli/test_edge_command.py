@@ -167,8 +167,15 @@ def test_nobody_is_said_to_survive_what_a_run_did_not():
     answer = sentence(Search("", "outage_s", Axis(5, 150), runs, {3: 15.5, 10: 31})).replace(GAP, " ")
     assert "survive Kafka being away for 14 s" in answer
     assert "With 15.5 s" in answer
-    assert "From 29 s" not in answer
+    assert answer.endswith("No run that lost nodes recovered by itself.")
     assert "not sharp" not in answer
+
+
+def test_the_second_edge_is_named_where_lost_nodes_came_back():
+    back = LOST.model_copy(update={"links": (*LOST.links[:10], KEPT.link(10))})
+    runs = (Tried(12, KEPT), Tried(20, back), Tried(40, back), Tried(60, LOST))
+    answer = sentence(Search("", "outage_s", Axis(5, 150), runs, {})).replace(GAP, " ")
+    assert 40 < float(answer.partition("From ")[2].split()[0]) < 60
 
 
 def test_a_loss_before_the_edge_is_named():
