@@ -59,7 +59,9 @@ class Search:
 
     def survives(self, value: float) -> bool | None:
         """Are no nodes lost up to this value? None if no run has a clear result."""
-        return self.axis.step(value) <= self.axis.step(self.edge(LOST).middle) if self.outcomes(LOST) else None
+        edge = self.edge(LOST)
+        most = _survived(self, edge) if edge.found == "edge" else edge.middle
+        return self.axis.step(value) <= self.axis.step(most) if self.outcomes(LOST) else None
 
     def runs_saved(self) -> int | None:
         """How many runs the simulator's hint saves in a search for this edge, computed without stray results. None without a hint."""

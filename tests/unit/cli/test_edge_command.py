@@ -164,7 +164,9 @@ def test_none_up_to_the_end_is_an_answer(platform: Platform, lab: Lab) -> None:
 
 def test_nobody_is_said_to_survive_what_a_run_did_not():
     runs = (Tried(15.5, LOST), Tried(12, KEPT), Tried(14.2, KEPT))
-    answer = sentence(Search("", "outage_s", Axis(5, 150), runs, {3: 15.5, 10: 31})).replace(GAP, " ")
+    search = Search("", "outage_s", Axis(5, 150), runs, {3: 15.5, 10: 31})
+    assert (search.survives(14), search.survives(15)) == (True, False)
+    answer = sentence(search).replace(GAP, " ")
     assert "survive Kafka being away for 14 s" in answer
     assert "With 15.5 s" in answer
     assert answer.endswith("No run that lost nodes recovered by itself.")
