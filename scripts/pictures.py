@@ -1,4 +1,4 @@
-"""Take the documentation's screenshots of a run's report: `.venv/bin/python scripts/pictures.py runs/example`.
+"""Take the documentation's screenshots of a run, a sweep or a search for edges: `.venv/bin/python scripts/pictures.py runs/example`.
 
 Needs Chromium and the development packages.
 """
@@ -25,6 +25,8 @@ CHARTS = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """The report's charts in each picture of an experiment."""
+PAGES = {"edge.html": ("edge", "main"), "sweep.html": ("remedies", "main > section")}
+"""For the pages of several runs: the picture, and the part at whose end it stops."""
 KEEP = """(names) => {
   const section = document.querySelector("section.zooms");
   for (const part of [...section.children]) {
@@ -36,11 +38,11 @@ KEEP = """(names) => {
 }"""
 
 
-def take_top(page: Page, report: str, picture: Path) -> None:
-    """Take the page from the top to the chain."""
+def take_top(page: Page, report: str, picture: Path, down_to: str = "section.time") -> None:
+    """Take the page from the top to the end of a part, by default the chain."""
     page.goto(report)
     page.wait_for_load_state("networkidle")
-    bottom = _bottom(page, "section.time")
+    bottom = _bottom(page, down_to)
     page.screenshot(path=picture, full_page=True, clip={"x": 0, "y": 0, "width": WIDTH, "height": bottom})
 
 
@@ -55,6 +57,20 @@ def take_charts(page: Page, report: str, folder: Path, pictures: Mapping[str, Se
         page.screenshot(path=folder / f"{name}.png", full_page=True, clip=size)
 
 
+def take_all(page: Page, folder: Path) -> None:
+    """Take the pictures of what is in this folder."""
+    docs = project() / "docs"
+    for name, (picture, down_to) in PAGES.items():
+        if (folder / name).exists():
+            take_top(page, (folder / name).as_uri(), docs / f"{picture}.png", down_to)
+            return
+    experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]
+    report = (folder / "report.html").as_uri()
+    if experiment == "cascade":
+        take_top(page, report, docs / "cascade.png")
+    take_charts(page, report, docs, CHARTS[experiment])
+
+
 def _top(page: Page, place: str) -> float:
     return float(page.locator(place).first.evaluate("part => part.getBoundingClientRect().top + scrollY"))
 
@@ -64,12 +80,7 @@ def _bottom(page: Page, place: str) -> float:
 
 
 if __name__ == "__main__":
-    run = Path(sys.argv[1])
-    experiment = json.loads((run / "verdict.json").read_text(encoding="utf-8"))["experiment"]
     with sync_playwright() as running:
         browser = running.chromium.launch(executable_path=shutil.which("chromium"))
-        page, report = browser.new_page(viewport={"width": WIDTH, "height": 900}), (run / "report.html").resolve().as_uri()
-        if experiment == "cascade":
-            take_top(page, report, project() / "docs" / "cascade.png")
-        take_charts(page, report, project() / "docs", CHARTS[experiment])
+        take_all(browser.new_page(viewport={"width": WIDTH, "height": 900}), Path(sys.argv[1]).resolve())
         browser.close()
