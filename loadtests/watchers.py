@@ -12,6 +12,7 @@ LOAD_LEASH_FD is the file descriptor of a pipe held by the parent; when it close
 import contextlib
 import http.client
 import os
+import resource
 import sys
 import threading
 import time
@@ -19,7 +20,8 @@ import time
 WAIT_S = 300  # Consul's default; shorter ones time out together and slow the servers down at rest
 LATE_S = WAIT_S + WAIT_S / 16 + 20  # the server adds up to a sixteenth of the wait; 20 s more are chosen, for slow servers
 PAUSE_S = 1.0  # chosen: pause after an error
-APART_S = 0.05  # chosen: pause between two starts, so that 450 queries do not load the servers at once
+APART_S = 0.05  # chosen: pause between two starts, so that the queries do not load the servers at once
+SPARE_FILES = 64  # chosen: Python itself has fewer than ten open
 BUFFER = bytearray(64 * 1024)
 """Shared by all threads, because nobody reads the answers."""
 
@@ -50,7 +52,7 @@ def watch(server: str, index: int) -> None:
 def begin(server: str, number: int) -> None:
     """Start all queries, one after the other, from the service's current index.
 
-    From index 0 each would be answered at once, for 3 to 4 ms of the core node's CPU; 450 of them would throttle it before the run starts.
+    From index 0 each would be answered at once, for 3 to 4 ms of the core node's CPU; hundreds of them would throttle it before the run starts.
     """
     index = 0
     with contextlib.suppress(OSError, http.client.HTTPException):
@@ -60,8 +62,21 @@ def begin(server: str, number: int) -> None:
         time.sleep(APART_S)
 
 
+def allow_connections(number: int) -> None:
+    """Raise the limit of open files, which is 256 on macOS. Exits if that is not allowed, because fewer queries are another experiment."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    needed = number + SPARE_FILES
+    if soft == resource.RLIM_INFINITY or soft >= needed:
+        return
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))
+    except ValueError:
+        sys.exit(f"{number} queries need {needed} open files, but only {hard} are allowed: raise `ulimit -Hn`, or lower workload.watches")
+
+
 def main(number: str, server: str) -> None:
     """Run until the parent is gone or a signal arrives."""
+    allow_connections(int(number))
     threading.stack_size(128 * 1024)
     threading.Thread(target=begin, args=(server, int(number)), daemon=True).start()
     os.read(int(os.environ["LOAD_LEASH_FD"]), 1)

@@ -29,7 +29,7 @@ LEASHED = "--leashed"
 LISTENS_WITHIN_S = 30.0
 """Chosen: it starts in under a second, and in several while nodes boot."""
 CONNECTIONS_MAX = 8192
-"""Chosen: `cascade` opens 500. macOS allows a process 256 unless it asks for more."""
+"""Chosen: `cascade` opens 750. macOS allows a process 256 unless it asks for more."""
 
 
 def is_free(port: int, host: str = tunnel.LOOPBACK) -> bool:

@@ -15,7 +15,7 @@ metastable_after_s: 60
 
 workload:
   pods: 25
-  watches: 450
+  watches: 700
   requests_per_s: 10
   lines_per_request: 150
   through: balancer
