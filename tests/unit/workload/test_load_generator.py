@@ -106,6 +106,24 @@ def test_queries_go_on_from_the_last_index_and_from_zero_when_it_goes_back(serve
     assert "".join(server.queries).startswith(indices)
 
 
+def with_open_files(monkeypatch, option):
+    command = locust.watchers_argv
+    limited = ["sh", "-c", f'ulimit {option} 16 && exec "$@"', "sh"]
+    monkeypatch.setattr(locust, "watchers_argv", lambda watches: [*limited, *command(watches)])
+
+
+def test_all_queries_are_open_where_a_program_starts_with_few_open_files(server, start, monkeypatch):
+    with_open_files(monkeypatch, "-Sn")
+    server.later = {"0": "7"}
+    start(watches=30)
+    eventually(lambda: server.queries.count("7") == 30)
+
+
+def test_the_watchers_say_so_if_they_may_not_open_enough_files(start, monkeypatch):
+    with_open_files(monkeypatch, "-n")
+    assert "30 queries need 94 open files, but only 16 are allowed" in eventually(start(watches=30).problem)
+
+
 def test_the_watchers_stay_while_one_profile_follows_another_and_all_end_with_the_load(start):
     others = set(psutil.Process().children())
     load = start(watches=1)
