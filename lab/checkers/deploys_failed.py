@@ -29,7 +29,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     common = {"steady": usual, "peak": peak(failed), "evidence": _evidence(before, later)}
     reached = next((place for place, point in enumerate(failed) if point.value == ROW), None)
     if reached is None:
-        return LINK.result("quiet", f"{steps.total()} of {len(later)} deploys failed, but never {ROW} in a row", **common)
+        some = f"{steps.total()} of {len(later)} deploys failed, but never {ROW} in a row"
+        return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
     reason = f"up to {peak(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
     first_s = failed[reached - ROW + 1].at_s

@@ -98,6 +98,11 @@ def test_no_link_fires(name: str) -> None:
     assert {link.status for link in HARMLESS[name](platform()).verdict().links} == {"quiet"}
 
 
+def test_quiet_deploys_say_whether_any_failed() -> None:
+    assert platform().link(9).reason == "none of 60 deploys failed"
+    assert no_deploys(platform(), (100, 104)).link(9).reason == "1 of 60 deploys failed, but never 2 in a row"
+
+
 @pytest.mark.parametrize(
     ("link", "change", "times_s", "reason"),
     [
