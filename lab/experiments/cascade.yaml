@@ -15,7 +15,7 @@ metastable_after_s: 60
 
 workload:
   pods: 25                # chosen: 2 slow cores can run them with some spare CPU
-  watches: 700            # chosen: harmless in the steady state; with 450, logins at Vault sometimes took only 8 of their 10 s
+  watches: 700            # chosen: harmless in the steady state; with 450, Vault did not always fall
   requests_per_s: 10
   lines_per_request: 150  # chosen: 60 lines a second in each pod; more would raise the caps, which follow the steady use
   through: balancer

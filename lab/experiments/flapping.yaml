@@ -8,7 +8,7 @@ hypothesis_links: [3, 4, 6]   # not the others: the Kafka outage and the flood a
 seed: 20190115
 
 # Load, shape and flood are the same as in cascade, but Kafka is down four times for 15 s instead of once for 40 s.
-# Control arm: lab run baseline --set outage_s=80
+# The flood is ordered, and such a flood does harm without any fault: lab run flood-only
 steady_s: 40
 outage_s: 80
 flood_s: 45

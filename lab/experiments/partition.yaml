@@ -10,7 +10,7 @@ seed: 20190115
 # The published course of the incident: a planned blip became an outage of hours (40 s here, as in cascade), then Kafka was reachable now
 # and then. The broker is running the whole time, but its packets are lost. So the loggers reconnect one by one, over about 10 s, not all at
 # once as after a freeze.
-# Load, shape and flood are the same as in cascade. Control arm: lab run baseline --set outage_s=90
+# The flood is ordered, and such a flood does harm without any fault: lab run flood-only
 steady_s: 40
 outage_s: 90
 flood_s: 45
