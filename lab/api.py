@@ -15,6 +15,7 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
+from lab.backends import dispatch, judging
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
@@ -23,7 +24,6 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.live.console import terminal
-from lab.runs import judging, worlds
 
 __all__ = ["LabError", "LinkResult", "Run", "Series", "Verdict", "judge", "open_run", "run"]
 
@@ -166,7 +166,7 @@ def check(experiment: str | Path, world: str, settings: Mapping[str, Any] | None
         wanted["components"] = [str(folder) for folder in ([components] if isinstance(components, str | Path) else components)]
     changes = [f"{field}={value if isinstance(value, str) else json.dumps(value, default=str)}" for field, value in wanted.items()]
     chosen = load_experiment(str(experiment), changes)
-    worlds.refuse_unsupported(chosen, world)
+    dispatch.refuse_unsupported(chosen, world)
     return Checked(chosen, world, shlex.join(["lab", "run", str(experiment), *(word for change in changes for word in ("--set", change))]))
 
 
@@ -174,7 +174,7 @@ def start(checked: Checked, out: str | Path | None = None) -> Run:
     """Run and judge what `check` has accepted; see `run`."""
     console = terminal(on_stderr=True)
     try:
-        judged = worlds.run(checked.experiment, checked.world, None if out is None else given(out), checked.command, console)
+        judged = dispatch.run(checked.experiment, checked.world, None if out is None else given(out), checked.command, console)
     except LabError as error:
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error

@@ -29,7 +29,7 @@ def cascade_lab(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
         with capture.global_and_fixture_disabled() if capture else nullcontext():
             print(f"\n{text}", flush=True)  # noqa: T201
 
-    from lab.in_tests import Lab  # noqa: PLC0415  # see above
+    from lab.testing import Lab  # noqa: PLC0415  # see above
 
     lab = Lab(keep=pytestconfig.getoption(KEEP), say=say)
     yield lab

@@ -14,7 +14,7 @@ from typing import Any
 import psutil
 
 from lab.adapters.clock import SystemClock
-from lab.agent.orders import Orders
+from lab.agent.commands import Orders
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading

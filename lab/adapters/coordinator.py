@@ -13,10 +13,10 @@ from select import select
 from typing import Any
 
 from lab.adapters import shell
-from lab.adapters.conversation import Conversation, late
+from lab.adapters.child_process import Leashed
 from lab.adapters.kube import NAMESPACE
 from lab.adapters.kubeconfig import Context
-from lab.adapters.leashed import Leashed
+from lab.adapters.rpc_client import Conversation, late
 
 COORDINATOR = "deployment/coordinator"
 GREET_EVERY_S = 2.0

@@ -180,7 +180,7 @@ class Docker:
             return bool(self._agents() or self._volumes())
 
     def counters_folder(self) -> str:
-        """Folder on the engine's machine that app nodes mount, and that the node agent reads (`lab.agent.orders.COUNTERS`)."""
+        """Folder on the engine's machine that app nodes mount, and that the node agent reads (`lab.agent.commands.COUNTERS`)."""
         with _translated(f"look for the volume {AGENT_VOLUME}"):
             return f"{self._api.inspect_volume(AGENT_VOLUME)['Mountpoint']}/tally"
 

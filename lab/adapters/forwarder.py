@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from lab.adapters import own_processes, shell
+from lab.adapters import local_processes, shell
 from lab.adapters.docker import Docker
 from lab.agent import tunnel
 from lab.core import paths
@@ -70,8 +70,8 @@ def await_port(cluster: str, port: int, clock: Clock, log: Path) -> None:
 
 def stop(cluster: str) -> None:
     """End what `start` began. Idempotent."""
-    for pid in own_processes.matching(lambda words: words[1:4] == ["-m", MODULE, cluster]):
-        own_processes.kill(pid)
+    for pid in local_processes.matching(lambda words: words[1:4] == ["-m", MODULE, cluster]):
+        local_processes.kill(pid)
 
 
 async def forward(far_end: Sequence[str], ports: dict[int, int]) -> None:

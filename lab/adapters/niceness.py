@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from lab.adapters.own_processes import started_s
+from lab.adapters.local_processes import started_s
 from lab.core.nodes import Ask
 
 

@@ -18,8 +18,8 @@ from uuid import uuid4
 
 from docker.utils.socket import frames_iter
 
-from lab.adapters.conversation import Conversation, late
 from lab.adapters.docker import Docker
+from lab.adapters.rpc_client import Conversation, late
 from lab.core.errors import Unavailable
 from lab.core.nodes import ANSWERS_WITHIN_S
 

@@ -4,7 +4,7 @@ import json
 import sys
 from typing import Any
 
-from .orders import Orders
+from .commands import Orders
 from .session import Session
 
 

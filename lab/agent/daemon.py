@@ -15,7 +15,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from .orders import Orders
+from .commands import Orders
 from .own_node import OwnNodeOrders
 from .session import Session
 

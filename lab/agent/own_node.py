@@ -13,10 +13,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from . import processes
+from .commands import Orders
 from .failure import Failed
 from .logs import LOGS
 from .nodes import KUBELET, PODS, Node
-from .orders import Orders
 from .processes import PROC
 
 HOST = PROC / "1/root"

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any
 
+from .commands import Orders
 from .failure import Failed
-from .orders import Orders
 
 AT_ONCE = 64
 """Chosen: each probe waits for one answer at a time; those of hanging runtimes take 10 s."""

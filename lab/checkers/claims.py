@@ -2,10 +2,10 @@
 
 from pydantic import Field
 
-from lab.checkers.consul_slow import read_ms_p99
-from lab.checkers.gossip_churn import gone_members, gone_share, steady_pool
-from lab.checkers.nodes_not_ready import lost_since
-from lab.checkers.pods_evicted import evicted_share
+from lab.checkers.links.consul_slow import read_ms_p99
+from lab.checkers.links.gossip_churn import gone_members, gone_share, steady_pool
+from lab.checkers.links.nodes_not_ready import lost_since
+from lab.checkers.links.pods_evicted import evicted_share
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.history.history import History

@@ -3,9 +3,10 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.checkers import limits, not_calming_down, trust
+from lab.checkers import limits, trust
 from lab.checkers.claims import claims
-from lab.checkers.links import LINKS
+from lab.checkers.links import metastable
+from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import monotonic, out_of_order, with_lags
 from lab.checkers.pool import measure
@@ -80,7 +81,7 @@ def check_all(history: History, times: RunTimes | None) -> list[LinkResult]:
         for link in LINKS.values()
         if link.check
     ]
-    results.append(not_calming_down.check(history, times, results))
+    results.append(metastable.check(history, times, results))
     return with_lags(sorted(results, key=lambda result: result.link))
 
 
@@ -134,8 +135,8 @@ def _missed(links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]
 
 
 def _metastable(links: Sequence[LinkResult]) -> Metastable:
-    last = next(result for result in links if result.link == not_calming_down.NUMBER)
-    out = [result for result in links if result.link in not_calming_down.EFFECTS and result.status == "fired"]
+    last = next(result for result in links if result.link == metastable.NUMBER)
+    out = [result for result in links if result.link in metastable.EFFECTS and result.status == "fired"]
     return Metastable(
         verdict=None if last.status == "unknown" else last.status == "fired",
         reason=last.reason,

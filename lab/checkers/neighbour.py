@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
-from lab.checkers import consul_slow, gossip_churn, node_starved, nodes_not_ready
+from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_not_ready
 from lab.checkers.pool import Pool, measure
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes

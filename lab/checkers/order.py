@@ -7,7 +7,7 @@ one of its causes fired before it, not only if all lower numbers did.
 import itertools
 from collections.abc import Sequence
 
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 
 TOLERANCE_S = 5.0

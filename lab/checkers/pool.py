@@ -8,7 +8,7 @@ from statistics import fmean
 
 from pydantic import Field
 
-from lab.checkers.gossip_churn import KILLERS, WRONGLY_FAILED, members_changed, steady_pool
+from lab.checkers.links.gossip_churn import KILLERS, WRONGLY_FAILED, members_changed, steady_pool
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import asked, between, by_target, percentile, read, values, waits

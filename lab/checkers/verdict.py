@@ -7,7 +7,7 @@ from pydantic import Field
 
 from lab.checkers.claims import Claims
 from lab.checkers.limits import LimitResult
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.requests import RequestSummary

@@ -9,6 +9,8 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
+from lab.backends.parallel import on_all_cores
+from lab.backends.simulator import compile_first, digest
 from lab.checkers.judge import judge
 from lab.cli.help import GIVEN_UP, command
 from lab.cli.output import path_option, write_output
@@ -19,13 +21,11 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
-from lab.report import worlds
 from lab.report.folder import read
-from lab.report.worlds_page import render_page
+from lab.report.simulator import worlds
+from lab.report.simulator.worlds_page import render_page
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.runner.lock import run_lock
-from lab.runs.on_all_cores import on_all_cores
-from lab.runs.simulated import compile_first, digest
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit.by_simulation import fit_dynamics, measure
@@ -69,12 +69,12 @@ def calibrate(
 
 def _measure_node(pods: int, requests_per_s: float) -> None:
     """Measure the steady CPU use of the nodes with the workload of `cascade`, and store it."""
-    from lab.runs import compose  # noqa: PLC0415  # a fit needs no container engine
+    from lab.backends.kind import world  # noqa: PLC0415
 
     workload = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"]).workload
     console = terminal()
     with run_lock(paths.LOCK, SystemClock()):
-        measured = compose.calibrate(console, workload)
+        measured = world.calibrate(console, workload)
     console.line(
         f"An app node uses {measured.use_cores:.3f} cores without faults (maximum {measured.use_cores_max:.3f}, {measured.window_s:.0f} s, {pods} pods, {requests_per_s:g} requests/s)."
     )

@@ -8,6 +8,8 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
+from lab.backends.existing import remote
+from lab.backends.kind import local_lab, world
 from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, context_of, visit_of
 from lab.cli.help import GIVEN_UP, HEALED, command
 from lab.cli.image_commands import Registry
@@ -25,7 +27,6 @@ from lab.live import command_log
 from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
 from lab.runner.lock import run_lock
-from lab.runs import compose, this_machine, visit
 
 MARKS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
 RUNTIME_HELP = "container runtime of the app nodes: containerd or dockerd; an existing cluster with the other one is recreated; default: keep the current one"
@@ -40,7 +41,7 @@ def doctor_command(as_json: AsJson = False) -> None:
 
     Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.
     """
-    findings = [*doctor.examine(this_machine.host()), *_registry(), _logs()]
+    findings = [*doctor.examine(local_lab.host()), *_registry(), _logs()]
     console = terminal()
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
@@ -79,11 +80,11 @@ def up(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them f
     if there := visit_of(context, kubeconfig, images_from, pull_secret, yes=yes):
         if runtime or images != "auto":
             raise Refused("use --runtime or --images with --context", "they are for the lab's own nodes", "leave them out")
-        with visit.visiting(there, [], console):
+        with remote.visiting(there, [], console):
             options = there.context.options
             console.line(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
         return
-    made = this_machine.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)
+    made = local_lab.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)
     console.line("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
         console.line(f"  {name:<22}{place}")
@@ -106,10 +107,10 @@ def down(
     if there := context_of(context, kubeconfig):
         if everything:
             raise Refused("use --all with --context", "images and cache are on this machine", "run one after the other")
-        visit.down(there, console)
+        remote.down(there, console)
         console.line("The lab is removed from that cluster.")
         return
-    this_machine.take_lab_down(console, engine_too=not everything)
+    local_lab.take_lab_down(console, engine_too=not everything)
     if everything:
         _remove_images_and_cache(console)
     kept = "your runs" if everything else f"the images, {paths.cache()} (lab down --all removes both) and your runs"
@@ -137,13 +138,13 @@ def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     """
     console = terminal()
     if there := context_of(context, kubeconfig):
-        console.line(f"healed: {', '.join(healed)}" if (healed := visit.heal(there, console)) else "nothing to heal")
+        console.line(f"healed: {', '.join(healed)}" if (healed := remote.heal(there, console)) else "nothing to heal")
         return
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         ledger = Ledger(paths.LEDGER)
         healed = healing.take_over(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
-        alone = not compose.dismiss_neighbours(console, clusters)
+        alone = not world.dismiss_neighbours(console, clusters)
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 
 

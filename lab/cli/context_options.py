@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 
 if TYPE_CHECKING:
     from lab.adapters.kubeconfig import Context
-    from lab.runs.visit import Visit
+    from lab.backends.existing.remote import Visit
 
 ContextName = Annotated[
     str | None,
@@ -49,7 +49,7 @@ def visit_of(name: str | None, kubeconfig: Path | None, registry: str, pull_secr
         if registry or pull_secret:
             raise Refused("use --images-from or --pull-secret", "they are for a cluster that the lab did not make", "add --context NAME")
         return None
-    from lab.runs.visit import Visit  # noqa: PLC0415  # as above
+    from lab.backends.existing.remote import Visit  # noqa: PLC0415  # as above
 
     return Visit(context, registry, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Go on?", err=True)))
 

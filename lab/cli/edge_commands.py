@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from lab.backends.dispatch import refuse_unsupported
 from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, visit_of
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import command
@@ -18,10 +19,9 @@ from lab.core.errors import Refused
 from lab.core.files import write_whole
 from lab.experiments.load import read
 from lab.live.console import terminal
-from lab.report import edge_page
-from lab.runs import edge as searching
-from lab.runs.sweep import Sweep, keep
-from lab.runs.worlds import refuse_unsupported
+from lab.studies.edge import page
+from lab.studies.edge import search as searching
+from lab.studies.sweep.plan import Sweep, keep
 
 
 @command(
@@ -77,9 +77,9 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
 
     def write(by_arm: searching.Searches) -> None:
         searches = list(by_arm.values())
-        write_whole(folder / "edge.html", edge_page.render_page(name, plan.changes, searches, simulated=world == "sim"))
-        write_whole(folder / "edge.json", json.dumps(edge_page.as_json(name, place, searches), indent=1, ensure_ascii=False) + "\n")
-        write_whole(folder / "junit.xml", edge_page.as_junit(name, place, searches, at_least))
+        write_whole(folder / "edge.html", page.render_page(name, plan.changes, searches, simulated=world == "sim"))
+        write_whole(folder / "edge.json", json.dumps(page.as_json(name, place, searches), indent=1, ensure_ascii=False) + "\n")
+        write_whole(folder / "junit.xml", page.as_junit(name, place, searches, at_least))
 
     for variant in chosen.values():
         refuse_unsupported(variant, world, of_a_team=visit is not None)
@@ -87,8 +87,8 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
     search = partial(searching.on_existing, visit) if visit else searching.simulate if world == "sim" else searching.on_containers
     by_arm = search(question, folder, console, write)
     for result in by_arm.values():
-        console.line(f"{result.arm}: {edge_page.sentence(result)}" if result.arm else edge_page.sentence(result))
-        if hint := edge_page.hint_sentence(result):
+        console.line(f"{result.arm}: {page.sentence(result)}" if result.arm else page.sentence(result))
+        if hint := page.hint_sentence(result):
             console.line(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")
     if as_json:

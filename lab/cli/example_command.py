@@ -5,11 +5,11 @@ from shlex import quote
 from typing import Annotated
 
 from lab.adapters.clock import SystemClock
+from lab.backends.judging import judge_and_report, print_summary
 from lab.cli.help import command
 from lab.cli.output import path_option
 from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
-from lab.runs.judging import judge_and_report, print_summary
 
 RECORDED = Path(__file__).parents[1] / "example"
 """Output of `lab run cascade`, without the files that are made from its history."""

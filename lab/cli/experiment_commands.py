@@ -12,7 +12,7 @@ from rich.table import Table
 from lab.cli import completion
 from lab.cli.help import LOADED, examples
 from lab.core.errors import Refused
-from lab.experiments.draft import draft, resolved, write_new
+from lab.experiments.dump import draft, resolved, write_new
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldWords, fault_fields, fields, limit_fields, remedy_fields, schema_text
 from lab.experiments.limits import Limit

@@ -111,7 +111,7 @@ def push_command(
     Gets missing images first. Also pushes those that were built on request. Later commands with --context use this registry, and push an
     image again when it has changed.
     """
-    from lab.runs.visit import push_images  # noqa: PLC0415  # it needs the clients of a cluster
+    from lab.backends.existing.remote import push_images  # noqa: PLC0415  # it needs the clients of a cluster
 
     shown = terminal()
     push_images(shown, registry)

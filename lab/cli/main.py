@@ -45,7 +45,7 @@ app = typer.Typer(
 
 def _say_version(wanted: bool) -> None:  # called by Typer
     if wanted:
-        from lab.runs import provenance  # noqa: PLC0415  # most commands need no git
+        from lab.backends import provenance  # noqa: PLC0415
 
         commit = str(provenance.git().get("commit", ""))
         typer.echo(f"cascade-lab {__version__}" + (f", commit {commit[:12]}" if commit else ""))

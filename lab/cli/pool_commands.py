@@ -7,14 +7,14 @@ from typing import Annotated
 
 import typer
 
+from lab.backends.parallel import on_all_cores
+from lab.backends.simulator import compile_first
 from lab.cli.help import command
 from lab.cli.output import path_option, write_output
 from lab.core import paths
 from lab.live.console import LabConsole, terminal
+from lab.report.simulator.validation import render_page
 from lab.report.template import fill
-from lab.report.validation import render_page
-from lab.runs.on_all_cores import on_all_cores
-from lab.runs.simulated import compile_first
 from lab.sim import study
 from lab.sim import validate as validation
 from lab.sim.fit.kept import newest

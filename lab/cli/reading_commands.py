@@ -16,15 +16,15 @@ from lab.core.errors import Refused
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE
 from lab.live.console import terminal
-from lab.report import diff as comparison
-from lab.report import why as provenance
+from lab.report.diff import page as comparison
+from lab.report.diff.sides import side
 from lab.report.exports.stored import Stored
 from lab.report.exports.table import FORMATS, Format
 from lab.report.folder import read
-from lab.report.sentence import is_simulated
-from lab.report.shelf import Shelf, shown
-from lab.report.sides import side
-from lab.report.site import Site
+from lab.report.run import why as provenance
+from lab.report.run.sentence import is_simulated
+from lab.report.serve.routes import Site
+from lab.report.serve.run_index import Shelf, shown
 
 RUNS = Path("runs")
 PORT = 8321

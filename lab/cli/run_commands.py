@@ -8,6 +8,8 @@ from typing import Annotated, Literal
 
 import typer
 
+from lab.backends import dispatch, judging
+from lab.backends.dispatch import COMPILING_TAKES, refuse_unsupported
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, changes_there, visit_of
@@ -17,8 +19,6 @@ from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.live.console import terminal
-from lab.runs import judging, worlds
-from lab.runs.worlds import COMPILING_TAKES, refuse_unsupported
 
 RunFolder = Annotated[
     Path,
@@ -88,14 +88,14 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     refuse_unsupported(chosen, world, of_a_team=visit is not None)
     console = terminal(on_stderr=as_json)
     if dry_run:
-        worlds.rehearse(chosen, console, visit)
+        dispatch.rehearse(chosen, console, visit)
         return
     if repeat > 1:
-        from lab.runs.simulated import run_seeds  # noqa: PLC0415  # it takes seconds to load
+        from lab.backends.simulator import run_seeds  # noqa: PLC0415  # it takes seconds to load
 
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
-        done = worlds.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, visit)
+        done = dispatch.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, visit)
         verdicts = {done.folder: done.verdict}
         judging.print_summary(done, console)
     for folder, verdict in verdicts.items() if as_json else ():

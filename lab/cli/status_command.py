@@ -23,9 +23,9 @@ def status(
     Lists clusters, active faults and leftovers of earlier runs. Changes nothing. With `--context`: on that cluster.
     """
     if there := context_of(context, kubeconfig):
-        from lab.runs import visit  # noqa: PLC0415  # it takes a second to load
+        from lab.backends.existing import remote  # noqa: PLC0415
 
-        present = visit.status(there, terminal(on_stderr=as_json))
+        present = remote.status(there, terminal(on_stderr=as_json))
     else:
         present = leftovers.status(open_all() if engine.find() else [], is_held(paths.LOCK))
     console = terminal()

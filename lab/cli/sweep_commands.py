@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from lab.backends.dispatch import refuse_unsupported
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import command
 from lab.cli.output import path_option
@@ -13,8 +14,7 @@ from lab.cli.run_commands import Arms, World
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment, location, read
 from lab.live.console import terminal
-from lab.runs.sweep import Sweep, cells, keep
-from lab.runs.worlds import refuse_unsupported
+from lab.studies.sweep.plan import Sweep, cells, keep
 
 
 @command(
@@ -70,10 +70,10 @@ def sweep(  # noqa: PLR0913  # one parameter an option; Typer reads them from th
     keep(plan, chosen, out)
     # Imported here, because each world needs packages that the other must not depend on.
     if world == "sim":
-        from lab.runs import simulated_sweep  # noqa: PLC0415
+        from lab.studies.sweep import in_simulator  # noqa: PLC0415
 
-        simulated_sweep.sweep(out, plan, chosen, repeat, terminal(), scheduler)
+        in_simulator.sweep(out, plan, chosen, repeat, terminal(), scheduler)
     else:
-        from lab.runs import container_sweep  # noqa: PLC0415
+        from lab.studies.sweep import on_containers  # noqa: PLC0415
 
-        container_sweep.sweep(out, plan, chosen, repeat, terminal())
+        on_containers.sweep(out, plan, chosen, repeat, terminal())

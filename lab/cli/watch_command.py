@@ -15,7 +15,7 @@ from lab.core.stored import find_stored, folders_with
 from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
-from lab.report.shelf import opening_of
+from lab.report.serve.run_index import opening_of
 from lab.runner.lock import running
 
 NICENESS = 10

@@ -12,7 +12,7 @@ PATTERN = f"^(?=[0-9]){_PARTS}$"
 _UNITS_MS = (3_600_000, 60_000, 1000, 1)
 
 Duration = Annotated[float, Field(json_schema_extra={"type": ["number", "string"], "pattern": PATTERN})]
-"""A duration in seconds. In a file it may be text with units, which `lab.experiments.typed` converts."""
+"""A duration in seconds. In a file it may be text with units, which `lab.experiments.coerce` converts."""
 Seconds = Annotated[Duration, Field(ge=0, le=3600)]
 """A time or duration within one phase."""
 

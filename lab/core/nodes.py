@@ -21,7 +21,7 @@ ANSWERS_WITHIN_S = 8.0
 
 
 class Ask(Protocol):
-    """Gives one order to the node agent and returns its answer (`lab.agent.orders`).
+    """Gives one order to the node agent and returns its answer (`lab.agent.commands`).
 
     Raises:
         Unavailable: it was not carried out, or there was no answer in time.

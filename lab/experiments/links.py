@@ -1,4 +1,4 @@
-"""The links of the chain that an experiment can name, in order of cause. To add one, add its number and its file in `lab.checkers` here."""
+"""The links of the chain that an experiment can name, in order of cause. To add one, add its number and its file in `lab.checkers.links` here."""
 
 FILES = {
     0: "broker_away",
@@ -11,5 +11,5 @@ FILES = {
     7: "vault_down",
     8: "lb_down",
     9: "deploys_failed",
-    10: "not_calming_down",
+    10: "metastable",
 }

@@ -14,15 +14,15 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
 from lab.core.errors import Refused
 from lab.core.paths import given
+from lab.experiments.coerce import typed
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain
 from lab.experiments.fields import Location, allowed_at, is_text
 from lab.experiments.links import FILES
-from lab.experiments.typed import typed
-from lab.experiments.written import PARSER_ERRORS, as_written, decode, parse, plain
+from lab.experiments.yaml_source import PARSER_ERRORS, as_written, decode, parse, plain
 
 FOLDER = Path(__file__).resolve().parent
-EXPERIMENTS = {path.stem: path for path in sorted(FOLDER.glob("*.yaml"))}
+EXPERIMENTS = {path.stem: path for path in sorted((FOLDER / "builtin").glob("*.yaml"))}
 """Every experiment that comes with the lab."""
 
 SCHEMA = FOLDER / "experiment.schema.json"

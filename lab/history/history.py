@@ -21,7 +21,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Refused
 from lab.core.stored import find_stored, open_stored, stored_bytes
 from lab.history.event_fields import complaint
-from lab.history.opening import FORMAT, opened
+from lab.history.header import FORMAT, opened
 
 HISTORY_FILE = "history.jsonl"
 HISTORY_BYTES_MAX = 400_000_000

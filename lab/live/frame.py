@@ -4,11 +4,11 @@ import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.core.words import GAP, number, short_node
 from lab.live.model import Light, OpenFault, Picture
 from lab.live.strips import Glyphs, Measure, Piece, Scale, joined, node_strip, ruler, sparkline
-from lab.runner.injuries import OVERDUE_S
+from lab.runner.injector import OVERDUE_S
 
 Line = list[Piece]
 

@@ -17,7 +17,7 @@ from lab.core.errors import Unavailable
 from lab.history.history import Event
 from lab.live.frame import Canvas, figures, frame, pods
 from lab.live.keys import Keys, read_keys
-from lab.live.lights import LightsProcess
+from lab.live.link_status import LightsProcess
 from lab.live.model import Light, Picture, RunTracker
 from lab.live.printable import printable
 from lab.live.strips import ASCII, UNICODE

@@ -8,10 +8,10 @@ from shlex import quote
 from rich.console import Console
 
 from lab.core.clock import Clock
-from lab.history.growing import Follower
 from lab.history.history import Event
+from lab.history.tail import Follower
 from lab.live.keys import Keys
-from lab.live.lights import lights_of
+from lab.live.link_status import lights_of
 from lab.live.model import RunTracker
 from lab.live.view import PlainLines, Screen, drawn, showing
 

@@ -19,7 +19,7 @@ from lab.core.nodes import CAP_PERIOD_S, PODS, Nodes, in_parallel
 from lab.core.paths import STATE, VAULT_KEYS, cache
 from lab.core.progress import Progress
 from lab.experiments.vault import Storage
-from lab.platform import arms, vault
+from lab.platform import overlays, vault
 from lab.platform.caps import CPU_WEIGHTS, KUBELET, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
 
@@ -80,14 +80,16 @@ class PlatformCluster(Cluster, ABC):
         """Address and port of the service behind every canary, as the balancer reaches it."""
         return CANARY
 
-    def apply(self, arm: arms.Arm) -> None:
+    def apply(self, arm: overlays.Arm) -> None:
         """Give it the manifests of an arm, with 0 workload pods.
 
         Raises:
             LabError: it does not take them; the message has its answer.
         """
         kubectl = [str(cache() / "bin" / "kubectl"), "--kubeconfig", str(self.kubeconfig)]
-        shell.run([*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(arms.write(arm, pods=0))], timeout_s=APPLY_ALLOWED_S)
+        shell.run(
+            [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write(arm, pods=0))], timeout_s=APPLY_ALLOWED_S
+        )
 
     def kube(self) -> Kube:
         """Open its API; the caller closes it."""

@@ -16,8 +16,8 @@ from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.progress import Progress
 from lab.experiments.neighbour import Neighbour, is_neighbour
-from lab.platform.arms import env_patch, spec_patch
 from lab.platform.cluster import APPLY_ALLOWED_S, PlatformCluster
+from lab.platform.overlays import env_patch, spec_patch
 from lab.platform.settle import until
 
 FIRST_SERVERS, OWN_SERVERS = 3, 1

@@ -15,7 +15,7 @@ from typing import Any, Literal
 from lab.adapters.kube import DEPLOYMENTS, PODS, Kube, Object, labelled
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
-from lab.platform import arms
+from lab.platform import overlays
 from lab.platform.gossip_key import gossip_file, gossip_key
 
 MARK = "cascade-lab/redeployed"
@@ -85,11 +85,11 @@ class RollingRedeployment:
     def _hand_out(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
         """Put the key into the Secret, and wait until the servers' files have it."""
         text = gossip_file(gossip_key(1 if encryption == "same-key-everywhere" else 2), verify=verify)
-        kube.fill_secret(arms.SECRET, {arms.SECRET_FILE: text})
+        kube.fill_secret(overlays.SECRET, {overlays.SECRET_FILE: text})
         servers = kube.pods(labelled("consul"))
         wanted = hashlib.sha256(text.get_secret_value().encode()).hexdigest()
         files = [
-            f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{arms.SECRET}/{arms.SECRET_FILE}"
+            f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.SECRET}/{overlays.SECRET_FILE}"
             for pod in servers
         ]
         began_s, nudges = self._cluster.clock.now_s(), 0
@@ -116,9 +116,9 @@ class RollingRedeployment:
 
 def _remember(kube: Kube, mark: str) -> str:
     """Mark the cluster as changed, so that the next run applies its arm again; returns the arm's encryption."""
-    words = arms.applied(kube)
+    words = overlays.applied(kube)
     arm: dict[str, Any] = json.loads(words) if words else {}
-    arms.note(kube, json.dumps({**arm, "redeployed": mark}))
+    overlays.note(kube, json.dumps({**arm, "redeployed": mark}))
     return str(arm.get("encryption", "off"))
 
 

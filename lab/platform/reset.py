@@ -16,9 +16,9 @@ from lab.core.agents import member, pod_of
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
-from lab.platform import arms
-from lab.platform.arms import Arm
+from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
+from lab.platform.overlays import Arm
 from lab.platform.redeploy import settle
 from lab.platform.settle import until
 
@@ -65,7 +65,7 @@ def fresh(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, a
         PlatformNotReady: the services must restart again, and the cluster be recreated if it is damaged.
         Aborted: the time is up; the message has the last state.
     """
-    change = not arms.is_applied(kube, arm)
+    change = not overlays.is_applied(kube, arm)
     pristine = cluster.pristine_pods()
     if change or pristine is None or pristine > pods:  # removing pods would leave departed members in the pool
         _sweep(cluster, kube, progress, arm, change=change)
@@ -245,7 +245,7 @@ def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Arm) 
         pods = _left([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(labelled(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_counting())
 
-    arms.note(kube, arms.UNFINISHED)  # if the lab is killed from here on, the next run applies its arm again
+    overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its arm again
     kube.forget(COLLECTORS)  # applying an arm does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
@@ -253,7 +253,7 @@ def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Arm) 
     until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
     with progress.step(f"Applying the arm {arm.annotation or 'with the default manifests'}"):
         settle(kube)
-        arms.apply(arm, kube, cluster.apply)
+        overlays.apply(arm, kube, cluster.apply)
 
 
 def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:

@@ -9,7 +9,7 @@ from lab.adapters import balancer
 from lab.adapters.consul import AGENTS_PORT, SERVERS_PORT, Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube
-from lab.adapters.own_processes import family
+from lab.adapters.local_processes import family
 from lab.adapters.secrets import Deployer
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock

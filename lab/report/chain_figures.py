@@ -8,7 +8,7 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.words import number
-from lab.report.order_statistics import Median
+from lab.report.sweep.order_statistics import Median
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from lab.checkers.consul_slow import sliding
-from lab.checkers.gossip_churn import churn_share
-from lab.checkers.log_flood import total_backlog
-from lab.checkers.node_starved import LEASE_S, services_shares
+from lab.checkers.links.consul_slow import sliding
+from lab.checkers.links.gossip_churn import churn_share
+from lab.checkers.links.log_flood import total_backlog
+from lab.checkers.links.node_starved import LEASE_S, services_shares
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, asked, by_target, censored, peak, read, steady_range, waits
 from lab.core.series import TIMED_OUT_MS

@@ -8,7 +8,7 @@ import jinja2
 
 from lab.core import words
 
-FOLDER = Path(__file__).parent
+FOLDER = Path(__file__).parent / "templates"
 STYLES = ("vendor/uplot.min.css", "page.css", "parts.css", "small.css")
 SCRIPTS = ("vendor/uplot.min.js", "charts.js", "controls.js", "numbers.js", "log.js")
 

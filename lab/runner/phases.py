@@ -13,7 +13,7 @@ from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
 from lab.runner.heal import Failure, not_healed
-from lab.runner.injuries import Injuries
+from lab.runner.injector import Injuries
 from lab.runner.sampling import Sampling
 from lab.runner.steady import WAIT_S, Gate
 from lab.runner.timeline import TimelineStep, end_s, timeline

@@ -17,13 +17,13 @@ from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
 from lab.history.recorder import Recorder
 from lab.runner.folder import EXPERIMENT_FILE, choose_folder, make_folder, need_space, write_experiment
-from lab.runner.guard import Watchdog
 from lab.runner.heal import not_healed, take_over
-from lab.runner.injuries import Injuries
+from lab.runner.injector import Injuries
 from lab.runner.interrupts import Interrupted, Interrupts
 from lab.runner.lock import run_lock
 from lab.runner.phases import Phases, World
 from lab.runner.steady import WINDOW_S, Gate
+from lab.runner.watchdog_client import Watchdog
 
 Status = Literal["completed", "aborted", "interrupted"]
 

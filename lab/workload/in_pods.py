@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from lab.adapters.leashed import Leashed
+from lab.adapters.child_process import Leashed
 from lab.adapters.shell import tail
 from lab.experiments.experiment import Workload
 from lab.workload.locust import GRACE_S, LoadSettings, environment

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.adapters.leashed import Leashed
+from lab.adapters.child_process import Leashed
 from lab.adapters.shell import tail
 from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES

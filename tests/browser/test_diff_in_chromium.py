@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lab.checkers.judge import judge
-from lab.report.diff import render
-from lab.report.sides import side
+from lab.report.diff.page import render
+from lab.report.diff.sides import side
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, serious, shown, written
 

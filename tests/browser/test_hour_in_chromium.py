@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from lab.report.page import render
+from lab.report.run.page import render
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, shown, written
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.report.page import render
+from lab.report.run.page import render
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, serious, shown, written
 

@@ -6,8 +6,8 @@ import pytest
 
 from lab.adapters.clock import SystemClock
 from lab.checkers.judge import judge
-from lab.report.shelf import Shelf
-from lab.report.site import Site
+from lab.report.serve.routes import Site
+from lab.report.serve.run_index import Shelf
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, serious, shown, written
 

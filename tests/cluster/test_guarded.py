@@ -21,7 +21,7 @@ from lab.core import paths
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError, Unavailable
 from lab.experiments.vault import ACTIVE, INSTANCES
-from lab.platform import arms
+from lab.platform import overlays
 from lab.platform.gossip_key import FOLDER
 from tests.cluster.command import build_the_tutorials_logger, verdict
 from tests.cluster.watched import WatchedRun, watched
@@ -74,7 +74,7 @@ def test_the_pool_was_whole_with_it(guarded: WatchedRun) -> None:
     alive = [line["value"] for line in lines if line.get("series") == "members_alive"]
     assert max(value for value in alive if value is not None) == 2 + 3
     kube = Kube()
-    assert '"encryption": "on"' in arms.applied(kube)
+    assert '"encryption": "on"' in overlays.applied(kube)
     kube.close()
 
 
@@ -153,8 +153,8 @@ def test_a_new_key_takes_the_place_of_the_old_one_in_the_middle(guarded: Watched
 
 
 def _key_file(cluster: Cluster, pod: Object) -> str:
-    folder = f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{arms.SECRET}"
-    return cluster.nodes.read(pod["spec"]["nodeName"], f"{folder}/{arms.SECRET_FILE}")
+    folder = f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.SECRET}"
+    return cluster.nodes.read(pod["spec"]["nodeName"], f"{folder}/{overlays.SECRET_FILE}")
 
 
 def _alive() -> int:

@@ -29,11 +29,11 @@ from lab.core.ledger import Ledger
 from lab.experiments.neighbour import is_neighbour
 from lab.faults.table import ACTS
 from lab.images import nodes
-from lab.platform import arms
+from lab.platform import overlays
 from lab.runner.heal import SEEN_WITHIN_S
 from lab.workload.locust import Load, LoadSettings
 from tests.cluster.command import LAB, SMALL, cascade_happens, lab, status, verdict, wait_for
-from tests.cluster.injurer import act_of
+from tests.cluster.inject_fault import act_of
 from tests.cluster.machine import dead_groups, machine
 from tests.cluster.watched import WatchedRun
 
@@ -83,7 +83,7 @@ def test_up_brings_everything_and_a_second_call_changes_nothing(before: dict[str
     assert again.code == 0
     assert "was already running" in again.text
     with contextlib.closing(open_main().kube()) as kube:
-        assert arms.is_applied(kube, arms.Arm())  # so that no run restarts the core needlessly
+        assert overlays.is_applied(kube, overlays.Arm())  # so that no run restarts the core needlessly
     nodes.clean_work()  # a build of images begins with it, and the nodes are made from images that were containers once
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
@@ -129,7 +129,7 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
     _await_pods()
     cluster, fault = open_main(), act_of(name, settings)
     assert not fault.is_active(cluster)
-    argv = [sys.executable, "-m", "tests.cluster.injurer", name, json.dumps(settings), str(tmp_path)]
+    argv = [sys.executable, "-m", "tests.cluster.inject_fault", name, json.dumps(settings), str(tmp_path)]
     run = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)
     try:
         assert run.stdout is not None

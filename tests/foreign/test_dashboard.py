@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lab.report.exports.openmetrics import plain
-from lab.report.newest import Newest, none_running
+from lab.report.serve.live_metrics import Newest, none_running
 from lab.report.template import FOLDER
 from tests import histories
 from tests.foreign.test_accepted import NEEDS_PROMTOOL, PROMTOOL, ran

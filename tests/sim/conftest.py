@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.runs.simulated import warm
+from lab.backends.simulator import warm
 
 
 @pytest.fixture(scope="session", autouse=True)

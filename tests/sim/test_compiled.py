@@ -5,8 +5,8 @@ import stat
 
 import pytest
 
+from lab.backends import simulator
 from lab.live.console import terminal
-from lab.runs import simulated
 from lab.sim import compiled
 from lab.sim.compiled import folder
 from lab.sim.gossip.script import acquaint
@@ -36,7 +36,7 @@ def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(m
 
 def test_that_is_said_before_compiling(monkeypatch, capsys):
     monkeypatch.setattr(compiled, "not_kept", lambda: "other users can enter /cache/simulator/1")
-    simulated.compile_first(terminal())
+    simulator.compile_first(terminal())
     assert "for this run only: other users can enter /cache/simulator/1" in capsys.readouterr().out
 
 
@@ -45,4 +45,4 @@ def test_the_pool_is_compiled_where_files_cannot_be_locked(monkeypatch):
         raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
 
     monkeypatch.setattr(fcntl, "flock", flock)
-    simulated.warm()
+    simulator.warm()

@@ -5,10 +5,10 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from lab.backends.simulator import Job, make
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import History
-from lab.runs.simulated import Job, make
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit import by_simulation, equations, kept

@@ -73,8 +73,10 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: False)
     monkeypatch.setattr("lab.clusters.kind.engine.find", lambda: None)
-    monkeypatch.setattr("lab.runs.this_machine.bring_lab_up", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started"))
-    monkeypatch.setattr("lab.in_tests.Leashed", lambda *_, **__: calls.append("remover") or SimpleNamespace(release=dict, code=0))
+    monkeypatch.setattr(
+        "lab.backends.kind.local_lab.bring_lab_up", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
+    )
+    monkeypatch.setattr("lab.testing.Leashed", lambda *_, **__: calls.append("remover") or SimpleNamespace(release=dict, code=0))
     return calls
 
 

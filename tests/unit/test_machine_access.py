@@ -7,7 +7,7 @@ from lab.core.paths import project
 
 ALLOWED = (
     "lab/agent/",
-    "lab/adapters/own_processes.py",
+    "lab/adapters/local_processes.py",
     "lab/clusters/kind/engine.py",
     "lab/clusters/kind/firewall.py",
     "lab/clusters/kind/obstacles.py",

@@ -16,7 +16,7 @@ from lab.history.recorder import Recorder
 from lab.platform.gossip_key import gossip_file
 from lab.probes.deploys import DeployProbe, IssuedToken
 from lab.probes.vault import VaultLogins, VaultProbe
-from lab.report.page import render
+from lab.report.run.page import render
 from lab.runner.sampling import Asker
 from tests import histories
 from tests.fakes import FakeClock

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from lab.adapters.kube import NAMESPACE, NAMESPACES, NODES, Object
 from lab.adapters.kubeconfig import Context
-from lab.adapters.team_kube import KINDS, ROLE, TeamKube, quantity
+from lab.adapters.scoped_kube import KINDS, ROLE, TeamKube, quantity
 from lab.clusters.existing import manifests
 from lab.clusters.existing.objects import RUN, containers, pod_of
 from lab.core.errors import Unavailable

@@ -7,21 +7,21 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from lab.adapters import forwarder
+from lab.adapters.child_process import Leashed
 from lab.adapters.clock import NodesClock, SystemClock
 from lab.adapters.coordinator import COORDINATOR, Coordinator, in_pod
 from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
-from lab.adapters.leashed import Leashed
-from lab.adapters.team_kube import KINDS, ROLE, TeamKube
+from lab.adapters.scoped_kube import KINDS, ROLE, TeamKube
 from lab.clusters.existing import manifests
 from lab.clusters.existing.agents import Agents
 from lab.clusters.existing.objects import Installation, fitted
 from lab.core.errors import Refused
 from lab.core.nodes import CAP_PERIOD_S, Nodes, in_parallel
 from lab.core.progress import Progress
-from lab.platform import arms
-from lab.platform.arms import Arm
+from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
+from lab.platform.overlays import Arm
 
 PORTS: Mapping[int, str] = {
     18500: "consul-external:8500",
@@ -72,7 +72,10 @@ class ExistingCluster(PlatformCluster):
         with contextlib.closing(self.kube()) as kube:
             for item in fitted(manifests.platform(arm), self.installation):
                 kube.apply(item)
-            kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {arms.MADE_FROM: arms.annotations(arm)[arms.MADE_FROM]}}})
+            kube.merge(
+                f"{NAMESPACES}/{NAMESPACE}",
+                {"metadata": {"annotations": {overlays.MADE_FROM: overlays.annotations(arm)[overlays.MADE_FROM]}}},
+            )
 
     def cpu_left(self) -> dict[str, dict[str, float]]:
         """For each app node its `cores`, and the `kept_cores` of kubelet and runtime when the pods want all."""

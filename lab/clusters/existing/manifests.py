@@ -12,8 +12,8 @@ from lab.adapters.kube import Object
 from lab.adapters.kubeconfig import READS_WITHIN_S, kubectl
 from lab.clusters.existing.objects import pod_of
 from lab.core import paths
-from lab.platform import arms
-from lab.platform.arms import Arm
+from lab.platform import overlays
+from lab.platform.overlays import Arm
 
 FOLDER = paths.project() / "manifests" / "existing"
 PROGRAMS = {"agent": Path(__file__).parents[2] / "agent", "load": paths.project() / "loadtests"}
@@ -27,7 +27,7 @@ def platform(arm: Arm, pods: int = 0) -> list[Object]:
         LabError: kustomize failed; the message has its output.
     """
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        text = shell.run([kubectl(), "kustomize", str(arms.write(arm, pods, Path(folder)))], timeout_s=READS_WITHIN_S)
+        text = shell.run([kubectl(), "kustomize", str(overlays.write(arm, pods, Path(folder)))], timeout_s=READS_WITHIN_S)
     return [item for item in _objects(text) if (item["kind"], item["metadata"]["name"]) != ("Namespace", "lab")]
 
 

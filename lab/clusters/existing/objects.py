@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.adapters.kube import NAMESPACE, Object
-from lab.adapters.team_kube import KINDS, ROLE
+from lab.adapters.scoped_kube import KINDS, ROLE
 from lab.core.errors import Refused
 
 RUN = "cascade-lab/run"

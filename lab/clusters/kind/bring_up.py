@@ -19,14 +19,14 @@ from lab.core.errors import Aborted, LabError
 from lab.core.files import write_whole
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
-from lab.platform import arms
+from lab.platform import overlays
 from lab.platform.recreate import needs_recreate
 from lab.platform.reset import await_steady, unready_nodes
 from lab.platform.settle import until
 
 FIRST_PODS = 1
 """Chosen: one workload pod is enough to show that the lab works; runs start their own number."""
-USUAL = arms.Arm()
+USUAL = overlays.Arm()
 """The manifests as they are."""
 READY_ALLOWED_S = 180.0
 """Chosen: takes 20 s on 2 idle cores."""
@@ -46,7 +46,7 @@ ENDPOINTS = {
 }
 
 
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, arm: arms.Arm = USUAL) -> bool:
+def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, arm: overlays.Arm = USUAL) -> bool:
     """Start the lab; returns True if anything had to be created.
 
     The app nodes get this container `runtime`; without one, an existing cluster keeps its own. A new one starts with `arm`, which
@@ -65,10 +65,10 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
-            carried = "" if why else arms.applied(kube)
-        if why or carried == arms.UNFINISHED:
+            carried = "" if why else overlays.applied(kube)
+        if why or carried == overlays.UNFINISHED:
             return renew(progress, cluster, why or "a change of its manifests was interrupted")  # without a Vault to unseal
-        cluster.open_vault(progress, arms.storage(carried))  # a restarted pod is sealed
+        cluster.open_vault(progress, overlays.storage(carried))  # a restarted pod is sealed
         return False
     cluster.forget_tallies()  # of an earlier cluster
     _create(progress, cluster, runtime or CONTAINERD, arm)
@@ -76,7 +76,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
         with _first(cluster.docker, _home(progress, cluster, kube)):
             await_steady(cluster, kube, progress, FIRST_PODS, arm)
-        arms.note(kube, arm.annotation)
+        overlays.note(kube, arm.annotation)
     write_whole(paths.CLUSTER_STAMP, _lives(cluster))
     cluster.keep_pristine(FIRST_PODS)
     return True
@@ -111,7 +111,7 @@ def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
     return f"its app nodes have {here.words} instead of {wanted.words}"
 
 
-def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, arm: arms.Arm = USUAL) -> bool:
+def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, arm: overlays.Arm = USUAL) -> bool:
     """Recreate the cluster. Keeps the images, the host's settings, and the container runtime of the app nodes without `runtime`."""
     runtime = runtime or cluster.runtime
     with progress.step(f"Removing the old cluster ({why})"):
@@ -141,7 +141,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm: arms.Arm) -> None:
+def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm: overlays.Arm) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way pods are already scheduled when the nodes become ready.
@@ -179,7 +179,7 @@ def _first(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.weigh(node, USUAL_SHARES)
 
 
-def _apply_early(cluster: KindCluster, arm: arms.Arm) -> bool:
+def _apply_early(cluster: KindCluster, arm: overlays.Arm) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; returns False if its API does not answer yet."""
     place = cluster.config.api
     if not api.answers(place):
@@ -191,13 +191,13 @@ def _apply_early(cluster: KindCluster, arm: arms.Arm) -> bool:
     return True
 
 
-def _apply(kubeconfig: Path, arm: arms.Arm) -> None:
+def _apply(kubeconfig: Path, arm: overlays.Arm) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(arms.write(arm, FIRST_PODS))], timeout_s=READY_ALLOWED_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(arm, FIRST_PODS))], timeout_s=READY_ALLOWED_S)
 
 
 def _home(progress: Progress, cluster: KindCluster, kube: Kube) -> str:

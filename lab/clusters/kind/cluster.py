@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
-from lab.adapters import forwarder, own_processes, shell
+from lab.adapters import forwarder, local_processes, shell
 from lab.adapters.clock import NodesClock
 from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
@@ -107,7 +107,7 @@ class KindCluster(PlatformCluster):
             LabError: a node still exists after `DELETE_TRIES`; the message has the engine's answer.
         """
         for pid in self.makers():
-            own_processes.kill(pid)
+            local_processes.kill(pid)
         forwarder.stop(self.name)
         for node in self.docker.nodes(self.name):
             self.docker.cap(node.name, 0)
@@ -127,7 +127,7 @@ class KindCluster(PlatformCluster):
     def makers(self) -> list[int]:
         """Pids of the lab's own `kind create cluster` for it. They can outlive a killed lab and would go on creating nodes."""
         create = [str(_kind()), "create", "cluster"]
-        return list(own_processes.matching(lambda words: words[:3] == create and str(self.kubeconfig) in words))
+        return list(local_processes.matching(lambda words: words[:3] == create and str(self.kubeconfig) in words))
 
     def connect(self, others: Sequence["KindCluster"] = ()) -> bool:
         """Set up the network of its nodes, and the routes between its pods and those of other clusters.

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.adapters import own_processes
+from lab.adapters import local_processes
 from lab.adapters.docker import NodeContainer
 from lab.clusters.kind import host
 from lab.clusters.kind.cluster import KindCluster
@@ -53,7 +53,7 @@ def _runs(nodes: Sequence[NodeContainer]) -> bool:
 
 def processes() -> list[str]:
     """The lab's background processes, of all users, as `process PID COMMAND`."""
-    return [f"process {pid} {' '.join(words)[:100]}" for pid, words in own_processes.matching(_is_ours).items()]
+    return [f"process {pid} {' '.join(words)[:100]}" for pid, words in local_processes.matching(_is_ours).items()]
 
 
 def _is_ours(words: Sequence[str]) -> bool:

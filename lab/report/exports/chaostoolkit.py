@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.history.history import Event
 from lab.report.exports.stored import Files, Stored
-from lab.report.sentence import what_happened
+from lab.report.run.sentence import what_happened
 
 MARGIN_S = 600.0
 """Time limit for setup and healing, in addition to the phases. Chosen: enough to recreate the cluster on a slow machine."""

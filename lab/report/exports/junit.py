@@ -9,7 +9,7 @@ from typing import Literal
 from lab.checkers.limits import LimitResult
 from lab.checkers.result import LinkResult
 from lab.report.exports.stored import Files, Stored
-from lab.report.sentence import what_happened
+from lab.report.run.sentence import what_happened
 
 Outcome = Literal["passed", "failure", "error", "skipped"]
 

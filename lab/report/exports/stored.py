@@ -7,7 +7,7 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.history.history import Event, History
-from lab.report.sentence import is_simulated
+from lab.report.run.sentence import is_simulated
 
 Files = dict[str, bytes]
 """Content of each file by name."""

@@ -10,9 +10,9 @@ from queue import Queue
 import pytest
 
 from lab.agent.claim import Claim
+from lab.agent.commands import Orders
 from lab.agent.coordinator import Coordinator
 from lab.agent.daemon import Sessions
-from lab.agent.orders import Orders
 from lab.agent.undo import Undo
 
 HOLD = {"id": 1, "to": "one", "order": "hold", "name": "fault", "orders": [{"order": "note", "text": "undone"}], "after_s": 600}

@@ -6,9 +6,9 @@ from functools import partial
 import pytest
 
 from lab.agent import nodes
+from lab.agent.commands import Orders
 from lab.agent.failure import Failed, Gone
 from lab.agent.nodes import Node, thaw
-from lab.agent.orders import Orders
 
 ID = "4f" * 32
 

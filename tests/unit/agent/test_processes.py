@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from lab.adapters import own_processes
+from lab.adapters import local_processes
 from lab.adapters.clock import SystemClock
 from lab.agent.loops import Loops
 from lab.agent.processes import ConsulAgents, Process, end, family, in_sessions, of_program, pods, shells, used_s
@@ -74,7 +74,7 @@ def test_a_new_process_is_checked_again_for_a_while(tmp_path):
 def test_the_family_has_the_children_and_their_words():
     with subprocess.Popen([sys.executable, "-c", "print(); input()", "a-child"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         child.stdout.readline()  # before that the child may still have the command line of this process
-        found, elsewhere = family(os.getpid()), own_processes.family(os.getpid())
+        found, elsewhere = family(os.getpid()), local_processes.family(os.getpid())
         child.communicate(b"\n")
     assert found[child.pid].endswith("a-child")
     assert elsewhere[child.pid][0] == found[child.pid]

@@ -7,7 +7,7 @@ import jsonschema
 import pytest
 
 from lab.checkers.judge import judge
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.checkers.order import monotonic, out_of_order, with_lags
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes

@@ -12,9 +12,9 @@ from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.report.exports.junit import all_cases
 from lab.report.exports.stored import Stored
-from lab.report.page import render
-from lab.report.repeats import summary
-from lab.report.sweep_table import as_csv
+from lab.report.run.page import render
+from lab.report.sweep.repeats import summary
+from lab.report.sweep.tables import as_csv
 from tests.histories import FLOOD, RECOVERY, Story, baseline, between, constant
 
 P95 = {"name": "users' p95", "series": "request_latency_ms_p95", "max": 8.0, "during": "recovery"}

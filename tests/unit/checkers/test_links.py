@@ -2,12 +2,12 @@
 
 import pytest
 
-from lab.checkers.links import LINKS
-from lab.checkers.nodes_not_ready import named
+from lab.checkers.links.nodes_not_ready import named
+from lab.checkers.links.table import LINKS
 from lab.checkers.result import SteadyRange
 from lab.core.words import GAP
 from lab.experiments.links import FILES
-from lab.report.sentence import also
+from lab.report.run.sentence import also
 from tests import histories
 from tests.histories import APP_NODES, END, FLOOD, OUTAGE, RECOVERY, Shape, baseline, between, cascade, constant, contained, platform
 

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.checkers.pool import Latency, MemberTime, Pool
-from lab.report.sentence import what_the_pool_did
+from lab.report.run.sentence import what_the_pool_did
 from tests.histories import END, OUTAGE, Story, cascade, constant, killed
 
 

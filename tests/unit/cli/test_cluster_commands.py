@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.backends.kind import local_lab
 from lab.core import paths
 from lab.experiments.load import load_experiment
-from lab.runs import this_machine
 from tests.command_line import Lab
 
 
@@ -19,10 +19,10 @@ def no_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     state.mkdir()
     for name, place in {"STATE": state, "LOCK": state / "run.lock", "KUBECONFIG": state / "kubeconfig"}.items():
         monkeypatch.setattr(paths, name, place)
-    monkeypatch.setattr(this_machine.engine, "find", lambda: None)
-    monkeypatch.setattr(this_machine.engine, "left_behind", lambda: False)
-    monkeypatch.setattr(this_machine.engine, "stop", lambda _: False)
-    monkeypatch.setattr(this_machine.bring_up, "down", lambda *_: None)
+    monkeypatch.setattr(local_lab.engine, "find", lambda: None)
+    monkeypatch.setattr(local_lab.engine, "left_behind", lambda: False)
+    monkeypatch.setattr(local_lab.engine, "stop", lambda _: False)
+    monkeypatch.setattr(local_lab.bring_up, "down", lambda *_: None)
     return state
 
 
@@ -45,13 +45,15 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
     for place in ("stamps/node.json", "logs/up.log", "tools/bin/uv", "steady-use.json", "of-somebody-else"):
         (tmp_path / "cache" / place).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "cache" / place).touch()
-    monkeypatch.setattr(this_machine.engine, "ensure", lambda _: None)
-    monkeypatch.setattr(this_machine.build, "clean", lambda _: shutil.rmtree(tmp_path / "cache" / "stamps"))
+    monkeypatch.setattr(local_lab.engine, "ensure", lambda _: None)
+    monkeypatch.setattr(local_lab.build, "clean", lambda _: shutil.rmtree(tmp_path / "cache" / "stamps"))
     assert lab("down", "--all").code == 0
     assert {place.name for place in (tmp_path / "cache").iterdir()} == {"tools", "of-somebody-else"}
 
 
 def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.runs.compose.calibrate", calibrate := Mock(return_value=Mock(use_cores=0.1, use_cores_max=0.1, window_s=20)))
+    monkeypatch.setattr(
+        "lab.backends.kind.world.calibrate", calibrate := Mock(return_value=Mock(use_cores=0.1, use_cores_max=0.1, window_s=20))
+    )
     assert "uses 0.100 cores" in lab("calibrate").text
     assert calibrate.call_args.args[1] == load_experiment("cascade").workload

@@ -8,15 +8,16 @@ from typing import Any
 
 import pytest
 
-from lab.checkers.edge import Axis
+from lab.backends import simulator
 from lab.checkers.judge import judge
 from lab.core.errors import Aborted
 from lab.core.words import GAP
 from lab.experiments.experiment import Experiment
 from lab.platform import calibrate
-from lab.report.edge_page import Search, Tried, sentence
-from lab.report.sweep_table import Simulated
-from lab.runs import simulated, simulated_sweep
+from lab.report.sweep.tables import Simulated
+from lab.studies.edge.estimate import Axis
+from lab.studies.edge.page import Search, Tried, sentence
+from lab.studies.sweep import in_simulator
 from tests import histories
 from tests.command_line import Lab
 
@@ -62,11 +63,11 @@ class Platform:
 def platform(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Platform:
     found = Platform()
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setattr(simulated, "compile_first", lambda _: None)
-    monkeypatch.setattr(simulated_sweep, "make_elsewhere", found.simulate)
-    monkeypatch.setattr("lab.runs.provenance.git", dict)
-    monkeypatch.setattr("lab.runs.on_containers.run", found.run)
-    monkeypatch.setattr("lab.runs.compose.build_ahead", lambda _, wanted: found.built.extend(one.workload.pods for one in wanted))
+    monkeypatch.setattr(simulator, "compile_first", lambda _: None)
+    monkeypatch.setattr(in_simulator, "make_elsewhere", found.simulate)
+    monkeypatch.setattr("lab.backends.provenance.git", dict)
+    monkeypatch.setattr("lab.backends.kind.runner.run", found.run)
+    monkeypatch.setattr("lab.backends.kind.world.build_ahead", lambda _, wanted: found.built.extend(one.workload.pods for one in wanted))
     return found
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.checkers.conditions import Condition, judged
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import after, peak, read
@@ -17,8 +17,8 @@ from lab.history.history import History
 from lab.report.exports.stored import Stored
 from lab.report.exports.table import FORMATS
 from lab.report.folder import read as read_run
-from lab.report.link_table import table
-from lab.report.page import render
+from lab.report.run.page import render
+from lab.report.sweep.link_table import table
 from tests import histories
 from tests.command_line import Lab
 from tests.histories import END, between, constant

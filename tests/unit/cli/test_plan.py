@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from lab.backends.kind import dry_run
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.faults.table import FAULTS
 from lab.platform import calibrate, gossip_key
-from lab.runs import plan
 from tests.command_line import Lab
 
 
@@ -21,7 +21,7 @@ def _measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def planned(name: str, *changes: str) -> list[str]:
-    return list(plan.lines(load_experiment(name, changes)))
+    return list(dry_run.lines(load_experiment(name, changes)))
 
 
 def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> None:

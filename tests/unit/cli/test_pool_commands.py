@@ -15,7 +15,7 @@ EXPLAINED, WHY = next(iter(validate.EXPLAINED.items()))
 
 
 def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.runs.on_all_cores.as_finished", lambda jobs, *_: [(name, job()) for name, job in reversed(jobs.items())])
+    monkeypatch.setattr("lab.backends.parallel.as_finished", lambda jobs, *_: [(name, job()) for name, job in reversed(jobs.items())])
     text = lab("pool", "--agents", "40", "--out", "pool.html").text
     heads, *rows = (line.split(" | ") for line in text.splitlines() if " | " in line)
     old, new, _, _, per_node, *_ = (dict(zip(heads[1:], row[1:], strict=True)) for row in rows)

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from lab.backends.judging import judge_and_report
 from lab.cli.example_command import RECORDED
 from lab.core.errors import Refused
 from lab.report.folder import read
-from lab.runs.judging import judge_and_report
 from tests import histories
 from tests.command_line import Lab
 from tests.fakes import largest_file

@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.paths import project
 from lab.report.exports.metrics import HELP, metric_of
-from lab.report.newest import Newest
+from lab.report.serve.live_metrics import Newest
 from scripts.update_docs import commands
 from tests import histories
 

@@ -11,12 +11,12 @@ import numpy as np
 import pytest
 
 from lab.api import open_run
+from lab.backends.dispatch import sidecar_cores
+from lab.backends.parallel import as_finished
+from lab.backends.simulator import digest, jobs, make
 from lab.core.series import HELP, NOT_SIMULATED
 from lab.experiments.load import load_experiment
 from lab.history.history import History
-from lab.runs.on_all_cores import as_finished
-from lab.runs.simulated import digest, jobs, make
-from lab.runs.worlds import sidecar_cores
 from tests.command_line import SET_SHORT, SHORT
 
 CLIENTS = ("docker", "kubernetes", "kafka", "consul", "locust", "gevent", "psutil", "requests", "tenacity")

@@ -12,11 +12,12 @@ from typing import Any
 
 import pytest
 
+from lab.backends import parallel, simulator
 from lab.checkers.judge import judge
 from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.load import load_experiment
-from lab.report.sweep_table import Simulated
-from lab.runs import on_all_cores, simulated, simulated_sweep
+from lab.report.sweep.tables import Simulated
+from lab.studies.sweep import in_simulator
 from tests import histories
 from tests.command_line import SET_SHORT, SHORT, Lab
 from tests.dask_local import local_cluster
@@ -32,7 +33,7 @@ def rows(folder: Path) -> list[dict[str, str]]:
 
 def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     dask, here = tmp_path / "dask", tmp_path / "here"
-    monkeypatch.setattr(on_all_cores, "as_finished", None)  # no process of this machine's pool
+    monkeypatch.setattr(parallel, "as_finished", None)  # no process of this machine's pool
     with local_cluster(workers=1) as cluster:
         told = lab(*WORDS, "--repeat", "1", *VARIED, "--out", str(dask), "--scheduler", cluster.scheduler_address)
     assert told.code == 0, told.text
@@ -41,16 +42,16 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
     known = {row["workload.pods"]: row["history_sha256"] for row in rows(dask)}
     for pods in ("10", "20"):
         experiment = load_experiment("cascade", [*SHORT, f"workload.pods={pods}", "seed=7"])
-        simulated.make(simulated.jobs({1: experiment})[1], here / pods)
+        simulator.make(simulator.jobs({1: experiment})[1], here / pods)
         assert known[pods] == hashlib.sha256((here / pods / "history.jsonl").read_bytes()).hexdigest()
         assert json.loads((dask / f"01-{pods}.json").read_text())["verdict"] == json.loads((here / pods / "verdict.json").read_text())
     assert known["10"] != known["20"]
 
 
 def test_other_code_is_refused_where_the_run_would_be_made() -> None:
-    job = simulated.jobs({1: load_experiment("cascade", SHORT)})[1]
+    job = simulator.jobs({1: load_experiment("cascade", SHORT)})[1]
     with pytest.raises(Refused, match="0123456789abcdef"):
-        simulated.make_elsewhere(replace(job, code="0123456789abcdef"), ())
+        simulator.make_elsewhere(replace(job, code="0123456789abcdef"), ())
 
 
 class Engine:
@@ -75,8 +76,8 @@ class Engine:
 @pytest.fixture
 def engine(monkeypatch: pytest.MonkeyPatch) -> Engine:
     found = Engine()
-    monkeypatch.setattr(on_all_cores, "as_finished", found)
-    monkeypatch.setattr(simulated_sweep, "compile_first", lambda _: None)
+    monkeypatch.setattr(parallel, "as_finished", found)
+    monkeypatch.setattr(in_simulator, "compile_first", lambda _: None)
     return found
 
 

@@ -60,9 +60,9 @@ class Runs:
 def runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Runs:
     found = Runs()
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setattr("lab.runs.on_containers.run", found)
+    monkeypatch.setattr("lab.backends.kind.runner.run", found)
     monkeypatch.setattr(
-        "lab.runs.compose.build_ahead", lambda _, wanted: found.built.extend((len(found.made), one.consul.version) for one in wanted)
+        "lab.backends.kind.world.build_ahead", lambda _, wanted: found.built.extend((len(found.made), one.consul.version) for one in wanted)
     )
     return found
 
@@ -172,7 +172,7 @@ def test_a_sweep_that_was_refused_before_its_first_run_may_be_corrected(runs: Ru
         raise Refused("build the image", "no such version")
 
     with monkeypatch.context() as patched:
-        patched.setattr("lab.runs.compose.build_ahead", refuse)
+        patched.setattr("lab.backends.kind.world.build_ahead", refuse)
         assert lab("sweep", "gossip-poison", "--repeat", "1", "--out", "here").code == 2
     assert lab("sweep", "gossip-poison", "--repeat", "1", "--set", "workload.pods=9", "--out", "here").code == 0
 

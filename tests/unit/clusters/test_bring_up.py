@@ -7,7 +7,7 @@ import pytest
 from lab.clusters.kind import bring_up
 from lab.core import paths
 from lab.experiments.runtime import CONTAINERD, DOCKERD
-from lab.platform import arms
+from lab.platform import overlays
 from tests.fake_engine import FakeDocker, clusters
 from tests.fakes import FakeProgress
 
@@ -66,14 +66,14 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
         ("", "", "consul"),
         ('{"vault": "raft"}', "", "raft"),
         ("", "12 of 40 pods not ready", "renew: 12 of 40 pods not ready"),
-        (arms.UNFINISHED, "", "renew: a change of its manifests was interrupted"),
+        (overlays.UNFINISHED, "", "renew: a change of its manifests was interrupted"),
     ],
 )
 def test_vault_is_opened_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):
     seen = []
     monkeypatch.setattr(bring_up.host, "prepare", lambda _: None)
     monkeypatch.setattr(bring_up, "needs_recreate", lambda *_, keep: why)
-    monkeypatch.setattr(arms, "applied", lambda _: carried)
+    monkeypatch.setattr(overlays, "applied", lambda _: carried)
     monkeypatch.setattr(bring_up, "renew", lambda *call: seen.append(f"renew: {call[2]}"))
     cluster.kube = lambda: SimpleNamespace(close=lambda: None)
     cluster.open_vault = lambda _, storage: seen.append(storage)

@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.adapters import own_processes
+from lab.adapters import local_processes
+from lab.backends.kind import world
 from lab.clusters.kind import bring_up, host, leftovers
 from lab.clusters.kind import cluster as kind
 from lab.core import paths
 from lab.core.errors import Aborted, Unavailable
-from lab.runs import compose
 from tests.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.fakes import FakeProgress
 
@@ -64,7 +64,7 @@ def test_a_dismissed_neighbour_leaves_no_node_no_route_and_no_file(docker):
     agent = FakeAgent()
     main, small, second = clusters(docker, agent)
     small.kubeconfig.touch()
-    assert compose.dismiss_neighbours(FakeProgress(), [main, small, second])
+    assert world.dismiss_neighbours(FakeProgress(), [main, small, second])
     assert list(docker.clusters) == [MAIN]
     assert not small.kubeconfig.exists()
     for node in main.roles:
@@ -72,11 +72,11 @@ def test_a_dismissed_neighbour_leaves_no_node_no_route_and_no_file(docker):
             f"ip route del {cidr} 2>/dev/null || true"
             for cidr in (*small.ranges.values(), "198.19.208.0/20", *second.ranges.values(), "198.19.224.0/20")
         }
-    assert not compose.dismiss_neighbours(FakeProgress(), [main, small, second])
+    assert not world.dismiss_neighbours(FakeProgress(), [main, small, second])
 
 
 def test_it_is_removed_even_if_the_nodes_do_not_answer(docker):
-    assert compose.dismiss_neighbours(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
+    assert world.dismiss_neighbours(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
     assert list(docker.clusters) == [MAIN]
 
 
@@ -116,11 +116,11 @@ def test_a_creation_that_outlived_its_run_is_ended_and_what_only_looks_like_one_
 
         def start(program):
             process = until_ended.enter_context(subprocess.Popen([program, *create], executable="/bin/sh", cwd=tmp_path))
-            until_ended.callback(own_processes.kill, process.pid)
+            until_ended.callback(local_processes.kill, process.pid)
             return process
 
         lab_s, user_s = start(tmp_path / "bin" / "kind"), start("kubectl")
-        assert compose.dismiss_neighbours(FakeProgress(), [main, small, second])
+        assert world.dismiss_neighbours(FakeProgress(), [main, small, second])
         assert lab_s.wait(5) == -signal.SIGKILL
         assert user_s.poll() is None
 
@@ -149,7 +149,7 @@ def test_ids_are_looked_up_again_after_a_cluster_was_removed(docker):
 def test_a_neighbour_without_a_run_is_left_over(monkeypatch, tmp_path, here, alive, running, left):
     monkeypatch.setattr(paths, "STATE", tmp_path / "none")
     monkeypatch.setattr(paths, "LEDGER", tmp_path / "ledger.jsonl")
-    monkeypatch.setattr(own_processes, "matching", lambda _: {})  # a run of this machine's lab may be active
+    monkeypatch.setattr(local_processes, "matching", lambda _: {})  # a run of this machine's lab may be active
     found = leftovers.status(clusters(FakeDocker(*here)), alive)
     assert (list(found.clusters), list(found.leftovers)) == (running, left)
 
@@ -163,7 +163,7 @@ def test_background_processes_are_left_over_without_a_run(monkeypatch, tmp_path)
         9: ["python", "-f", load],
         10: ["python", "/me/loadtests/steady.py"],
     }
-    monkeypatch.setattr(own_processes, "matching", lambda wanted: {pid: words for pid, words in there.items() if wanted(words)})
+    monkeypatch.setattr(local_processes, "matching", lambda wanted: {pid: words for pid, words in there.items() if wanted(words)})
     found = leftovers.status(clusters(FakeDocker(MAIN)), run_is_alive=False)
     assert found.leftovers == ["process 7 python -m lab.runner.watchdog", f"process 9 python -f {load}"]
     assert leftovers.status(clusters(FakeDocker(MAIN)), run_is_alive=True).leftovers == []

@@ -5,11 +5,11 @@ import json
 import pytest
 
 from lab.adapters import kubeconfig
-from lab.clusters.existing import checks, stay
+from lab.backends.dispatch import refuse_unsupported
+from lab.clusters.existing import checks, install
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.images import push
-from lab.runs.worlds import refuse_unsupported
 
 ASIDE = {"key": "lab.role", "effect": "NoSchedule"}
 
@@ -81,9 +81,9 @@ def test_a_name_that_is_no_registry_is_refused(registry):
 def test_only_the_login_for_that_registry_goes_to_the_cluster(tmp_path):
     file, ours = tmp_path / "config.json", {"https://registry.example/v1/": {"auth": "YTpi"}}
     file.write_text("\ufeff" + json.dumps({"auths": {**ours, "other.example": {"auth": "Yzpk"}, "keychain.example": {}}}))
-    assert json.loads(stay.login_of(file, "registry.example/team")) == {"auths": ours}
+    assert json.loads(install.login_of(file, "registry.example/team")) == {"auths": ours}
     with pytest.raises(Refused, match="keychain"):
-        stay.login_of(file, "keychain.example")
+        install.login_of(file, "keychain.example")
 
 
 @pytest.fixture

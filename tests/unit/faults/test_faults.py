@@ -13,7 +13,7 @@ from lab.core.ledger import Entry, Ledger
 from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
 from lab.runner.heal import heal_open
-from lab.runner.injuries import undo_orders
+from lab.runner.injector import undo_orders
 from tests.fakes import FakeAgent, FakeClock, FakeCluster
 
 PROGRAMS = """

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from stories import LIGHTS, RUN, STORY, event, phase, picture_of, sample
 
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.history.history import Event
 from lab.live.frame import Canvas, fault, frame
 from lab.live.model import Light, OpenFault

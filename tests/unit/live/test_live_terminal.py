@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from terminal import Terminal, terminal
 
-from lab.checkers.links import LINKS
+from lab.checkers.links.table import LINKS
 from lab.core.paths import project
 from lab.history.history import History
 from tests import histories

@@ -10,7 +10,7 @@ from lab.adapters import shell
 from lab.adapters.kube import NAME_LABEL
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
-from lab.platform import arms, gossip_key
+from lab.platform import gossip_key, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.redeploy import APP
 from tests.fakes import FakeAgent, FakeClock
@@ -40,7 +40,7 @@ class FakeKube:
     def __init__(self, clock):
         self.clock = clock
         app = {"spec": {"replicas": 20, "strategy": {"type": "Recreate"}, "template": {"metadata": {"annotations": {}}}}}
-        self.objects = {APP: app, NAMESPACE: {"metadata": {"annotations": arms.annotations(arms.Arm())}}}
+        self.objects = {APP: app, NAMESPACE: {"metadata": {"annotations": overlays.annotations(overlays.Arm())}}}
         self.sets, self.status, self.secrets = {}, {}, {}
         self.busy = self.largest_step = self.lost_until_s = self.counting_until_s = 0
         for name, replicas in {"app": 1, **CORE}.items():
@@ -119,7 +119,7 @@ class FakePlatform(PlatformCluster):
     balancer = consul
 
     def members(self):
-        slots = range(json.loads(arms.applied(self.api) or "{}").get("agents_per_pod", 1))
+        slots = range(json.loads(overlays.applied(self.api) or "{}").get("agents_per_pod", 1))
         agents = [f"{pod['name']}-a{slot + 1}-0" for pod in self.api.sets["app"] for slot in slots]
         alive = dict.fromkeys([*agents, "consul-0", "consul-1", "consul-2"], "alive")
         return alive | self.stale if self.api.sets["consul"] == self.first_servers else alive
@@ -146,7 +146,7 @@ class FakePlatform(PlatformCluster):
 def cluster(tmp_path, monkeypatch):
     cluster = FakePlatform()
     cluster.state = tmp_path
-    monkeypatch.setattr(arms, "FOLDER", tmp_path / "arm")
+    monkeypatch.setattr(overlays, "FOLDER", tmp_path / "arm")
     monkeypatch.setattr(gossip_key, "FOLDER", tmp_path / "secrets")
     monkeypatch.setattr(shell, "run", cluster.api.kubectl)
     return cluster

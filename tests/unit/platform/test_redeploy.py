@@ -9,7 +9,7 @@ import pytest
 from lab.adapters.kube import PODS
 from lab.core.errors import LabError
 from lab.faults.redeploy_agents import RedeployAgents
-from lab.platform import arms
+from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
 from lab.platform.redeploy import APP, MARK
 from lab.platform.reset import fresh
@@ -38,12 +38,12 @@ def restarts(cluster, kube):
     [("off", True, 2, True), ("on", False, 2, False), ("on-without-verify", True, 2, False), ("same-key-everywhere", True, 1, True)],
 )
 def test_the_key_depends_on_how_the_pool_began_and_the_next_run_applies_its_arm(cluster, encryption, verify, number, verifies):
-    kube, arm, key = cluster.api, arms.Arm(encryption=encryption), gossip_key(number).get_secret_value()
-    arms.note(kube, arm.annotation)
+    kube, arm, key = cluster.api, overlays.Arm(encryption=encryption), gossip_key(number).get_secret_value()
+    overlays.note(kube, arm.annotation)
     RedeployAgents(remedy="redeploy-agents", verify=verify).inject(cluster)
     assert (kube.secrets["gossip"]["encrypt"], kube.secrets["gossip"]["encrypt_verify_incoming"]) == (key, verifies)
     assert key not in str(kube.objects)
-    assert not arms.is_applied(kube, arm)
+    assert not overlays.is_applied(kube, arm)
 
 
 @pytest.mark.parametrize("key", ["new", "unchanged"])
@@ -77,5 +77,5 @@ def test_it_is_under_way_until_all_pods_are_new_or_it_is_stopped_and_leaves_no_t
     assert (REDEPLOY.is_active(cluster), cluster.redeployment().replaced()) == (active, new)
     REDEPLOY.heal(cluster)
     assert (REDEPLOY.is_active(cluster), kube.get(APP)["spec"]["paused"]) == (False, active)
-    fresh(cluster, kube, FakeProgress(), 1, arms.Arm())
+    fresh(cluster, kube, FakeProgress(), 1, overlays.Arm())
     assert kube.get(APP)["spec"] == before

@@ -4,9 +4,9 @@ import pytest
 
 from lab.adapters import shell
 from lab.core.errors import Aborted, Unavailable
-from lab.platform import arms, reset
-from lab.platform.arms import Arm
+from lab.platform import overlays, reset
 from lab.platform.gossip_key import gossip_key
+from lab.platform.overlays import Arm
 from tests.fakes import FakeProgress, silent
 
 
@@ -14,7 +14,7 @@ def fresh(cluster, pods=2, **arm):
     """Reset it; returns the number of old pods that are still there."""
     before = set(map(reset.uid_of, cluster.api.pods()))
     reset.fresh(cluster, cluster.api, FakeProgress(), pods, Arm(**arm))
-    assert arms.is_applied(cluster.api, Arm(**arm))
+    assert overlays.is_applied(cluster.api, Arm(**arm))
     assert (len(cluster.api.sets["app"]), cluster.pristine_pods()) == (pods, None)
     return len(before & set(map(reset.uid_of, cluster.api.pods())))
 
@@ -93,7 +93,7 @@ def test_an_interrupted_change_of_the_arm_is_repeated(cluster, kube, monkeypatch
     monkeypatch.setattr(shell, "run", silent)
     with pytest.raises(Unavailable):
         fresh(cluster, consul="1.2.3")
-    assert arms.applied(kube) == arms.UNFINISHED
+    assert overlays.applied(kube) == overlays.UNFINISHED
 
 
 @pytest.mark.parametrize(
@@ -104,4 +104,4 @@ def test_the_key_is_in_the_secret_and_nowhere_else(cluster, kube, encryption, ve
     key = gossip_key(1).get_secret_value()
     settings = {"encrypt": key, "encrypt_verify_incoming": verify, "encrypt_verify_outgoing": verify, "disable_keyring_file": True}
     assert kube.secrets["gossip"] == ({} if verify is None else settings)
-    assert key not in f"{kube.objects} {(arms.FOLDER / 'kustomization.yaml').read_text()}"
+    assert key not in f"{kube.objects} {(overlays.FOLDER / 'kustomization.yaml').read_text()}"

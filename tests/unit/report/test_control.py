@@ -5,8 +5,8 @@ from typing import Any
 
 from lab.checkers.judge import judge
 from lab.history.history import History
-from lab.report.control import control_of
-from lab.report.page import render
+from lab.report.run.control import control_of
+from lab.report.run.page import render
 from tests import histories
 from tests.histories import baseline, cascade, contained
 

@@ -13,12 +13,13 @@ from rich.console import Console
 from lab.core.errors import LabError
 from lab.history.history import HISTORY_FILE
 from lab.live import watch
-from lab.report import diff, page, why
+from lab.report.diff import page as diff
+from lab.report.diff.sides import side
 from lab.report.exports.stored import Stored
 from lab.report.exports.table import FORMATS
 from lab.report.folder import read
-from lab.report.newest import Newest
-from lab.report.sides import side
+from lab.report.run import page, why
+from lab.report.serve.live_metrics import Newest
 from tests.histories import cascade
 
 EVERY_S = 15

@@ -10,8 +10,8 @@ from lab.checkers.judge import judge
 from lab.checkers.result import SteadyRange
 from lab.core.errors import Refused
 from lab.history.history import Sample
-from lab.report import diff
-from lab.report.sides import Side, common_axis, highest, overlaid, side
+from lab.report.diff import page as diff
+from lab.report.diff.sides import Side, common_axis, highest, overlaid, side
 from tests import histories
 from tests.histories import FLOOD, Story, cascade, with_link
 

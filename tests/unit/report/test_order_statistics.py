@@ -4,7 +4,7 @@ import math
 
 import pytest
 
-from lab.report.order_statistics import Median, median
+from lab.report.sweep.order_statistics import Median, median
 
 
 @pytest.mark.parametrize(

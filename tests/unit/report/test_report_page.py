@@ -13,10 +13,10 @@ from lab.checkers.verdict import Verdict
 from lab.core import words
 from lab.core.words import GAP
 from lab.history.history import History, Sample
-from lab.report import chain, kube_log
-from lab.report.page import render, settings
 from lab.report.panels import embedded, figures, panels
-from lab.report.sentence import what_happened
+from lab.report.run import chain, kube_log
+from lab.report.run.page import render, settings
+from lab.report.run.sentence import what_happened
 from lab.report.thin import column
 from tests import histories, neighbours
 from tests.histories import APP_NODES, NODES, baseline, cascade, constant, contained, killed, platform, unknown

@@ -11,9 +11,9 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from lab.checkers.judge import judge
 from lab.history.history import HISTORY_FILE
-from lab.report.newest import Newest
-from lab.report.shelf import FRESH_S, Shelf
-from lab.report.site import Site
+from lab.report.serve.live_metrics import Newest
+from lab.report.serve.routes import Site
+from lab.report.serve.run_index import FRESH_S, Shelf
 from lab.report.template import FOLDER
 from tests import histories
 from tests.fakes import FakeClock

@@ -11,8 +11,8 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
 from lab.checkers.verdict import Verdict
 from lab.core.words import GAP
-from lab.report.sweep_page import Shown, measures, plot, render_page
-from lab.report.sweep_table import Simulated, as_csv, markdown, simulated, simulated_csv
+from lab.report.sweep.page import Shown, measures, plot, render_page
+from lab.report.sweep.tables import Simulated, as_csv, markdown, simulated, simulated_csv
 from tests.histories import baseline, cascade, with_link
 from tests.pools import pool
 

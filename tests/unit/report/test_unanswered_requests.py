@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from lab.api import open_run
-from lab.report import diff
 from lab.report.chain_figures import FIGURES
+from lab.report.diff import page as diff
+from lab.report.diff.sides import side
 from lab.report.exports.columns import comma_separated
 from lab.report.exports.openmetrics import openmetrics
 from lab.report.exports.stored import Stored
 from lab.report.folder import read
-from lab.report.page import render
-from lab.report.sides import side
-from lab.report.sweep_page import Shown, plot, render_page
-from lab.report.sweep_table import as_csv, markdown
+from lab.report.run.page import render
+from lab.report.sweep.page import Shown, plot, render_page
+from lab.report.sweep.tables import as_csv, markdown
 from tests import histories
 from tests.histories import END, OUTAGE, baseline
 

@@ -10,9 +10,9 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.words import GAP
 from lab.history.history import Event, History
-from lab.report import chain
 from lab.report.events import describe
-from lab.report.why import lines, of_link, path, why
+from lab.report.run import chain
+from lab.report.run.why import lines, of_link, path, why
 from tests import histories
 from tests.histories import END, FLOOD, OUTAGE, PODS, Shape, between, cascade, constant
 

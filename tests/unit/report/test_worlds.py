@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.report import worlds
-from lab.report.worlds import ComparedMeasure, ComparedRun, Curve
-from lab.report.worlds_page import draw, render_page
+from lab.report.simulator import worlds
+from lab.report.simulator.worlds import ComparedMeasure, ComparedRun, Curve
+from lab.report.simulator.worlds_page import draw, render_page
 from tests import histories
 
 

@@ -15,7 +15,7 @@ from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted
 from lab.core.ledger import Entry, Ledger
 from lab.history.history import History
-from lab.runner.guard import Watchdog, WatchdogSpec
+from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from tests.fakes import eventually, has_ended
 
 HERE = Path(__file__).parent
@@ -23,7 +23,7 @@ HERE = Path(__file__).parent
 
 @pytest.fixture(autouse=True)
 def broker(monkeypatch):
-    monkeypatch.setattr("lab.runner.guard.END_WITHIN_S", 60)
+    monkeypatch.setattr("lab.runner.watchdog_client.END_WITHIN_S", 60)
     with subprocess.Popen(["sleep", "1000"]) as process:
         monkeypatch.setenv("CHILD", str(process.pid))
         monkeypatch.setenv("PYTHONPATH", f"{HERE}:{HERE.parents[2]}")

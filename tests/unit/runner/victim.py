@@ -8,8 +8,8 @@ from short import experiment
 
 from lab.adapters.clock import SystemClock
 from lab.history.history import Event
-from lab.runner.guard import Watchdog, WatchdogSpec
 from lab.runner.run import Parts, Request, run_experiment
+from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from tests.fakes import FakeProgress, FakeWorld
 
 LONG_S = 120.0

@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 import psutil
 import pytest
 
-from lab.adapters.leashed import Leashed
+from lab.adapters.child_process import Leashed
 from lab.core.errors import Unavailable
 from lab.workload import locust
 from lab.workload.locust import Load, LoadSettings

@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.adapters.leashed import Leashed
+from lab.adapters.child_process import Leashed
 from lab.core.paths import project
 from lab.workload.in_pods import LoadInPods
 from lab.workload.locust import LoadSettings

@@ -6,7 +6,7 @@ from ruamel.yaml import YAML
 from lab.adapters.kube import NAME_LABEL
 from lab.clusters.kind.config import main
 from lab.experiments.experiment import Workload
-from lab.platform import arms, reset
+from lab.platform import overlays, reset
 from lab.workload.locust import CONSUL, LoadSettings
 
 MANIFESTS = Path(__file__).parents[3] / "manifests"
@@ -116,7 +116,7 @@ def test_no_secret_stands_in_this_tree_and_pods_that_read_one_wait_for_it():
     for name in ("agents.yaml", "servers.yaml"):
         steps = YAML(typ="safe").load((MANIFESTS / "mitigations" / "gossip-encryption" / name).read_text())
         (volume,) = [step["value"] for step in steps if step["path"] == "/spec/template/spec/volumes/-"]
-        assert volume["secret"]["secretName"] == arms.SECRET
+        assert volume["secret"]["secretName"] == overlays.SECRET
         assert "optional" not in volume["secret"]
 
 

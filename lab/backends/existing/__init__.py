@@ -1,0 +1,1 @@
+"""Runs an experiment on an existing cluster."""

@@ -1,0 +1,104 @@
+"""Judges stored runs, writes verdicts and reports, and sums them up."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from shlex import quote
+from typing import NamedTuple
+
+from lab.backends.gc_control import uncollected
+from lab.checkers.verdict import Verdict
+from lab.core.errors import Refused
+from lab.core.files import write_whole
+from lab.history.history import History
+from lab.live.console import LabConsole
+from lab.report.folder import read
+from lab.report.run.control import control_of
+from lab.report.run.page import render
+from lab.report.run.sentence import also, what_happened
+
+
+class Judged(NamedTuple):
+    """A stored run with its verdict."""
+
+    folder: Path
+    history: History
+    verdict: Verdict
+
+
+@uncollected()
+def judge(folder: Path) -> Judged:
+    """Read and judge a stored run; writes nothing.
+
+    Raises:
+        Refused: there is no history.
+    """
+    return Judged(folder, *read(folder))
+
+
+def write_verdict(run: Judged) -> None:
+    """Write verdict.json.
+
+    Raises:
+        Refused: it cannot be written; its note has the summary.
+    """
+    _write(run.folder / "verdict.json", run.verdict.to_json(), run)
+
+
+@uncollected()
+def judge_and_report(folder: Path) -> Judged:
+    """Judge a stored run, and write verdict.json and report.html.
+
+    Raises:
+        Refused: as for `judge` and `write_verdict`.
+    """
+    run = judge(folder)
+    write_verdict(run)
+    _write(folder / "report.html", render(run.history, run.verdict, control_of(folder, run.history)), run)
+    return run
+
+
+def print_summary(run: Judged, console: LabConsole) -> None:
+    """Print its `summary`."""
+    for line in summary(run):
+        console.line(line)
+
+
+def summary(run: Judged) -> Iterator[str]:
+    """What a person sees of a run on the terminal: the result with all links, and where to read more."""
+    yield from lines(run.history, run.verdict)
+    page = run.folder / "report.html"
+    yield f"report: {page}" if page.is_file() else f"report: lab report {quote(str(run.folder))}"
+    yield f"causes: lab why {quote(str(run.folder))}; all runs in the browser: lab serve"
+
+
+def lines(history: History, verdict: Verdict) -> Iterator[str]:
+    """The lines of the summary."""
+    yield what_happened(history, verdict)
+    yield from also(verdict)
+    yield from chain(verdict)
+    for limit in verdict.limits:
+        why = f", {limit.reason}" if limit.status == "kept" else ""  # otherwise the reasons below have it
+        yield f"  limit {limit.name}: {limit.status}{why}"
+    yield f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {'as expected' if verdict.as_expected else 'NOT as expected'}"
+    told = {f"link {link.link} ({link.title}) fired: {link.reason}" for link in verdict.links}
+    yield from (f"  {reason}" for reason in verdict.reasons if reason not in told)
+    for warning in verdict.warnings:
+        yield f"  warning: {warning}"
+
+
+def chain(verdict: Verdict) -> Iterator[str]:
+    """One line for each link."""
+    for link in verdict.links:
+        when = f"fired at {link.fired_at_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
+        yield f"  link {link.link:<3}{link.title:<34}{when}"
+
+
+def _write(path: Path, text: str, run: Judged) -> None:
+    """Write one of the run's files."""
+    try:
+        write_whole(path, text)
+    except OSError as error:
+        next_step = f"free disk space, or copy the run to a folder that you can write to: cp -r {quote(str(run.folder))} /tmp"
+        refused = Refused(f"write {path}", error.strerror or str(error), next_step)
+        refused.add_note("\n".join(summary(run)))
+        raise refused from error

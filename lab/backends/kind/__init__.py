@@ -1,0 +1,1 @@
+"""Runs an experiment on the lab's kind cluster."""

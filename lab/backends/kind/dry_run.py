@@ -1,0 +1,105 @@
+"""What a run will do, for `lab run --dry-run`: the data that the runner follows, printed instead of carried out."""
+
+import json
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, cast
+
+from lab.adapters import capabilities
+from lab.adapters.clock import SystemClock
+from lab.adapters.docker import Docker
+from lab.adapters.kube import Kube
+from lab.backends.kind import world
+from lab.clusters.kind import config
+from lab.clusters.kind.cluster import KindCluster
+from lab.core import paths
+from lab.core.errors import LabError
+from lab.core.nodes import Nodes
+from lab.experiments.experiment import Experiment
+from lab.faults.fault import Fault
+from lab.platform import calibrate, caps, overlays
+from lab.platform.overlays import Arm
+from lab.probes.table import standard_probes, standard_watches
+from lab.runner.injector import OVERDUE_S, undo_orders
+from lab.runner.timeline import end_s, timeline
+from lab.workload.locust import LoadSettings, argv, environment
+
+FOLDER = Path("runs/UTC-NAME")
+
+
+def lines(experiment: Experiment) -> Iterator[str]:
+    """The plan of a run on containers. Executes and changes nothing, and needs no cluster.
+
+    Raises:
+        Refused: this machine has not enough cores for the nodes' CPU caps.
+    """
+    cluster = _on_paper()
+    yield "# This is only printed. Times are in seconds after the steady phase begins."
+    yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
+    yield from _platform(experiment, cluster)
+    handles = world.handles(experiment, cluster, Kube.__new__(Kube))  # without an address, so nothing can be sent
+    for probe in standard_probes(handles):
+        yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
+    yield f"watches: {', '.join(watch.name for watch in standard_watches(handles))}"
+    yield from _phases(experiment, cluster)
+    yield f"heal everything, and check it; write history, verdict and report in {FOLDER}"
+
+
+def _on_paper() -> KindCluster:
+    """The lab's cluster as its configuration has it; without an engine, it can only name its nodes."""
+    cluster = KindCluster(cast("Docker", None), _refuse, SystemClock(), config.main())
+    cluster.nodes = Nodes(_refuse, lambda: {name: name for name in cluster.roles})
+    return cluster
+
+
+def _refuse(order: str, **_: Any) -> Any:
+    raise LabError(f"plan a run without asking a node ({order})", "a bug in the lab", "report it")
+
+
+def _platform(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
+    arm, beside = Arm.of(experiment), experiment.neighbour
+    if beside.pods:
+        yield f"create {beside.clusters} small cluster(s) beside this one until the run is over: {beside.pods} pods each, {beside.pool} gossip pool"
+    for tag, roles in world.images_to_load(arm).items():
+        yield f"load the image {tag} into the {' and '.join(roles)} nodes that lack it"
+    yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
+    manifests = overlays.kustomization(arm, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
+    yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
+    if experiment.shape.pinned:
+        yield "run each app node on one core"
+    measured = calibrate.recall(experiment.workload)
+    if measured is None:
+        yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
+        return
+    planned = caps.plan(measured.use, experiment.shape, len(cluster.app_nodes), capabilities.cores(), beside)
+    yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
+
+
+def _phases(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
+    """The steps of the timeline, with what each fault affects and how the node agent undoes it."""
+    yield "0 s: phase steady"
+    yield f"    {_load(experiment, 'steady', experiment.steady_s + end_s(experiment))}"
+    for step in timeline(experiment):
+        at = f"{experiment.steady_s + step.at_s:g} s:"
+        if step.action == "begin-phase":
+            yield f"{at} phase {step.name}"
+        elif step.action == "flood":
+            yield f"{at} {_load(experiment, 'flood', experiment.flood_s)}"
+        elif step.fault is not None:
+            act = experiment.acts[step.fault]
+            if step.action == "heal":
+                yield f"{at} heal {act.name}"
+                continue
+            yield f"{at} inject {act.name}, which affects at most {act.blast_radius}"
+            if isinstance(act, Fault):
+                yield f"    undone by the node agent at {experiment.steady_s + act.heal_at_s + OVERDUE_S:g} s at the latest:"
+                yield from (f"    {json.dumps(order)}" for order in undo_orders(act, cluster))
+
+
+def _load(experiment: Experiment, profile: str, duration_s: float) -> str:
+    """The command that sends the load, without this machine's folders."""
+    settings = LoadSettings.of(experiment.workload, FOLDER, 0.0)
+    words = [f"{name}={shlex.quote(value)}" for name, value in environment(settings, duration_s).items()]
+    _, program, *rest = argv(profile, settings.host)
+    return " ".join([*words, shlex.join(["python", program.removeprefix(f"{paths.project()}/"), *rest])])

@@ -1,0 +1,58 @@
+"""A process that removes the cluster of a pytest session after the session has ended for any reason.
+
+It reads its standard input, which the kernel closes when the session ends.
+"""
+
+import signal
+import sys
+
+from lab.adapters.clock import SystemClock
+from lab.backends.kind.local_lab import take_lab_down
+from lab.core import paths
+from lab.core.clock import Clock
+from lab.core.errors import LabError
+from lab.core.ledger import Ledger
+from lab.live import command_log
+from lab.live.console import terminal
+
+LEAVE_ENGINE = "--leave-engine"
+HEAL_ALLOWED_S = 120.0
+"""Time to wait for the watchdog. Chosen: it heals within seconds, and without nodes there is nothing to heal."""
+LOOK_EVERY_S = 1.0
+
+
+def remove(clock: Clock, *, engine_too: bool) -> None:
+    """Remove the cluster once all faults are healed.
+
+    Args:
+        clock: to wait with.
+        engine_too: stop the engine, if the lab started it.
+
+    Raises:
+        Refused: another run uses the cluster.
+        LabError: it cannot be removed.
+    """
+    until_s = clock.now_s() + HEAL_ALLOWED_S
+    while Ledger(paths.LEDGER).open_entries() and clock.now_s() < until_s:
+        clock.sleep(LOOK_EVERY_S)
+    take_lab_down(terminal(), engine_too=engine_too)
+
+
+def main() -> int:
+    """Wait, remove the cluster, and return 0 if it is gone."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.SIG_IGN)
+    command_log.begin(["remover", *sys.argv[1:]])
+    sys.stdin.buffer.read()
+    code = 0
+    try:
+        remove(SystemClock(), engine_too=LEAVE_ENGINE not in sys.argv)
+    except LabError as error:
+        terminal().error(error)
+        code = error.exit_code
+    command_log.end(code)
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(main())

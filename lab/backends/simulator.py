@@ -1,0 +1,211 @@
+"""Simulates runs without containers. Their folders have the same files as those of real runs.
+
+The same experiment, seed and code always give the same bytes in history.jsonl. So a run is a self-contained job for this process, another
+one, or a Dask cluster, which need not send the history back.
+"""
+
+import fcntl
+import hashlib
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import numpy as np
+
+from lab.adapters.clock import SystemClock
+from lab.backends import provenance
+from lab.backends.dispatch import COMPILING_TAKES, sidecar_cores
+from lab.backends.gc_control import uncollected
+from lab.backends.judging import Judged, judge, judge_and_report
+from lab.backends.parallel import Key, on_all_cores
+from lab.checkers.verdict import Verdict
+from lab.core import paths
+from lab.core.clock import Clock
+from lab.core.errors import Aborted, LabError, Refused
+from lab.core.files import write_whole
+from lab.core.progress import Step
+from lab.core.requests import REQUESTS_FILES, to_record
+from lab.core.stored import find_stored, open_stored
+from lab.experiments.experiment import Experiment
+from lab.history.causes import Causes
+from lab.history.history import HISTORY_FILE, HistoryWriter
+from lab.live.console import LabConsole
+from lab.report.sweep.repeats import summary
+from lab.report.sweep.tables import Simulated
+from lab.runner.folder import make_folder, run_folder, write_experiment
+from lab.sim import compiled
+from lab.sim.chain.parameters import Costs
+from lab.sim.chain.world import Passed, simulate
+from lab.sim.constants import Rules
+from lab.sim.fit.kept import newest
+from lab.sim.gossip.pool import GossipPool, Size
+
+COMPILE_ALLOWED_S = 600.0
+"""Chosen: several times as long as it takes on an idle machine."""
+RUN_ALLOWED_S = 1800.0
+"""Chosen: the largest simulation should take about a minute."""
+FEWER = "fewer agents: --set agents=1000"
+SIMULATED = "SIMULATED: all figures are from a model, no containers ran."
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """The complete input of a simulated run.
+
+    Args:
+        experiment: with its seed.
+        costs, header: parameters, and facts for the history, from the machine that creates the job.
+        code: `provenance.code` of that machine.
+    """
+
+    experiment: Experiment
+    costs: Costs
+    header: Mapping[str, object]
+    code: str
+
+
+def run(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged:
+    """Simulate the experiment, judge it and write the report.
+
+    Raises:
+        Refused: the folder is not empty, or the simulator does not support a fault.
+        Aborted: it took too long.
+    """
+    clock = SystemClock()
+    with run_folder(f"{experiment.name}-sim", out, Path("runs"), clock) as folder:
+        compile_first(console)
+        job = jobs({experiment.seed: experiment})[experiment.seed]
+        with console.step(f"Simulating {experiment.name}", RUN_ALLOWED_S) as step:
+            judged = make(job, folder, _reporter(step, clock))
+        console.line(SIMULATED)
+        return judged
+
+
+def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, repeat: int) -> dict[Path, Verdict]:
+    """Simulate consecutive seeds on all cores; returns the verdict of each run by its folder.
+
+    Raises:
+        Refused, Aborted: as for `run`.
+    """
+    with run_folder(f"{experiment.name}-sim", out, Path("runs"), SystemClock()) as folder:
+        compile_first(console)
+        seeds = range(experiment.seed, experiment.seed + repeat)
+        runs = {folder / f"seed-{seed}": experiment.model_copy(update={"seed": seed}) for seed in seeds}
+        calls = {place: partial(_verdict, job, place) for place, job in jobs(runs).items()}
+        verdicts = on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_ALLOWED_S, FEWER)
+        for line in (SIMULATED, *summary(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
+            console.line(line)
+        return verdicts
+
+
+def _verdict(job: Job, folder: Path) -> Verdict:
+    """The history is too large to send back from another process."""
+    return make(job, folder).verdict
+
+
+def compile_first(console: LabConsole) -> None:
+    """Compile the gossip pool, which every simulation needs, and say if the next run has to do it again."""
+    if problem := compiled.not_kept():
+        console.line(f"The gossip pool is compiled for this run only: {problem}")
+    with console.step(f"Getting the compiled gossip pool (compiled once per version, {COMPILING_TAKES})", COMPILE_ALLOWED_S):
+        warm()
+
+
+def _reporter(step: Step, clock: Clock) -> Passed:
+    """Shows the progress of the simulation, and stops it if it takes too long."""
+    started_s = clock.now_s()
+
+    def passed(at_s: int, end_s: int) -> None:
+        step.say(f"{at_s} of {end_s} simulated seconds")
+        if clock.now_s() - started_s > RUN_ALLOWED_S:
+            saw = f"{at_s} of {end_s} simulated seconds finished within {RUN_ALLOWED_S:.0f} s"
+            raise Aborted("simulate the experiment", saw, FEWER)
+
+    return passed
+
+
+def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
+    """Create a job for each experiment, with the user's own calibration if there is one, otherwise the lab's."""
+    calibration, place = newest(paths.cache())
+    fitted = {"file": place.name, "runs": [run.name for run in calibration.runs], **calibration.made_with}
+    header = {"git": provenance.git(), "calibration": fitted}
+    return {key: _job(experiment, calibration.costs(), header) for key, experiment in experiments.items()}
+
+
+@uncollected()
+def make(job: Job, folder: Path, passed: Passed | None = None) -> Judged:
+    """Simulate the run, judge it and write its files into `folder`.
+
+    Raises:
+        Refused: the simulator does not support a fault, or the pool has too many events.
+    """
+    _simulate_into(folder, job, passed)
+    return judge_and_report(folder)
+
+
+def make_elsewhere(job: Job, settings: tuple[str, ...]) -> Simulated | LabError:
+    """One run of a sweep, without files. Returns errors instead of raising them, because another machine would fail too.
+
+    Raises:
+        Refused: this machine has different code.
+    """
+    if job.code != provenance.code():
+        cause = f"they have different code ({job.code} and {provenance.code()})"
+        raise Refused(
+            "simulate the same on two machines", cause, "install the same versions of the lab, NumPy and Numba on the Dask workers"
+        )
+    warm()
+    with TemporaryDirectory(prefix="cascade-lab-") as place:
+        try:
+            _simulate_into(folder := Path(place), job)
+            return Simulated(settings=settings, seed=job.experiment.seed, history_sha256=digest(folder), verdict=judge(folder).verdict)
+        except LabError as error:
+            return error
+
+
+def digest(folder: Path) -> str:
+    """SHA-256 of a run's history, compressed or not.
+
+    Raises:
+        Refused: it has no history.
+    """
+    path = folder / HISTORY_FILE
+    if find_stored(path) is None:
+        raise Refused(f"read the history {path}", "no such file", "choose the folder of a run")
+    with open_stored(path) as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+def _job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> Job:
+    """With the command that repeats the run, and the CPU limit that its components set on the logging sidecars."""
+    command = f"lab run {experiment.name} --world sim --seed {experiment.seed}"
+    limits = [cores for component in experiment.components if (cores := sidecar_cores(component)) is not None]
+    return Job(experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code())
+
+
+def _simulate_into(folder: Path, job: Job, passed: Passed | None = None) -> None:
+    outcome = simulate(job.experiment, job.costs, job.header, passed)  # raises before the folder exists
+    make_folder(folder)
+    write_experiment(folder, job.experiment)
+    write_whole(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")
+    if (requests := to_record(folder)) is not None:
+        outcome.events.insert(-1, replace(outcome.events[-1], kind="requests", fields={"rows": requests}))  # before the end
+    writer, causes = HistoryWriter(folder / HISTORY_FILE, SystemClock()), Causes()
+    for event in outcome.events:
+        seq = writer.append(event.kind, cause=causes.of(event.kind, event.fields), at_s=event.at_s, **event.fields)
+        causes.note(seq, event.kind, event.fields)
+    writer.close()
+
+
+def warm() -> None:
+    """Load the compiled code, or compile and store it.
+
+    If several processes need it, one compiles and the others wait. The system releases the lock when a process ends.
+    """
+    with (compiled.folder() / "lock").open("w", encoding="utf-8") as held:
+        with suppress(OSError):  # some network file systems have no locks; without one, processes may compile the same at the same time
+            fcntl.flock(held, fcntl.LOCK_EX)
+        GossipPool(Size(3, 3), Rules(), np.random.default_rng(0)).run(0.1)

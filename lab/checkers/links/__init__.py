@@ -1,0 +1,1 @@
+"""Each file checks one link of the chain."""

@@ -1,0 +1,69 @@
+"""Link 10: the bad state stays after the cause is gone (metastable failure)."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from lab.checkers.links.broker_away import answered_at_s
+from lab.checkers.result import Link, LinkResult
+from lab.checkers.run_times import RunTimes, has_kafka
+from lab.checkers.series import latest
+from lab.history.history import History
+
+NUMBER = 10
+EFFECTS = tuple(link for link in range(3, 100) if link != NUMBER)
+"""Numbers of the links that must recover, also of those that may be added. Links 0 to 2 show the outage, the flood and its load."""
+
+
+def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
+    """Fires when a link from 3 on has not recovered `metastable_after_s` after Kafka answers and the flood is over."""
+    if times.release_s is None and _was_injured(history):
+        return LINK.result("unknown", "no fault was healed before the run ended")
+    if times.release_s is None and history.first("locust", profile="flood") is None:
+        return LINK.result("quiet", "there was no fault and no flood to recover from")
+    calm_s = cause_gone_s(history, times)
+    if calm_s is None:
+        return LINK.result("unknown", "the broker did not answer again before the run ended")
+    judged_s = calm_s + float(history.header["experiment"]["metastable_after_s"])
+    evidence: dict[str, Any] = {"cause_gone_at_s": calm_s, "judged_at_s": judged_s}
+    effects = [result for result in earlier if result.link in EFFECTS]
+    if judged_s > times.end_s and any(result.status == "fired" and result.recovered_at_s is None for result in effects):
+        return LINK.result("unknown", f"the run ended at {times.end_s:.0f} s, before {judged_s:.0f} s", evidence=evidence)
+    out = [result for result in effects if result.status == "fired" and (result.recovered_at_s is None or result.recovered_at_s > judged_s)]
+    evidence["still_out"] = [result.link for result in out]
+    if not out:
+        unknown = [result.link for result in effects if result.status == "unknown"]
+        calm = LINK.result("quiet", "all links from 3 on returned to their steady range in time", peak=0.0, evidence=evidence)
+        return LINK.result("unknown", f"links {unknown} are unknown", evidence=evidence) if unknown else calm
+    back_s = latest([result.recovered_at_s for result in out])
+    names = ", ".join(f"{result.link} ({result.title})" for result in out)
+    reason = f"{judged_s - calm_s:.0f} s after the cause was gone, still out of the steady range: {names}"
+    return LINK.result("fired", reason, fired_at_s=judged_s, peak=float(len(out)), recovered_at_s=back_s, evidence=evidence)
+
+
+def cause_gone_s(history: History, times: RunTimes) -> float | None:
+    """Time when Kafka answered again and the flood was over; None if the broker never answered. Without Kafka, the time of the last
+    heal.
+    """
+    released_s = times.from_release_s
+    if not has_kafka(history):
+        return released_s
+    answered_s = answered_at_s(history, released_s)
+    return None if answered_s is None else max(answered_s, times.flood_end_s or 0.0)
+
+
+def _was_injured(history: History) -> bool:
+    """Was any fault injected? Ignores remedies, which have the same kind of events."""
+    faults = {fault["fault"] for fault in history.header["experiment"].get("faults", [])}
+    return any(event["fault"] in faults for event in history.of("fault"))
+
+
+LINK = Link(
+    number=NUMBER,
+    title="Does not calm down",
+    short="no calm",
+    measure="links from 3 on still out of their steady range after the cause is gone",
+    unit="links",
+    causes=EFFECTS,
+    check=None,
+    describe=None,
+)

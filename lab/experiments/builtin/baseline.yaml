@@ -1,0 +1,33 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: baseline
+title: The load of cascade for the same time, and nothing is broken
+hypothesis: >-
+  Without an outage, nodes stay Ready, pods stay where they are, Consul answers as fast as at the start,
+  and every log line written is delivered.
+seed: 20190115
+
+# cascade without its fault: what fires there and not here is the work of the outage.
+steady_s: 30
+outage_s: 75
+flood_s: 60
+recovery_s: 90
+metastable_after_s: 60
+
+workload:
+  pods: 25
+  watches: 700
+  requests_per_s: 10
+  lines_per_request: 150
+  through: balancer
+
+shape:
+  cap_multiple: 1.25
+  cap_period_s: 0.5
+  pinned: true
+  core_cap_cores: 0.3
+
+faults: []
+
+expected:
+  verdict: held
+  links: []

@@ -1,0 +1,38 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: flapping
+title: Kafka comes and goes, and each time it is back every logger ships
+hypothesis: >-
+  While Kafka comes and goes four times in 80 s and after it is back for good, nodes stay Ready, pods stay where they are,
+  and Consul answers as fast as before.
+hypothesis_links: [3, 4, 6]   # not the others: the Kafka outage and the flood are the injected cause
+seed: 20190115
+
+# Load, shape and flood are the same as in cascade, but Kafka is down four times for 15 s instead of once for 40 s.
+# The flood is ordered, and such a flood does harm without any fault: lab run flood-only
+steady_s: 40
+outage_s: 80
+flood_s: 45
+recovery_s: 90
+metastable_after_s: 60
+
+workload:
+  pods: 25
+  watches: 450
+  requests_per_s: 10
+  flood_lines_per_s: 7000
+  through: balancer
+
+shape:
+  cap_multiple: 1.5
+  core_cap_cores: 0.3
+
+faults:
+  - fault: flap-broker
+    inject_at_s: 0
+    heal_at_s: 80
+    away_s: 15      # three times the 5 s of silence that count as an outage
+    back_s: 5       # enough for a burst from every logger, but not for its complete backlog
+
+expected:
+  verdict: deviated
+  links: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]

@@ -1,0 +1,31 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: flood-only
+title: Log lines are ordered as in ordered-flood, without an outage before
+hypothesis: >-
+  A burst of log lines alone, met by a Kafka that never went away, leaves nodes Ready, pods in place and Consul fast.
+seed: 20190115
+
+# Control experiment: shows which failures come from the volume of the flood, and not from the backlog of an outage.
+steady_s: 40
+outage_s: 40
+flood_s: 45
+recovery_s: 90
+metastable_after_s: 60
+
+workload:
+  pods: 25
+  watches: 450
+  requests_per_s: 10
+  flood_lines_per_s: 7000
+  through: balancer
+
+shape:
+  cap_multiple: 1.5
+  core_cap_cores: 0.3
+
+faults: []
+
+# The flood itself fires link 1; the question is which other links fire.
+expected:
+  verdict: deviated
+  links: [1]

@@ -1,0 +1,106 @@
+"""Writes experiment files: a new one based on an existing one, and a resolved one with every default filled in."""
+
+import io
+import os
+import re
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from ruamel.yaml import YAML
+from ruamel.yaml.comments import CommentedMap
+
+from lab.core.errors import Refused
+from lab.core.paths import project
+from lab.experiments.experiment import NAME, Experiment
+from lab.experiments.fields import Location
+from lab.experiments.load import SCHEMA, check, put_all, read
+from lab.experiments.yaml_source import as_written
+
+MARK = "# yaml-language-server: $schema="
+"""First line that tells an editor's YAML language server which schema to use."""
+WIDTH = 120
+
+
+def draft(target: Path, base: str, overrides: Sequence[str]) -> str:
+    """The text of a new experiment at `target`: a copy of `base` with the new name and the given changes. A changed line loses its comment,
+    which explains the old value.
+
+    Args:
+        target: path of the new file; the experiment is named after it (`name_of`).
+        base: name or path of an existing experiment.
+        overrides: `a.b=value`, as for a run.
+
+    Raises:
+        Refused: `base` does not exist, or the result is not a valid experiment.
+    """
+    source = read(base)
+    tree = source.tree()
+    tree["name"] = name_of(target)
+    changed = put_all(tree, overrides)
+    check(tree, changed, source.name)
+    for location in changed:
+        _uncomment(tree, location)
+    text = _dumped(tree, as_written())
+    body = text.split("\n", 1)[1] if text.startswith(MARK) else text
+    return f"{MARK}{schema_for(target)}\n{body}"
+
+
+def _uncomment(tree: Any, location: Location) -> None:
+    """Remove the comment at the end of this line; the parser keeps it in one piece with the comments on the lines below."""
+    *parents, key = location
+    for parent in parents:
+        tree = tree[parent]
+    if isinstance(tree, CommentedMap) and (comment := tree.ca.items.get(key, [None] * 3)[2]):
+        comment.value = "\n" + comment.value.partition("\n")[2]
+
+
+def name_of(target: Path) -> str:
+    """The experiment's name: its file's name, with hyphens for characters that a name cannot have.
+
+    Raises:
+        Refused: the file name has no letter to begin with.
+    """
+    name = re.sub(r"[^a-z0-9]+", "-", target.stem.casefold()).strip("-")
+    if re.match(NAME, name):
+        return name
+    what = "an experiment is named after its file; the name must begin with a letter a to z and have at most 41 characters"
+    raise Refused(f"write the experiment {target}", what, f"lab experiments new {shlex.quote(str(target.with_name('mine.yaml')))}")
+
+
+def write_new(target: Path, text: str) -> None:
+    """Write a new file; never overwrites one.
+
+    Raises:
+        Refused: it exists, or cannot be written.
+    """
+    try:
+        with target.open("x", encoding="utf-8") as file:
+            file.write(text)
+    except FileExistsError as error:
+        raise Refused(
+            f"write the experiment {target}", "the file exists", "choose another name; the lab never overwrites an experiment"
+        ) from error
+    except OSError as error:
+        raise Refused(f"write the experiment {target}", error.strerror or str(error), "choose a folder that you can write to") from error
+
+
+def resolved(experiment: Experiment) -> str:
+    """The experiment with every default filled in, as YAML that can be run again from any folder of this machine."""
+    return f"{MARK}{SCHEMA}\n{_dumped(experiment.model_dump(mode='json'), YAML())}"
+
+
+def schema_for(target: Path) -> str:
+    """Path from `target` to the schema, for editors: relative within the checkout, which may be moved; otherwise absolute."""
+    if target.resolve().is_relative_to(project()):
+        return os.path.relpath(SCHEMA, target.resolve().parent)
+    return str(SCHEMA)
+
+
+def _dumped(tree: object, yaml: YAML) -> str:
+    yaml.width = WIDTH
+    yaml.indent(mapping=2, sequence=4, offset=2)
+    out = io.StringIO()
+    yaml.dump(tree, out)
+    return out.getvalue()

@@ -1,0 +1,140 @@
+"""Parses an experiment file into fields with line numbers. Accepts the encodings and line ends that editors on all systems write.
+
+Every scalar stays text until `lab.experiments.coerce` converts it by the type of its field. So a title never becomes a date, nor a version a
+number.
+"""
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from ruamel.yaml import YAML
+from ruamel.yaml.comments import CommentedMap, TaggedScalar
+from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.resolver import VersionedResolver
+
+from lab.core.errors import Refused
+
+EXAMPLE = "for an example: lab experiments show cascade"
+_TEMPLATE = re.compile(r"(?m)^ *(?:- +)?(?:[\w.-]+: +)?(?P<template>\{\{.*?\}\}|\{%.*?%\}|<%.*?%>)")
+PARSER_ERRORS = (YAMLError, ValueError, TypeError, LookupError, AttributeError, RuntimeError)
+"""What ruamel.yaml raises for invalid YAML, including errors of its own."""
+_KEPT = ("map", "seq", "null", "merge")
+
+
+class _AsWritten(VersionedResolver):
+    """Keeps every plain scalar as text."""
+
+    def resolve(self, kind: Any, value: Any, implicit: Any) -> Any:
+        tag = super().resolve(kind, value, implicit)
+        return tag if str(tag).rpartition(":")[2] in _KEPT else self.DEFAULT_SCALAR_TAG
+
+
+def as_written() -> YAML:
+    """A YAML parser that keeps scalars as text, and comments for writing."""
+    yaml = YAML()
+    yaml.Resolver = _AsWritten
+    yaml.preserve_quotes = True
+    return yaml
+
+
+def decode(raw: bytes, what: str) -> str:
+    """Decode a file in any Unicode encoding, and normalize line ends and spaces.
+
+    Args:
+        raw: bytes of the file.
+        what: the action, for messages.
+
+    Raises:
+        Refused: it is not Unicode text.
+    """
+    try:
+        text = raw.decode(json.detect_encoding(raw))
+    except UnicodeDecodeError as error:
+        line = raw[: error.start].count(b"\n") + 1
+        raise Refused(
+            what, f"line {line} is not UTF-8 text", "save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml"
+        ) from error
+    text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").replace("\u00a0", " ")
+    if text.lstrip().startswith("```"):  # copied from Markdown with its code fence
+        text = re.sub(r"(?m)^```.*$", "#", text)
+    # YAML allows tabs outside of the indentation, but the parser does not.
+    return re.sub(r"(?m)(?<=\S)[ \t]+|^[ \t]+$", lambda blanks: " " * len(blanks[0]), text)
+
+
+def parse(text: str, what: str) -> CommentedMap:
+    """Parse the fields, with comments and line numbers.
+
+    Args:
+        text: of the file.
+        what: the action, for messages.
+
+    Raises:
+        Refused: it is not YAML, has no fields, or has more than one experiment.
+    """
+    if match := _TEMPLATE.search(text):
+        line = text[: match.start("template")].count("\n") + 1
+        cause = f"line {line}: {match['template']} is a template that was not filled in"
+        raise Refused(what, cause, "replace it by a value, or pass one: --set workload.pods=40")
+    try:
+        trees = [tree for tree in as_written().load_all(text) if tree is not None]
+    except MarkedYAMLError as error:
+        raise _refusal(error, text, what) from error
+    except PARSER_ERRORS as error:
+        raise Refused(what, f"it is not YAML: {_one_line(error)}", EXAMPLE) from error
+    if len(trees) > 1:
+        raise Refused(
+            what, f"it holds {len(trees)} documents, separated by `---`, and an experiment is one document", "put each in its own file"
+        )
+    if not trees or not isinstance(trees[0], CommentedMap):
+        raise Refused(what, "line 1: the file must have fields (name: ..., title: ...)", EXAMPLE)
+    return trees[0]
+
+
+def plain(node: Any) -> Any:
+    """A parsed file without its comments: dicts, lists, text and None. Surrogate pairs, as JSON writes them, are decoded."""
+    if isinstance(node, Mapping):
+        return {str(plain(key)): plain(value) for key, value in node.items()}
+    if isinstance(node, list | set | tuple):
+        return [plain(value) for value in node]
+    if isinstance(node, TaggedScalar):
+        return plain(node.value)
+    return None if node is None else str(node).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+
+
+def _refusal(error: MarkedYAMLError, text: str, what: str) -> Refused:
+    mark = error.problem_mark or error.context_mark
+    if mark is None:
+        return Refused(what, _one_line(error), "correct the YAML")
+    lines = text.split("\n")
+    if slashes := next((number for number, line in enumerate(lines[: mark.line + 1], 1) if line.lstrip().startswith("//")), None):
+        return Refused(what, f"line {slashes}: comments start with #, not with //", "replace // by #")
+    line = lines[min(mark.line, len(lines) - 1)]
+    cause, remedy = _cause(line, _one_line(error.problem or error.context), begins=not line[: mark.column].strip())
+    return Refused(what, f"line {mark.line + 1}, column {mark.column + 1}: {cause}", remedy)
+
+
+def _cause(line: str, problem: str, *, begins: bool) -> tuple[str, str]:
+    """Why the parser stopped at this line, and what to do: the parser's own words describe its state, not the mistake."""
+    if "\t" in line[: len(line) - len(line.lstrip())]:
+        return (
+            "the line is indented with a tab, and YAML allows only spaces",
+            "replace each tab by two spaces: expand -t 2 OLD.yaml > NEW.yaml",
+        )
+    field = re.match(r"\s*(?:- +)?(?P<name>[\w.-]+): +(?P<text>[^\s'\"|>\[{].*?)(?: +#.*)?$", line)
+    if field and re.search(r"^[@%`*&!]|:( |$)", field["text"]):
+        quoted = json.dumps(field["text"].strip(), ensure_ascii=False)
+        return (
+            "this text needs quotes: a colon, or a special character at its start, has a meaning in YAML",
+            f"write it as {field['name']}: {quoted}",
+        )
+    if "mapping values" in problem:
+        return "this line is indented under a field that already has a value", "give fields of one group the same indentation"
+    if begins and problem.startswith("expected"):
+        return "the indentation does not match the lines above", "give fields of one group the same indentation"
+    return problem.partition(" with value ")[0], "correct the YAML in this line"
+
+
+def _one_line(text: object) -> str:
+    return " ".join(str(text).split())[:300]

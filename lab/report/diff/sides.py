@@ -1,0 +1,114 @@
+"""Aligns two runs at the release of the fault, so that charts can show both."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby
+
+from lab.checkers.run_times import RunTimes
+from lab.checkers.series import Series, peak
+from lab.checkers.verdict import Verdict
+from lab.core.errors import Refused
+from lab.core.words import short_node
+from lab.history.history import History, Sample
+from lab.report.panels import Line, Panel, legend, panels
+from lab.report.run.chain import TimeAxis
+from lab.report.run.sentence import is_simulated
+
+BUCKET_S = 2.0
+"""Interval over which the nodes are combined. Chosen: their sampling interval."""
+
+TONES = ("n1", "n2")
+
+
+@dataclass(frozen=True, slots=True)
+class Side:
+    """One of two compared runs.
+
+    Args:
+        label: such as `A cascade`.
+        name: of its folder.
+        origin_s: its time that is 0 on the common clock.
+        aligned_on: description of that event.
+        times: its times on its own clock.
+    """
+
+    label: str
+    name: str
+    history: History
+    verdict: Verdict
+    times: RunTimes
+    origin_s: float
+    aligned_on: str
+
+    @property
+    def axis(self) -> TimeAxis:
+        """Its time axis on the common clock."""
+        return TimeAxis(self.times.begin_s - self.origin_s, self.times.end_s - self.origin_s)
+
+    def moved(self, at_s: float | None) -> float | None:
+        """Convert a time from its own clock to the common one."""
+        return None if at_s is None else at_s - self.origin_s
+
+
+def side(letter: str, name: str, history: History, verdict: Verdict) -> Side:
+    """Prepare a run for a comparison.
+
+    Raises:
+        Refused: it has no complete steady phase, so it cannot be aligned.
+    """
+    times = RunTimes.of(history)
+    if times is None:
+        raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
+    origin_s, on = times.steady_end_s, "the end of the steady phase, as there was no release"
+    if times.release_s is not None:
+        origin_s, on = times.release_s, "Kafka's release"
+    elif flood := history.phase("flood"):
+        origin_s, on = flood[0], "the start of the flood phase, as there was no release"
+    label = f"{letter} {history.header['experiment']['name']}{' (simulated)' if is_simulated(history) else ''}"
+    return Side(label, name, history, verdict, times, origin_s, on)
+
+
+def common_axis(sides: Sequence[Side]) -> TimeAxis:
+    """From the earlier start to the later end."""
+    return TimeAxis(min(run.axis.begin_s for run in sides), max(run.axis.end_s for run in sides))
+
+
+def overlaid(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, str]]]]:
+    """One chart for each line of the report, with both runs and their figures as text.
+
+    The lines of all nodes are combined to their maximum. Single samples are skipped if there is a line with their percentile.
+    """
+    charts: dict[tuple[str, str], tuple[Panel, list[Line], list[dict[str, str]]]] = {}
+    for run, tone in zip(sides, TONES, strict=True):
+        for key, (panel, points) in _lines_of(run).items():
+            _, lines, words = charts.setdefault(key, (panel, [], []))
+            lines.append(Line(run.label, tone, [Sample(point.at_s - run.origin_s, point.value) for point in points]))
+            words.append(legend(Line(run.label, tone, points), panel.unit, run.times))
+    named = []
+    for (panel_id, label), (panel, lines, words) in charts.items():
+        labels = [name for other_id, name in charts if other_id == panel_id]
+        own_id = f"{panel_id}-{place}" if (place := labels.index(label)) else panel_id
+        title = f"{panel.title}: {label}" if len(labels) > 1 else panel.title
+        named.append((replace(panel, id=own_id, title=title, lines=lines, tall=False), words))
+    return named
+
+
+def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
+    """Chart and points of each line of this run, by chart and line name."""
+    nodes = {short_node(event["node"]) for event in run.history.of("node")}
+    lines: dict[tuple[str, str], tuple[Panel, Series]] = {}
+    for panel in panels(run.history):
+        if all(line.label in nodes for line in panel.lines):
+            frame = replace(panel, note=f"{panel.note} Maximum of all nodes.".strip())
+            lines[panel.id, "nodes"] = (frame, highest([line.points for line in panel.lines]))
+            continue
+        for line in [line for line in panel.lines if line.style not in {"dots", "rings"}] or panel.lines:
+            lines[panel.id, line.label] = (panel, line.points) if line.own is None else (replace(panel, note=""), line.own)
+    return lines
+
+
+def highest(many: Sequence[Series]) -> list[Sample]:
+    """The maximum in each `BUCKET_S`; missing if there is no value."""
+    merged = sorted((point for points in many for point in points), key=lambda point: point.at_s)
+    buckets = groupby(merged, key=lambda point: point.at_s // BUCKET_S)
+    return [Sample((bucket + 0.5) * BUCKET_S, peak(list(points))) for bucket, points in buckets]

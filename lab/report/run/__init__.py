@@ -1,0 +1,1 @@
+"""Renders the report of one run."""

@@ -1,0 +1,138 @@
+"""Computes the static graphics: the causal timeline, the nodes' strips and the shaded periods. All in percent of the time axis."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from lab.checkers.links import metastable
+from lab.checkers.links.log_flood import flood_at_s
+from lab.checkers.links.nodes_not_ready import stretches
+from lab.checkers.result import LinkResult
+from lab.checkers.run_times import RunTimes
+from lab.checkers.verdict import Verdict
+from lab.core.words import number, short_node
+from lab.faults.table import ACTS
+from lab.history.history import History
+from lab.report.panels import Panel, embedded, tone_of
+
+ROW = 38
+"""Height of a link in pixels. Chosen: a line of text and a bar."""
+STRIPS_MAX = 24
+"""Maximum number of strips. Chosen: fits on a screen; a simulated cluster has thousands of nodes."""
+
+
+@dataclass(frozen=True, slots=True)
+class TimeAxis:
+    """Converts seconds on the run clock to percent of the width."""
+
+    begin_s: float
+    end_s: float
+
+    def at(self, at_s: float) -> float:
+        """Percent, within 0 and 100."""
+        share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
+        return round(100 * min(max(share, 0.0), 1.0), 3)
+
+    def width(self, begin_s: float, end_s: float) -> float:
+        """Percent between two times."""
+        return round(self.at(end_s) - self.at(begin_s), 3)
+
+    def span(self, begin_s: float, end_s: float) -> dict[str, Any]:
+        """A period in seconds and in percent."""
+        return {"begin_s": round(begin_s, 2), "end_s": round(end_s, 2), "x": self.at(begin_s), "width": self.width(begin_s, end_s)}
+
+    def ticks(self) -> list[tuple[float, str]]:
+        """At most twelve round times with their labels."""
+        step = next((step for step in (5, 10, 20, 30, 60, 120, 300, 600, 1800) if (self.end_s - self.begin_s) / step <= 12), 3600)
+        first = int(-(-self.begin_s // step) * step)
+        return [(self.at(at_s), f"{at_s} s") for at_s in range(first, int(self.end_s) + 1, step)]
+
+
+@dataclass(frozen=True, slots=True)
+class Mark:
+    """One link in the timeline: start, end, cause and label."""
+
+    result: LinkResult
+    text: str
+    x: float = 0.0
+    width: float = 0.0
+    from_row: int | None = None
+    from_x: float = 0.0
+
+
+def axis(history: History, times: RunTimes | None) -> TimeAxis:
+    """From the start of the steady phase to the end of the run."""
+    return TimeAxis(times.begin_s, times.end_s) if times else TimeAxis(0.0, max(history.end_s, 1.0))
+
+
+def marks(verdict: Verdict, time: TimeAxis) -> list[Mark]:
+    """One row per link, in order of cause."""
+    rows = [result.link for result in verdict.links]
+    return [_mark(result, rows, time) for result in verdict.links]
+
+
+def _mark(result: LinkResult, rows: list[int], time: TimeAxis) -> Mark:
+    at_s = result.fired_at_s
+    if at_s is None:
+        return Mark(result, {"unknown": "not judged", "unmeasured": "not measured"}.get(result.status, "did not fire"))
+    width = time.width(at_s, time.end_s if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
+    if result.after is None or result.lag_s is None or result.link == metastable.NUMBER:
+        return Mark(result, f"{at_s:.0f} s", time.at(at_s), width)
+    text = f"{at_s:.0f} s, {result.lag_s:+.0f} s after {result.after}"
+    return Mark(result, text, time.at(at_s), width, rows.index(result.after), time.at(at_s - result.lag_s))
+
+
+def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
+    """The shaded periods: each fault from injection to heal, and the flood. `origin_s` is the time of the run that is 0 on the axis."""
+    end_s = axis(history, times).end_s
+    periods = []
+    opened: dict[str, float] = {}
+    for event in history.of("fault"):
+        title = ACTS[event["fault"]].title if event["fault"] in ACTS else event["fault"]  # a fault of another version
+        if event["change"] == "injected":
+            opened[title] = event.at_s
+        if event["change"] == "healed" and title in opened:
+            periods.append((title, "fault", opened.pop(title), event.at_s))
+    periods += [(title, "fault", at_s, end_s) for title, at_s in opened.items()]
+    ordered = history.first("locust", profile="flood", change="start")
+    start_s = ordered.at_s if ordered else flood_at_s(history, times) if times else None
+    if start_s is not None:
+        periods.append(("Log flood", "flood", start_s, times.flood_end_s if times and times.flood_end_s is not None else end_s))
+    return [{"label": label, "kind": kind, **time.span(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
+
+
+def strips(history: History, time: TimeAxis) -> list[dict[str, Any]]:
+    """One strip per node with its Ready states. Of very many nodes, only the first by name and a summary of the others."""
+    by_node = stretches(history, time.end_s)
+    shown = sorted(by_node)[:STRIPS_MAX]
+    rows = []
+    for node in shown:
+        states = by_node[node]
+        bad_s = sum(s.end_s - max(s.begin_s, time.begin_s) for s in states if s.ready != "True" and s.end_s > time.begin_s)
+        parts = [time.span(s.begin_s, s.end_s) | asdict(s) for s in states if time.width(s.begin_s, s.end_s) > 0]
+        words = "always Ready" if bad_s == 0 else f"not Ready for {number(bad_s, 's')}"
+        rows.append({"node": short_node(node), "tone": tone_of(node, shown), "parts": parts, "words": words})
+    if others := [states for node, states in by_node.items() if node not in shown]:
+        lost = sum(any(stretch.ready != "True" for stretch in states) for states in others)
+        rows.append(
+            {"node": f"{len(others):,} more", "tone": "grey", "parts": [], "words": f"{lost:,} of them were not Ready at some time"}
+        )
+    return rows
+
+
+def phases(history: History, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
+    """The phases with a duration, for the ruler at the top."""
+    spans = {name: span for name in ("steady", "outage", "flood", "recovery") if (span := history.phase(name))}
+    placed = [{"name": name, **time.span(begin_s - origin_s, end_s - origin_s)} for name, (begin_s, end_s) in spans.items()]
+    return [phase for phase in placed if phase["width"] > 0]
+
+
+def chart_data(time: TimeAxis, clock: str, shaded: Sequence[dict[str, Any]], charts: Iterable[Panel]) -> dict[str, Any]:
+    """All that the scripts of a page draw; `clock` says what its seconds are."""
+    return {
+        "begin_s": time.begin_s,
+        "end_s": time.end_s,
+        "rest": clock,
+        "shades": [{name: shade[name] for name in ("kind", "begin_s", "end_s")} for shade in shaded],
+        "panels": [embedded(panel, time.begin_s, time.end_s) for panel in charts],
+    }

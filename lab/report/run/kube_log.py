@@ -1,0 +1,52 @@
+"""Shows Kubernetes' events: as rows of a log, and as marks on the nodes' strips."""
+
+from dataclasses import dataclass
+
+from lab.core.words import short_node
+from lab.history.history import History
+from lab.report.run.chain import TimeAxis
+
+ROWS_MAX = 1000
+"""Maximum number of rows. Chosen: a quarter of a megabyte of page; the page says if rows are missing."""
+MESSAGE_MAX = 160
+"""Maximum characters of a message. Chosen: two lines on a screen."""
+
+
+@dataclass(frozen=True, slots=True)
+class LogRow:
+    """One event. `node` is the short name of its node; empty if unknown."""
+
+    at_s: float
+    reason: str
+    about: str
+    node: str
+    message: str
+
+
+def rows(history: History, time: TimeAxis) -> list[LogRow]:
+    """Kubernetes' events during the run, in order of time. The node of a pod is its last known one."""
+    node_of: dict[str, str] = {}
+    log = []
+    for event in history.events:
+        if event.kind == "pod" and event.get("node"):
+            node_of[event["pod"]] = event["node"]
+        elif event.kind == "kube_event" and time.begin_s <= event.at_s <= time.end_s:
+            kind, _, name = event["object"].partition("/")
+            node = name if kind == "Node" else node_of.get(name, "")
+            message = event["message"].replace("\n", " ")
+            short = message if len(message) <= MESSAGE_MAX else message[: MESSAGE_MAX - 4].rstrip() + " ..."
+            log.append(LogRow(event.at_s, event["reason"], f"{kind} {short_node(name)}", short_node(node), short))
+    return log
+
+
+def marks(log: list[LogRow], time: TimeAxis) -> dict[str, list[tuple[float, str]]]:
+    """Marks for each node, by short name: position and text. Events within a quarter of a percent share a mark."""
+    by_node: dict[str, dict[float, list[str]]] = {}
+    for row in log:
+        if row.node:
+            by_node.setdefault(row.node, {}).setdefault(round(4 * time.at(row.at_s)) / 4, []).append(f"{row.reason} {row.about}")
+    return {node: [(x, _together(said)) for x, said in sorted(places.items())] for node, places in by_node.items()}
+
+
+def _together(said: list[str]) -> str:
+    return said[0] if len(said) == 1 else f"{said[0]} and {len(said) - 1} more"

@@ -1,0 +1,157 @@
+"""Renders the report of a run as one HTML page. Styles, scripts and data are embedded, so it works offline."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from lab.checkers.links import metastable
+from lab.checkers.neighbour import as_the_neighbours
+from lab.checkers.result import LinkResult
+from lab.checkers.run_times import RunTimes
+from lab.checkers.verdict import Verdict
+from lab.core import words
+from lab.history.history import Event, History
+from lab.report.events import describe
+from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
+from lab.report.run import chain, kube_log
+from lab.report.run import why as provenance
+from lab.report.run.control import Control
+from lab.report.run.sentence import also, what_happened
+from lab.report.template import fill
+
+_OPENING = ("experiment", "fidelity", "cause")
+
+
+def render(history: History, verdict: Verdict, control: Control | None = None) -> str:
+    """The page. Same input, same bytes. `control` is the same run without its faults, if there is one.
+
+    Raises:
+        Refused: the history has no opening event.
+    """
+    times = RunTimes.of(history)
+    time = chain.axis(history, times)
+    neighbour = verdict.evidence.neighbour
+    charts, beside = panels(history), _beside(history) if neighbour else []
+    shades = chain.shades(history, times, time)
+    log = kube_log.rows(history, time)
+    return fill(
+        "page.html.j2",
+        chain.chart_data(time, "seconds on the run clock", shades, [*charts, *beside]),
+        run=history.header,
+        experiment=history.header["experiment"],
+        verdict=verdict,
+        sentence=what_happened(history, verdict),
+        also=also(verdict),
+        tiles=tiles(verdict),
+        control=control,
+        ticks=time.ticks(),
+        phases=chain.phases(history, time),
+        shades=shades,
+        marks=chain.marks(verdict, time),
+        row_px=chain.ROW,
+        strips=chain.strips(history, time),
+        log=log[: kube_log.ROWS_MAX],
+        log_total=len(log),
+        said=kube_log.marks(log, time),
+        charts=[(panel, figures(panel, times)) for panel in charts],
+        neighbour=neighbour,
+        beside=[(panel, figures(panel, times)) for panel in beside],
+        beside_links=[_row(result, ()) for result in neighbour.links] if neighbour else [],
+        links=[_row(result, provenance.of_link(history, verdict, result.link).path) for result in verdict.links],
+        caveat=provenance.CAVEAT,
+        logs=log_parts(verdict),
+        reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
+        settings=settings(history),
+        fidelity=[verdict.fidelity] if isinstance(verdict.fidelity, str) else verdict.fidelity,
+    )
+
+
+def _beside(history: History) -> list[Panel]:
+    """The charts for the samples of the second cluster. Its app node has the name of the first cluster's core node, so it gets another
+    colour than grey.
+    """
+
+    def coloured(line: Line) -> Line:
+        return replace(line, tone=NODE_TONES[0]) if line.label.endswith("-worker") else line
+
+    charts = panels(as_the_neighbours(history))
+    return [replace(panel, id=f"neighbour-{panel.id}", lines=[coloured(line) for line in panel.lines]) for panel in charts]
+
+
+def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
+    """The figures of the reproduction: value, meaning, and the minimum for a cascade."""
+    claims = verdict.evidence.claims
+    if claims is None:
+        return []
+    ratio = claims.agent_read_p99_ratio
+    slower = "-" if ratio is None else f"{ratio:,.{0 if ratio >= 10 else 1}f}{words.GAP}x"
+    before, after = (words.number(p99, "answer ms") for p99 in (claims.agent_read_ms_p99_steady, claims.agent_read_ms_p99_after_release))
+    since = " after Kafka's return" if verdict.link(0).status == "fired" else ""
+    return [
+        (str(claims.nodes_not_ready_after_release), f"nodes NotReady{since}", "2"),
+        (words.number(claims.pods_evicted_share, "share"), "of the pods evicted", "25 %"),
+        (slower, f"read p99 at a pod's agent ({before} before, {after} after)", "10 x"),
+        (words.number(claims.members_gone_share, "share"), "of the gossip pool's size failed or left, replacements included", "25 %"),
+    ]
+
+
+def log_parts(verdict: Verdict) -> list[dict[str, Any]]:
+    """Where the log lines went, as shares of all written lines."""
+    if verdict.logs is None:
+        return []
+    counts = (
+        ("delivered", verdict.logs.delivered, "good"),
+        ("in a backlog", verdict.logs.backlog, "wait"),
+        ("gone with a pod", verdict.logs.gone_with_pod, "bad"),
+        ("unaccounted", verdict.logs.unaccounted, "ink"),
+    )
+    total = max(1, sum(count for _, count, _ in counts))
+    return [{"label": label, "count": count, "tone": tone, "width": round(100 * count / total, 3)} for label, count, tone in counts]
+
+
+def settings(history: History) -> list[tuple[str, list[tuple[str, str]]]]:
+    """All settings and facts of the first event, by group, with nested names joined by dots.
+
+    The CPU caps are from the preparation phase, which overrides the first event.
+    """
+    header = history.header
+    prepared = [event["settings"] for event in history.of("phase") if event.get("settings")]
+    facts = {**header.fields, **({"settings": prepared[-1]} if prepared else {})}
+    others = {name: value for name, value in sorted(facts.items()) if name not in _OPENING}
+    groups = {"experiment": header["experiment"]} | {name: value for name, value in others.items() if isinstance(value, Mapping)}
+    single = {name: value for name, value in others.items() if name not in groups}
+    return [(name, _flat(group)) for name, group in (groups | ({"run": single} if single else {})).items()]
+
+
+def _flat(value: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:
+    rows: list[tuple[str, str]] = []
+    for name, inner in value.items():
+        if isinstance(inner, Mapping):
+            rows += _flat(inner, f"{prefix}{name}.")
+        elif isinstance(inner, Sequence) and not isinstance(inner, str) and any(isinstance(item, Mapping) for item in inner):
+            rows += _flat({str(place): item for place, item in enumerate(inner)}, f"{prefix}{name}.")
+        elif isinstance(inner, Sequence) and not isinstance(inner, str):
+            rows.append((prefix + name, ", ".join(map(str, inner)) or "none"))
+        else:
+            rows.append((prefix + name, "-" if inner is None else str(inner)))
+    return rows
+
+
+def _row(result: LinkResult, path: Sequence[Event]) -> dict[str, Any]:
+    unit = result.unit
+    steady = result.steady
+    lag = f"{result.lag_s:+.1f} s after {result.after}" if result.lag_s is not None and result.link != metastable.NUMBER else "-"
+    back = "not seen" if result.status == "fired" and result.recovered_at_s is None else words.seconds(result.recovered_at_s)
+    return {
+        "link": str(result.link),
+        "title": result.title,
+        "status": result.status,
+        "fired": words.seconds(result.fired_at_s),
+        "lag": lag,
+        "steady": words.spread(steady.low, steady.high, unit) if steady else "-",
+        "n": f"n {steady.n}" if steady else "",
+        "peak": words.number(result.peak, unit),
+        "back": back,
+        "reason": result.reason.replace("cascade-lab-", ""),
+        "path": [(event.seq, words.seconds(event.at_s), describe(event)) for event in path],
+    }

@@ -1,0 +1,146 @@
+"""Summarizes a run in one sentence."""
+
+from collections.abc import Mapping
+
+from lab.checkers.links.gossip_churn import KILLERS
+from lab.checkers.links.metastable import EFFECTS
+from lab.checkers.links.table import LINKS
+from lab.checkers.neighbour import NeighbourVerdict
+from lab.checkers.pool import Pool
+from lab.checkers.run_times import RunTimes
+from lab.checkers.verdict import Verdict
+from lab.core.words import counted, listed, number
+from lab.faults.table import ACTS
+from lab.history.history import History
+
+WORDS_MAX = 30
+REASON_WORDS_MAX = 23
+TELLING = (3, 4, 9, 7, 6, 8, 5, 2)
+"""Links by what they mean to those who run a platform; those that a user has added come first. As many are named as fit."""
+
+
+def what_happened(history: History, verdict: Verdict) -> str:
+    """One sentence from cause to outcome; simulated runs are marked."""
+    return f"{'Simulated: ' if is_simulated(history) else ''}{_happened(history, verdict)}"
+
+
+def is_simulated(history: History) -> bool:
+    """Is this a simulated run?"""
+    return bool(history.header.get("world") == "simulated")
+
+
+def _happened(history: History, verdict: Verdict) -> str:
+    times = RunTimes.of(history)
+    if times is None or (verdict.verdict == "unknown" and not _fired(verdict)):
+        return f"This run cannot be judged: {_short(verdict.reasons[0])}."
+    if not _fired(verdict):
+        return _nothing(history, times, verdict)
+    fired = [result for result in verdict.links if result.status == "fired"]
+    first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in EFFECTS), default=times.end_s)
+    opening, outcome = _opening(history, verdict, times, first_s), _outcome(verdict, first_s)
+    happened = {result.link: tell(result, times) for result in fired if (tell := LINKS[result.link].describe)}
+    room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - is_simulated(history)
+    return f"{opening} {listed(_fitting(happened, room)) or 'nothing else left its steady state'}{outcome}."
+
+
+def _fitting(happened: Mapping[int, str], room: int) -> list[str]:
+    """The most telling of these texts by link that have at most `room` words together, in the order of the chain."""
+    order = [*(link for link in happened if link not in TELLING), *(link for link in TELLING if link in happened)]
+    chosen: list[int] = []
+    for link in order:
+        size = len(happened[link].split())
+        if size <= room and not (link == 2 and 3 in chosen):  # a lost node was starved
+            chosen.append(link)
+            room -= size
+    return [happened[link] for link in sorted(chosen)]
+
+
+def what_the_pool_did(pool: Pool) -> str:
+    """One sentence on how the gossip pool recovered after agents were killed."""
+    if pool.calm_after_s is not None:
+        calm = f"calm {pool.calm_after_s:.0f} s after the last kill"
+    elif pool.restless_until_s is not None:
+        calm = f"still not calm {pool.restless_until_s:.0f} s after the last kill; the run ended after {pool.watched_s:.0f} s"
+    else:
+        calm = "never calm"
+    wrongly = f", {pool.false_positives.member_s:,.0f} member-seconds of running members marked as failed" if pool.false_positives else ""
+    returned = f"{counted(pool.phantoms, 'return')} of {counted(pool.phantom_members, 'member')} known to be dead"
+    return f"The pool: {calm}; {returned}{wrongly}."
+
+
+def what_became_of_the_neighbour(neighbour: NeighbourVerdict) -> str:
+    """One sentence on the second cluster, which had no faults. The verdict's reasons say why."""
+    where = "in the same pool" if neighbour.pool == "shared" else "with its own pool"
+    parts = [f"The neighbour, {where}, {'cannot be judged' if neighbour.condition == 'unknown' else f'was {neighbour.condition}'}"]
+    parts.append(f"its running agents were marked as failed {counted(neighbour.held_for_failed, 'time')}")
+    after = neighbour.after_the_kills
+    if after is not None and after.false_positives is not None:
+        parts.append(f"its agents saw running members as failed for {after.false_positives.member_s:,.0f} member-seconds")
+    if after is not None and after.agent_reads_steady and after.agent_reads_after:
+        before, later = (number(reads.p99, "answer ms") for reads in (after.agent_reads_steady, after.agent_reads_after))
+        parts.append(f"p99 at its agents was {before} before and {later} after the kills")
+    return f"{'; '.join(parts)}."
+
+
+def also(verdict: Verdict) -> list[str]:
+    """Further sentences, on the margin of a team's nodes, on the pool after kills and on a second cluster."""
+    evidence = verdict.evidence
+    pool = [] if evidence.pool is None else [what_the_pool_did(evidence.pool)]
+    return [*_margin(verdict), *pool, *([] if evidence.neighbour is None else [what_became_of_the_neighbour(evidence.neighbour)])]
+
+
+def _margin(verdict: Verdict) -> list[str]:
+    starved = verdict.link(2)
+    if not (margin := starved.evidence.get("margin")):
+        return []
+    kept, at_rest = margin["kept_cores"], margin["at_rest_cores"]
+    cpu = f"kubelet and runtime of {margin['node']} keep {kept:.2g} cores, {kept / at_rest:.1f} times what they use at rest"
+    lease = f"The longest lease gap was {starved.peak or 0:.0f} s; by default a node is lost after 40 to 50 s"
+    return [f"The margin: when pods want all CPU, {cpu}. {lease}."]
+
+
+def _short(reason: str) -> str:
+    """The first line of a reason, shortened."""
+    words = reason.strip().partition("\n")[0].rstrip(" .:").split()
+    return " ".join(words) if len(words) <= REASON_WORDS_MAX else f"{' '.join(words[:REASON_WORDS_MAX])} ..."
+
+
+def _fired(verdict: Verdict) -> bool:
+    return any(result.status == "fired" for result in verdict.links)
+
+
+def _nothing(history: History, times: RunTimes, verdict: Verdict) -> str:
+    deploys = verdict.link(9)
+    went = f", and {deploys.evidence['deploys']} deploys succeeded" if deploys.status == "quiet" and not deploys.peak else ""
+    nodes = len({event["node"] for event in history.of("node")})
+    watched_s = times.end_s - times.steady_end_s
+    return (
+        f"Nothing left its steady state in {watched_s:.0f} s: {counted(nodes, 'node')} stayed Ready, no pod was evicted, "
+        f"Consul answered as fast as before{went}."
+    )
+
+
+def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float) -> str:
+    """What the run did, up to the first effect. Lines that the load generator has ordered are no work of Kafka's."""
+    away, flood = verdict.link(0), history.first("locust", profile="flood")
+    extra = f"{history.header['experiment']['workload']['flood_lines_per_s']:,.0f} extra log lines/s" if flood else ""
+    if away.status == "fired" and (times.release_s is None or first_s < times.release_s):
+        return "While Kafka was away,"
+    if away.status == "fired":
+        return f"When Kafka returned after {away.peak or 0:.0f} s{f', with {extra}' if extra else ''},"
+    if extra:
+        return f"With {extra},"
+    faults = [event["fault"] for event in history.of("fault")]
+    if lost := [ACTS[fault].agents_lost for fault in faults if fault in KILLERS]:
+        return f"{lost[0]}, and"
+    return f"With the fault {faults[0]}," if faults else "Without any fault,"
+
+
+def _outcome(verdict: Verdict, first_s: float) -> str:
+    """Did it recover, and how long after the first effect?"""
+    calm = verdict.metastable
+    if calm.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in EFFECTS):
+        return ""
+    if calm.recovered_at_s is None:
+        return "; the system did not recover" if calm.verdict else "; the system recovered"
+    return f"; the system recovered after {calm.recovered_at_s - first_s:.0f} s"

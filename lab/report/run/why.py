@@ -1,0 +1,213 @@
+"""Explains an event by its chain of recorded causes, back to the step of the timeline that started it.
+
+Steps, faults and load have exact causes. For events of the cluster, the cause is the latest earlier event on the same object
+(`lab.history.causes`), which is likely but not proven. If that is Kafka's return, the log lines that waited for it are named in between.
+"""
+
+import bisect
+import math
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, kafka_healed
+from lab.checkers.links.table import LINKS
+from lab.checkers.result import LinkResult
+from lab.checkers.run_times import RunTimes
+from lab.checkers.verdict import Verdict
+from lab.core.errors import Refused
+from lab.core.words import seconds, short_node
+from lab.history.history import Event, History
+from lab.report.events import describe
+
+REPORTED_WITHIN_S = 1.0
+"""Chosen: a change and Kubernetes' event about it arrive within a second, in any order."""
+BACKLOG = "log_backlog_bytes"
+
+
+WITHIN_S = 30.0
+"""Maximum seconds until the next sample that shows a link. Chosen: three intervals of the slowest probe."""
+
+
+SAME_S = 1e-3
+
+
+@dataclass(frozen=True, slots=True)
+class Why:
+    """One answer.
+
+    Args:
+        asked: the question.
+        answer: from the checkers; empty for a single event.
+        path: from the event back to its first cause; empty if no event shows it.
+    """
+
+    asked: str
+    answer: str
+    path: Sequence[Event]
+
+
+def path(history: History, event: Event) -> list[Event]:
+    """`event`, its cause, the cause of that, and so on, back to a step of the timeline or the start of the run."""
+    events = [event]
+    while events[-1].cause is not None and not _is_step(events[-1]):
+        earlier = _over_the_backlog(history, events[-1]) or by_seq(history, events[-1].cause)
+        if earlier is None or earlier.seq >= events[-1].seq:  # a damaged history could have a loop
+            break
+        events.append(earlier)
+    return events
+
+
+def _over_the_backlog(history: History, event: Event) -> Event | None:
+    """The cause of a node's trouble that began with Kafka's return: lost, because it was starved, because it had a backlog to ship.
+
+    None for all other events, and if the load generator has ordered a flood since.
+    """
+    healed = next((earlier for earlier in reversed(kafka_healed(history)) if earlier.seq < event.seq), None)
+    newest = None if event.cause is None else by_seq(history, event.cause)
+    if healed is None or newest is None or not {healed.seq, healed.cause} & {newest.seq, newest.cause}:
+        return None
+    if event.kind == "node" and event["ready"] != "True":
+        return _sample(reversed(_part(history, healed, event)), "lease_gap_s", event["node"])
+    if event.kind != "sample":
+        return None
+    if event["series"] == BACKLOG:
+        return healed
+    backlog = _sample(_part(history, healed, event), BACKLOG, event["target"]) if event["series"] in LINKS[2].shown_if else None
+    return backlog if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN else None
+
+
+def _part(history: History, first: Event, last: Event) -> Sequence[Event]:
+    """The events between these two."""
+    begin, end = (bisect.bisect_left(history.events, event.seq, key=lambda event: event.seq) for event in (first, last))
+    return history.events[begin:end]
+
+
+def _sample(events: Iterable[Event], series: str, target: str) -> Event | None:
+    return next((event for event in events if event.kind == "sample" and event["series"] == series and event["target"] == target), None)
+
+
+def by_seq(history: History, seq: int) -> Event | None:
+    """The event with this number, or None."""
+    place = bisect.bisect_left(history.events, seq, key=lambda event: event.seq)
+    return history.events[place] if place < len(history.events) and history.events[place].seq == seq else None
+
+
+def of_link(history: History, verdict: Verdict, number: int) -> Why:
+    """Explain why a link fired, or say that it did not.
+
+    Raises:
+        Refused: there is no such link.
+    """
+    result = next((link for link in verdict.links if link.link == number), None)
+    if result is None:
+        choices = ", ".join(f"link{link.link}" for link in verdict.links)
+        raise Refused(f"explain link {number}", "this run has no result for it", f"choose one of {choices}")
+    asked = f"link {number}, {result.title}"
+    if result.fired_at_s is None:
+        return Why(asked, f"{'not judged' if result.status == 'unknown' else 'did not fire'}: {result.reason}", ())
+    shown = witness(history, result) or _of_earlier(history, verdict, result)
+    after = "" if result.after is None else f", {result.lag_s or 0:+.1f} s after link {result.after} ({verdict.link(result.after).title})"
+    return Why(asked, f"fired at {seconds(result.fired_at_s)}{after}: {result.reason}", path(history, shown) if shown else ())
+
+
+def why(history: History, verdict: Verdict, asked: str) -> Why:
+    """Answer for an event's number (`4420`, `#4420`), a link (`link3`), or the name of a node, a pod or a member (its first trouble).
+
+    Raises:
+        Refused: there is nothing with this name.
+    """
+    if asked.lower().startswith("link") and asked[4:].strip().isdigit():
+        return of_link(history, verdict, int(asked[4:]))
+    if asked.removeprefix("#").isdigit():
+        event = by_seq(history, int(asked.removeprefix("#")))
+        if event is None:
+            raise Refused(f"explain event {asked}", f"the history has events 0 to {len(history.events) - 1}", "choose one of them")
+        return Why(f"event {event.seq}", "", path(history, event))
+    event = _trouble(history, asked)
+    if event is None:
+        raise Refused(f"explain {asked}", "the history has no problem of an object with this name", "lab why RUN lists what you can ask")
+    return Why(f"the first trouble of {asked}", "", path(history, event))
+
+
+def lines(answer: Why) -> list[str]:
+    """The answer as text, each event with its cause below it."""
+    width = max((len(str(event.seq)) for event in answer.path), default=0)
+    head = [f"{answer.asked}: {answer.answer}" if answer.answer else f"{answer.asked}:"]
+    rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s:9.1f} s  {describe(event)}" for event in answer.path]
+    return [*head, *(rows or ["  (no event of the history shows it)"])]
+
+
+CAVEAT = (
+    "Each line was caused by the one below it. For steps, faults and load this is certain; for events of the cluster, the latest earlier event "
+    "on the same object is shown, which is likely but not proven."
+)
+"""Printed below every answer."""
+
+
+def _is_step(event: Event) -> bool:
+    return event.kind == "step" and event.get("state") == "begin"
+
+
+def _of_earlier(history: History, verdict: Verdict, result: LinkResult) -> Event | None:
+    """The event for a link that is judged from other links (10): the event of its cause."""
+    return None if result.after is None else witness(history, verdict.link(result.after))
+
+
+def _trouble(history: History, name: str) -> Event | None:
+    """The first problem of an object; prefers the change itself to Kubernetes' event about it."""
+    troubles = list(_troubles(history, name))
+    changes = (event for event in troubles if event.kind != "kube_event" and event.at_s <= troubles[0].at_s + REPORTED_WITHIN_S)
+    return next(changes, troubles[0] if troubles else None)
+
+
+def _troubles(history: History, name: str) -> Iterator[Event]:
+    times = RunTimes.of(history)
+    since_s = times.steady_end_s if times else 0.0
+    for event in history.events:
+        names = [str(event.get(key, "")).rpartition("/")[2] for key in ("node", "pod", "member", "object")]
+        own = {"node": names[0], "pod": names[1], "member_change": names[2], "kube_event": names[3]}.get(event.kind)
+        if own and name in {own, short_node(own)} and event.at_s >= since_s and is_trouble(event):
+            yield event
+
+
+def witness(history: History, result: LinkResult) -> Event | None:
+    """The first event at or after the time at which a link fired that shows it, or None."""
+    at_s = result.fired_at_s
+    if at_s is None:
+        return None
+    names = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
+    nodes = set(result.evidence.get("nodes", ()))
+    shown = [event for event in history.events if at_s - SAME_S <= event.at_s <= at_s + WITHIN_S and _shows(event, names, nodes)]
+    telling = [event for event in shown if event.kind == "sample" and _tells(event, result)]
+    return min(telling or shown, key=lambda event: (round(event.at_s, 2), -_weight(event), event.seq), default=None)
+
+
+def is_trouble(event: Event) -> bool:
+    """Is this a problem of a node, a pod or a member?"""
+    match event.kind:
+        case "node":
+            return bool(event["ready"] != "True")
+        case "pod":
+            return event["change"] in {"evicting", "deleted", "failed"}
+        case "member_change":
+            return bool(event["state"] != "alive")
+        case _:
+            return event.kind == "kube_event"
+
+
+def _shows(event: Event, names: Collection[str], nodes: set[str]) -> bool:
+    """Samples of nodes only count if the checker named the node."""
+    if event.kind == "sample":
+        return event["series"] in names and (not nodes or event["target"] in nodes)
+    return event.kind in names and is_trouble(event)
+
+
+def _weight(event: Event) -> float:
+    """For choosing the worst sample of one time; a missing one is worse than any value."""
+    return math.inf if event.kind != "sample" or event["value"] is None else float(event["value"])
+
+
+def _tells(event: Event, result: LinkResult) -> bool:
+    """Does this sample show a condition of the link? The link fires at the start of the condition, when samples still look good."""
+    shows = LINKS[result.link].shown_if.get(event["series"])
+    return shows is not None and shows(event, result)

@@ -1,0 +1,1 @@
+"""Provides the pages and metrics of `lab serve`."""

@@ -1,0 +1,1 @@
+"""Compares the simulator with real runs and with published results."""

@@ -1,0 +1,200 @@
+"""Compares the lab with the simulator: when links fire, their peaks, and a few series over time."""
+
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from statistics import fmean, median
+
+from lab.checkers.links import metastable
+from lab.checkers.links.log_flood import total_backlog
+from lab.checkers.run_times import RunTimes
+from lab.checkers.series import read, values
+from lab.checkers.verdict import Verdict
+from lab.core.words import number
+from lab.history.history import History
+from lab.report.chain_figures import CLAIMS_IN_FULL
+
+TOLERANCE = 0.30
+"""Times of fired links should agree within this share."""
+GRID_S = 5.0
+"""Interval for comparing series. Chosen: has two or three samples."""
+
+
+@dataclass(frozen=True, slots=True)
+class ComparedRun:
+    """A judged run, real or simulated."""
+
+    name: str
+    history: History
+    verdict: Verdict
+
+    @property
+    def origin_s(self) -> float:
+        """End of the steady phase, from which times are counted."""
+        times = RunTimes.of(self.history)
+        return times.steady_end_s if times else 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class ComparedMeasure:
+    """One measure in both worlds.
+
+    Args:
+        title, unit: of the measure.
+        lab, sim: known values of the runs.
+        lab_n, sim_n: number of all runs.
+        timed: it is a time, which should agree within `TOLERANCE`.
+    """
+
+    title: str
+    unit: str
+    lab: tuple[float, ...]
+    sim: tuple[float, ...]
+    lab_n: int
+    sim_n: int
+    timed: bool = False
+
+    @property
+    def residual(self) -> float | None:
+        """Relative difference between the medians of simulator and lab; None if unknown or the lab's is 0."""
+        if not self.lab or not self.sim or not median(self.lab):
+            return None
+        return median(self.sim) / median(self.lab) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class Curve:
+    """A series of all runs with common times.
+
+    Args:
+        title, unit: of the measure.
+        at_s: seconds after the steady phase.
+        lab, sim: for each run, its value at each of these times that has one.
+    """
+
+    title: str
+    unit: str
+    at_s: tuple[float, ...]
+    lab: Sequence[Mapping[float, float]]
+    sim: Sequence[Mapping[float, float]]
+
+    def means(self) -> list[tuple[float, float]]:
+        """Means over the runs of lab and simulator, at each time with values in both."""
+        lab, sim = over_runs(self.lab, fmean), over_runs(self.sim, fmean)
+        return [(lab[at_s], sim[at_s]) for at_s in lab if at_s in sim]
+
+    @property
+    def residual(self) -> float | None:
+        """Root mean square difference of the means, in the unit of the series."""
+        pairs = self.means()
+        return math.sqrt(sum((ours - theirs) ** 2 for theirs, ours in pairs) / len(pairs)) if pairs else None
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """All rows and curves, and the order in which the links fired (by median) in each world."""
+
+    rows: tuple[ComparedMeasure, ...]
+    curves: tuple[Curve, ...]
+    lab_order: str
+    sim_order: str
+
+
+def compare(lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Comparison:
+    """Compare runs of one experiment in both worlds."""
+    here, there = ([dict(_measures(run)) for run in runs] for runs in (lab, sim))
+    rows = []
+    for key in here[0]:
+        title, unit, timed = key
+        real, simulated = (tuple(value for run in runs if (value := run[key]) is not None) for runs in (here, there))
+        rows.append(ComparedMeasure(title, unit, real, simulated, len(lab), len(sim), timed))
+    curves = (_curve(title, unit, series, lab, sim) for title, unit, series in SERIES)
+    return Comparison(tuple(rows), tuple(curve for curve in curves if curve.means()), _order(lab), _order(sim))
+
+
+def over_runs(runs: Sequence[Mapping[float, float]], combine: Callable[[list[float]], float]) -> dict[float, float]:
+    """One value for each time at which any run has one, in order of time."""
+    return {at_s: combine([run[at_s] for run in runs if at_s in run]) for at_s in sorted({at_s for run in runs for at_s in run})}
+
+
+def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float | None]]:
+    """Title, unit and `timed` of each row, with the value of this run."""
+    for link in run.verdict.links:
+        yield (f"link {link.link} ({link.title}) fires", "s", True), None if link.fired_at_s is None else link.fired_at_s - run.origin_s
+    for link in run.verdict.links:
+        if link.link != metastable.NUMBER:
+            yield (f"link {link.link}, peak of {link.measure}", link.unit, False), link.peak
+    for figure in CLAIMS_IN_FULL:
+        yield (figure.title, figure.unit, False), figure.of(run.verdict)
+
+
+def _order(runs: Sequence[ComparedRun]) -> str:
+    """Links that fire in most runs, in order of their median time."""
+    medians = []
+    for link in runs[0].verdict.links:
+        moments = [at_s - run.origin_s for run in runs if (at_s := run.verdict.link(link.link).fired_at_s) is not None]
+        if 2 * len(moments) > len(runs):
+            medians.append((median(moments), link.link))
+    return ", ".join(str(link) for _, link in sorted(medians)) or "none"
+
+
+def lines(comparison: Comparison) -> Iterator[str]:
+    """The comparison as text."""
+    yield "measure | lab | simulator | residual"
+    for row in comparison.rows:
+        yield " | ".join(words(row))
+    yield "series | lab, mean | simulator, mean | root mean square residual"
+    for curve in comparison.curves:
+        theirs, ours = map(fmean, zip(*curve.means(), strict=True))
+        yield f"{curve.title} | {number(theirs, curve.unit)} | {number(ours, curve.unit)} | {number(curve.residual, curve.unit)}"
+    same = "the same" if comparison.lab_order == comparison.sim_order else "NOT the same"
+    yield f"order in which links fire, by median: lab {comparison.lab_order}; simulator {comparison.sim_order}: {same}"
+
+
+def words(row: ComparedMeasure) -> tuple[str, str, str, str]:
+    """One row in words."""
+    return row.title, _summary(row.lab, row.lab_n, row.unit), _summary(row.sim, row.sim_n, row.unit), _residual(row)
+
+
+def _summary(values: Sequence[float], runs: int, unit: str) -> str:
+    if not values:
+        return f"in none of {runs}"
+    spread = f" ({number(min(values), unit)} to {number(max(values), unit)})" if len(values) > 1 else ""
+    return f"{number(median(values), unit)}{spread} in {len(values)} of {runs}"
+
+
+def _residual(row: ComparedMeasure) -> str:
+    if row.residual is None:
+        return "-"
+    text = f"{100 * row.residual:+.0f} %"
+    if not row.timed:
+        return text
+    return f"{text}, {median(row.sim) - median(row.lab):+.0f} s{'' if abs(row.residual) <= TOLERANCE else ': NOT within 30 %'}"
+
+
+SERIES = (
+    ("members alive", "members", "members_alive"),
+    ("members failed", "members", "members_failed"),
+    ("members left", "members", "members_left"),
+    ("pods running", "pods", "pods_running"),
+    ("pods pending", "pods", "pods_pending"),
+    ("nodes NotReady", "nodes", "nodes_not_ready"),
+    ("log backlog", "B", "log_backlog_bytes"),
+    ("lines shipped a second", "", "shipped_lines_per_s"),
+    ("load balancer's live backends", "", "lb_backends_live"),
+)
+"""The series that are compared and drawn."""
+
+
+def _curve(title: str, unit: str, series: str, lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Curve:
+    end_s = min(run.history.end_s - run.origin_s for run in (*lab, *sim))
+    at_s = tuple(place * GRID_S for place in range(-4, int(end_s / GRID_S)))
+    here, there = (tuple(_on_grid(run, series, at_s) for run in runs) for runs in (lab, sim))
+    return Curve(title, unit, at_s, here, there)
+
+
+def _on_grid(run: ComparedRun, series: str, grid: Sequence[float]) -> dict[float, float]:
+    points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else read(run.history, series), run.origin_s
+    cells = groupby(points, key=lambda point: GRID_S * math.floor((point.at_s - origin_s) / GRID_S))
+    return {at_s: fmean(numbers) for at_s, cell in cells if at_s in grid and (numbers := values(cell))}

@@ -1,0 +1,1 @@
+"""Renders the tables and the page of a sweep."""

@@ -1,0 +1,125 @@
+"""The gossip-pool table of a sweep: one row per combination, with medians and their intervals."""
+
+import math
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from lab.checkers.neighbour import NeighbourVerdict
+from lab.checkers.pool import Pool
+from lab.checkers.verdict import Evidence
+from lab.report.chain_figures import field_of
+from lab.report.sweep.link_table import row
+from lab.report.sweep.order_statistics import Median, median
+
+Runs = Mapping[tuple[str, ...], Sequence[Evidence]]
+
+
+COLUMNS = (
+    ("calm after the last kill, s", "calm_after_s", "calm_after_s"),
+    ("returns of dead members", "phantoms", "phantoms"),
+    ("dead members that returned", "phantom_members", "phantom_members"),
+    ("waves (most returns of one member)", "waves", "waves"),
+    ("running, but failed for a server, member-s", "fp_server_member_s", "false_positives.member_s"),
+    ("running, but failed for a server at the end, members", "fp_server_at_end", "false_positives.at_end"),
+    ("FP: at any agent, member-s", "fp_member_s", "false_positives_at_any.member_s"),
+    ("FP at the end, members", "fp_at_end", "false_positives_at_any.at_end"),
+    ("FP-: at healthy agents, member-s", "fp_minus_member_s", "false_positives_at_healthy.member_s"),
+    ("FP- at the end, members", "fp_minus_at_end", "false_positives_at_healthy.at_end"),
+    ("running, but not alive for a server, member-s", "missing_member_s", "missing.member_s"),
+    ("running, but not alive for a server at the end, members", "missing_at_end", "missing.at_end"),
+    ("dropped messages (hand-off queue)", "handoff_dropped", "handoff_dropped"),
+    ("p99 at own agent, steady, ms", "agent_read_steady_ms_p99", "agent_reads_steady.p99"),
+    ("p99 at own agent, after, ms", "agent_read_after_ms_p99", "agent_reads_after.p99"),
+    ("p50 at own agent, steady, ms", "agent_read_steady_ms_p50", "agent_reads_steady.p50"),
+    ("p50 at own agent, at the end, ms", "agent_read_at_end_ms_p50", "agent_reads_at_end.p50"),
+    ("failed reads at own agent", "agent_reads_failed", "agent_reads_after.failed"),
+    ("p99 at the servers, steady, ms", "server_read_steady_ms_p99", "server_reads_steady.p99"),
+    ("p99 at the servers, after, ms", "server_read_after_ms_p99", "server_reads_after.p99"),
+    ("CPU-throttled periods, steady", "throttled_steady", "throttled_steady"),
+    ("CPU-throttled periods, at the end", "throttled_at_end", "throttled_at_end"),
+)
+"""Title with unit, column name in the CSV file, and field of `Pool`."""
+
+CAPTION = (
+    "Each figure: median over the runs (interval that has the true median with the probability in the column `level`; order statistics, no "
+    "assumed distribution). A pool is calm if it stays so for 30 s; `>` marks a pool that was not calm before the run ended, with the time of its last "
+    "unrest. Figures are from the last kill to the end of the run; at the end: mean of the last 60 s."
+)
+NEIGHBOUR = "**The neighbour**, a cluster without faults, as its own agents see their pool:"
+
+
+def tables(fields: Sequence[str], runs: Runs) -> list[str]:
+    """The lines of the table, and of a second one if the runs had a neighbour.
+
+    Args:
+        fields: names of the varied fields.
+        runs: evidence of the runs for each combination of values.
+    """
+    lines = _table(fields, {values: [run.pool for run in arm] for values, arm in runs.items()})
+    beside = {values: neighbours for values, arm in runs.items() if (neighbours := [run.neighbour for run in arm if run.neighbour])}
+    if beside:
+        titles = [*fields, "condition", "times its running agents were marked as failed"]
+        pools = {(*values, *_became(arm)): [run.after_the_kills for run in arm] for values, arm in beside.items()}
+        lines += ["", NEIGHBOUR, "", *_table(titles, pools)]
+    return lines
+
+
+def figures(evidence: Evidence) -> dict[str, str]:
+    """The figures of one run by column name, for CSV files; empty if unknown, `inf` if not ended."""
+    its = evidence.neighbour
+    beside = _numbers(its.after_the_kills if its else None)
+    return {
+        **_numbers(evidence.pool),
+        "neighbour": its.condition if its else "",
+        "neighbour_held_for_failed": str(its.held_for_failed) if its else "",
+        **{f"neighbour_{name}": value for name, value in beside.items()},
+    }
+
+
+def figure_of(pool: Pool | None, path: str) -> float | None:
+    """One of `COLUMNS`; None if unknown, infinity if it had not ended with the run."""
+    return math.inf if pool and path == "calm_after_s" and pool.calm_after_s is None else field_of(pool, path)
+
+
+def _cell(path: str, pools: Sequence[Pool]) -> str:
+    return _text(_median(path, pools), _median("restless_until_s", pools))
+
+
+def _median(path: str, pools: Sequence[Pool]) -> Median | None:
+    return median([value for pool in pools if (value := figure_of(pool, path)) is not None])
+
+
+def _table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[str]:
+    titles = [*fields, "runs", "level", *(title for title, _, _ in COLUMNS)]
+    lines = [row(titles), row(["---"] * len(titles))]
+    for values, arm in runs.items():
+        pools = [pool for pool in arm if pool is not None]
+        sure = _median("calm_after_s", pools)
+        lines.append(row([*values, str(len(pools)), f"{sure.level:.0%}" if sure else "-", *(_cell(path, pools) for _, _, path in COLUMNS)]))
+    return lines
+
+
+def _became(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
+    """How many neighbours were poisoned, calm or unknown, and how often their agents were marked as failed."""
+    counts = Counter(neighbour.condition for neighbour in neighbours)
+    conditions = ", ".join(f"{condition} {count} of {len(neighbours)}" for condition, count in counts.most_common())
+    return conditions, _text(median([neighbour.held_for_failed for neighbour in neighbours]))
+
+
+def _numbers(pool: Pool | None) -> dict[str, str]:
+    by_name = {name: figure_of(pool, path) for _, name, path in COLUMNS}
+    return {name: "" if value is None else f"{value:g}" for name, value in by_name.items()}
+
+
+def _text(figure: Median | None, least: Median | None = None) -> str:
+    """Format the median; infinity is shown as more than its lower bound in `least`."""
+    if figure is None:
+        return "-"
+    bound = least if least and least.runs == figure.runs else figure
+    return f"{_number(figure.middle, bound.middle)} ({_number(figure.low, bound.low)} to {_number(figure.high, bound.high)})"
+
+
+def _number(value: float, least: float) -> str:
+    if math.isinf(value):
+        return "not seen" if math.isinf(least) else f">{least:.0f}"
+    return f"{value:,.0f}" if abs(value) >= 1000 else f"{value:.3g}"

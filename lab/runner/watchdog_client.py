@@ -1,0 +1,83 @@
+"""Starts the watchdog, notifies it of changes and ends it.
+
+The watchdog runs in its own session. When the runner dies for any reason, the kernel closes the watchdog's standard input, and it heals.
+"""
+
+import os
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from select import select
+
+from lab.adapters.child_process import Leashed
+from lab.core.clock import Clock
+from lab.core.errors import Aborted
+
+READY_WITHIN_S = 30.0
+"""Chosen: importing the clients takes 1-2 s, and up to ten times that on a busy machine."""
+
+END_WITHIN_S = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class WatchdogSpec:
+    """What a watchdog needs.
+
+    Args:
+        cluster: `module:function` that opens the cluster, given `arguments`.
+        ledger: path of the ledger.
+        state: folder for `watchdog.jsonl`.
+    """
+
+    cluster: str
+    ledger: Path
+    state: Path
+    arguments: tuple[str, ...] = ()
+
+
+class Watchdog:
+    """One watchdog process; only the thread of the run uses it."""
+
+    def __init__(self, spec: WatchdogSpec, clock: Clock) -> None:
+        self._spec = spec
+        self._clock = clock
+        self._process: Leashed | None = None
+        self._ready = False
+
+    def start(self) -> Leashed:
+        """Start it in the background, unless it is running; `ensure` waits until it is ready."""
+        if self._process is None or self._process.code is not None:
+            self.end()
+            spec, self._ready = self._spec, False
+            self._process = Leashed(
+                [sys.executable, "-m", "lab.runner.watchdog", spec.cluster, str(spec.ledger), str(spec.state), *spec.arguments]
+            )
+        return self._process
+
+    def ensure(self) -> None:
+        """Make sure that it is running and ready; restart it if it died.
+
+        Raises:
+            LabError: it does not start or become ready; nothing may be injected.
+        """
+        output = self.start().output
+        until_s = self._clock.now_s() + READY_WITHIN_S
+        while not self._ready and self._clock.now_s() < until_s:
+            if select([output], [], [], 1.0)[0]:  # short waits, because a signal to another thread does not end one
+                self._ready = os.read(output.fileno(), 100).startswith(b"ready")
+                break
+        if not self._ready:
+            raise Aborted("start the watchdog", f"it is not ready; see {self._spec.state / 'watchdog.jsonl'}", "lab doctor; then run again")
+
+    def ledger_changed(self) -> None:
+        """Notify it that the ledger changed; it also checks on its own."""
+        if self._process is not None:
+            self._process.send(b"l")
+
+    def end(self) -> None:
+        """Notify it that the run is over. If a fault is still open it heals that first, then exits."""
+        process, self._process = self._process, None
+        if process is not None:
+            process.send(b"e")
+            process.output.close()
+            process.release(END_WITHIN_S)

@@ -1,0 +1,1 @@
+"""Searches for the value of a field at which nodes are lost."""

@@ -1,0 +1,1 @@
+"""Runs every combination of arms and values several times."""

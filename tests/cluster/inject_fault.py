@@ -1,0 +1,42 @@
+"""A process that injects one fault on the real lab, as a run does, and then waits to be killed: `inject_fault.py NAME RECORD FOLDER`."""
+
+import json
+import sys
+from pathlib import Path
+
+from lab.adapters.clock import SystemClock
+from lab.backends.kind.runner import WATCHDOG
+from lab.clusters.kind.cluster import open_main
+from lab.core.ledger import Ledger
+from lab.core.paths import LEDGER
+from lab.faults.fault import Act
+from lab.faults.table import ACTS, REMEDIES
+from lab.history.history import HistoryWriter
+from lab.history.recorder import Recorder
+from lab.runner.injector import Injuries
+from lab.runner.interrupts import Interrupts
+from lab.runner.watchdog_client import Watchdog
+
+LONG_S = 600.0
+
+
+def act_of(name: str, settings: dict[str, object]) -> Act:
+    """A fault or a remedy, as in an experiment file."""
+    return ACTS[name].model_validate({"remedy" if name in REMEDIES else "fault": name, **settings})
+
+
+def main() -> None:
+    name, settings, folder = sys.argv[1], json.loads(sys.argv[2]), Path(sys.argv[3])
+    clock = SystemClock()
+    guard = Watchdog(WATCHDOG, clock)
+    guard.start()
+    recorder = Recorder(HistoryWriter(folder / "history.jsonl", clock), Interrupts().shielded)
+    injuries = Injuries(folder.name, open_main(), Ledger(LEDGER), recorder, guard)
+    injuries.inject(0, act_of(name, settings), clock.now_s() + LONG_S, recorder.record("step", step=name, state="begin"))
+    sys.stdout.write("injected\n")
+    sys.stdout.flush()
+    clock.sleep(LONG_S)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,40 @@
+"""New experiment files: begun from a known one, found by editors."""
+
+import json
+import re
+from pathlib import Path
+
+import jsonschema
+import pytest
+from ruamel.yaml import YAML
+
+from lab.core.paths import project
+from lab.experiments.dump import MARK, draft, schema_for, write_new
+from lab.experiments.load import EXPERIMENTS, SCHEMA, load_experiment
+
+
+@pytest.mark.parametrize("base", sorted(EXPERIMENTS))
+def test_a_draft_is_its_base_under_a_new_name_with_its_comments_and_obeys_the_schema(tmp_path: Path, base: str) -> None:
+    mine = tmp_path / "mine.yaml"
+    write_new(mine, draft(mine, base, []))
+    found, known = load_experiment(str(mine)), load_experiment(base)
+    assert (found.name, known.name) == ("mine", base)
+    assert mine.read_text().startswith(f"{MARK}{SCHEMA}\n")
+    assert EXPERIMENTS[base].read_text().startswith(f"{MARK}{SCHEMA.name}\n")
+    jsonschema.Draft202012Validator(json.loads(SCHEMA.read_text())).validate(YAML(typ="safe").load(mine))
+    assert found.model_dump(exclude={"name"}) == known.model_dump(exclude={"name"})
+    comments = [line.split("# ", 1)[1] for line in EXPERIMENTS[base].read_text().splitlines()[1:] if "# " in line]
+    assert [comment for comment in comments if comment not in mine.read_text()] == []
+
+
+def test_within_the_checkout_the_schema_is_named_from_where_the_file_is() -> None:
+    assert schema_for(project() / "mine.yaml") == "lab/experiments/experiment.schema.json"
+    assert schema_for(project() / "lab" / "experiments" / "x.yaml") == "experiment.schema.json"
+
+
+def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: Path) -> None:
+    lines = draft(tmp_path / "mine.yaml", "cascade", ["workload.pods=7", "seed=3", "faults=[]"]).splitlines()
+    assert "  pods: 7" in lines
+    assert not re.search("#.*7,000", draft(tmp_path / "mine.yaml", "ordered-flood", ["workload.flood_lines_per_s=14000"]))
+    assert lines[lines.index("seed: 3") + 2].endswith("lab run baseline")  # the comment on the next line stays
+    assert any(line.startswith("  watches: 700  ") and "# chosen" in line for line in lines)

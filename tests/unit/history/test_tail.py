@@ -1,0 +1,33 @@
+"""A history read while it grows."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from lab.core.errors import Refused
+from lab.history.tail import Follower
+
+
+def line(seq: int) -> str:
+    return json.dumps({"seq": seq, "at_s": seq, "kind": "sample", "cause": None, "series": "s", "target": "a", "value": 1}) + "\n"
+
+
+def test_each_event_comes_once_and_a_torn_line_waits_for_its_rest(tmp_path: Path) -> None:
+    path = tmp_path / "history.jsonl"
+    path.write_text(line(0) + line(1)[:9])
+    growing = Follower.of(tmp_path)
+    assert [event.seq for event in growing.read()] == [0]
+    assert growing.read() == []
+    with path.open("a") as file:
+        file.write(line(1)[9:] + line(2))
+    assert [event.seq for event in growing.read()] == [1, 2]
+
+
+def test_a_damaged_line_is_refused_by_its_number_or_skipped(tmp_path: Path) -> None:
+    with pytest.raises(Refused, match=r"no history\.jsonl"):
+        Follower.of(tmp_path)
+    (tmp_path / "history.jsonl").write_text("\nnonsense\n[1]\n" + line(7))
+    with pytest.raises(Refused, match="line 2 is not an event"):
+        Follower.of(tmp_path).read()
+    assert [event.seq for event in Follower(tmp_path / "history.jsonl", skip_damaged=True).read()] == [7]

@@ -1,0 +1,136 @@
+"""Arms as kustomize makes them, where there is a kubectl: patches that fit one by one may not fit together."""
+
+import json
+import shutil
+import subprocess
+from copy import deepcopy
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from ruamel.yaml import YAML
+
+from lab.clusters.kind.config import small
+from lab.core import paths
+from lab.experiments.neighbour import Neighbour
+from lab.experiments.vault import INSTANCES
+from lab.images import versions
+from lab.platform import neighbour, overlays
+from lab.platform.overlays import Arm
+
+KUBECTL = shutil.which("kubectl", path=str(paths.cache() / "bin")) or shutil.which("kubectl")
+SIDECARS = {"app", "logger", "metrics", "consul"}
+pytestmark = pytest.mark.skipif(KUBECTL is None, reason="no kubectl here: lab images ensure builds one")
+
+
+@cache
+def rendered(kustomization, *settings):
+    """What kustomize makes of it, by kind and name."""
+    with TemporaryDirectory() as place:
+        folder = Path(place)
+        (folder / "kustomization.yaml").write_text(json.dumps(kustomization(*settings, paths.project() / "manifests", folder)))
+        ran = subprocess.run([str(KUBECTL), "kustomize", place], capture_output=True, text=True, timeout=60, check=False)
+    assert ran.returncode == 0, ran.stderr
+    return {(item["kind"], item["metadata"]["name"]): item for item in YAML(typ="safe").load_all(ran.stdout)}
+
+
+def made(arm: Arm) -> dict[tuple[str, str], dict]:
+    """Every object of the arm, by kind and name; the test may change them."""
+    return deepcopy(rendered(overlays.kustomization, arm))
+
+
+def containers(objects: dict[tuple[str, str], dict]) -> dict[str, dict]:
+    """Those of a workload pod, by name."""
+    return {entry["name"]: entry for entry in objects["Deployment", "app"]["spec"]["template"]["spec"]["containers"]}
+
+
+@pytest.mark.parametrize(("version", "limited"), [("1.2.2", False), ("1.2.3", False), ("1.22.3", True)])
+def test_servers_that_limit_connections_are_told_not_to_and_others_refuse_the_setting(version: str, limited: bool) -> None:
+    objects = made(Arm(version, encryption="on", gossip_slowdown=2))
+    (server,) = objects["StatefulSet", "consul"]["spec"]["template"]["spec"]["containers"]
+    assert ("-hcl=limits { http_max_conns_per_client = 0 }" in server["command"]) is limited
+
+
+@pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
+def test_rsyslog_is_the_logger_with_all_that_the_logger_has(more: dict) -> None:
+    pod, usual = containers(made(Arm(shipper="rsyslog", **more))), containers(made(Arm(**more)))
+    assert {entry["name"] for entry in pod["logger"]["env"]} == {"KAFKA", "POD_NAME", "NODE_NAME", "LOG_FILE", "WORK"}
+    assert {name for name in pod if pod[name] != usual[name]} == {"logger"}
+    assert {name for name, value in pod["logger"].items() if value != usual["logger"][name]} == {"image", "command", "env"}
+
+
+@pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
+def test_with_collectors_pods_have_no_logger_and_all_else_is_as_ever(more: dict) -> None:
+    objects = made(Arm(shipper="rsyslog-daemonset", **more))
+    pod = containers(objects)
+    assert set(pod) == SIDECARS - {"logger"}
+    assert any(entry["name"] == "AGENTS" for entry in pod["consul"]["env"]) == bool(more)
+    assert any(pod["app"]["command"][-1] == f"{entry['mountPath']}/to_stdout.py" for entry in pod["app"]["volumeMounts"])
+    assert "to_stdout.py" in objects["ConfigMap", "to-stdout"]["data"]
+    assert objects["DaemonSet", "collector"]["metadata"]["namespace"] == "lab"
+    assert pod["metrics"] == containers(made(Arm()))["metrics"]
+
+
+@pytest.mark.parametrize("more", [{}, {"encryption": "on", "logging": False}])
+def test_a_vault_with_storage_of_its_own_has_nothing_of_consul_and_all_else_of_the_usual_one(more: dict) -> None:
+    objects, usual = made(Arm(vault="raft", **more)), made(Arm(**more))
+    spec, before = (entry["StatefulSet", "vault"]["spec"] for entry in (objects, usual))
+    (vault,), (old,) = (entry["template"]["spec"]["containers"] for entry in (spec, before))
+    assert (vault["image"], spec["replicas"]) == (f"cascade-lab/vault:{versions.VAULT_RAFT}", INSTANCES["raft"])
+    assert {name for name in old if vault[name] != old[name]} == {"image", "env", "volumeMounts"}
+    assert "consul" not in f"{objects['ConfigMap', 'vault-config']['data']} {vault}".lower()
+    assert objects.keys() ^ usual.keys() == {("Service", "vault-2-external")}
+
+
+def test_every_voter_is_asked_by_its_own_name_and_has_its_data_in_its_pod() -> None:
+    objects = made(Arm(vault="raft"))
+    config, pod = objects["ConfigMap", "vault-config"]["data"]["server.hcl"], objects["StatefulSet", "vault"]["spec"]["template"]["spec"]
+    service = objects["StatefulSet", "vault"]["spec"]["serviceName"]
+    named = [line.split('"')[1] for line in config.splitlines() if "leader_api_addr" in line]
+    assert named == [f"http://vault-{number}.{service}:8200" for number in range(INSTANCES["raft"])]
+    assert objects["Service", service]["spec"]["publishNotReadyAddresses"] is True
+    place = next(entry["mountPath"] for entry in pod["containers"][0]["volumeMounts"] if entry["name"] == "data")
+    assert f'path = "{place}"' in config
+    assert {"name": "data", "emptyDir": {}} in pod["volumes"]
+
+
+@pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 10, "logging": False}])
+def test_servers_and_agents_gossip_at_one_slow_pace_and_nothing_else_differs(more: dict) -> None:
+    slow, usual = made(Arm(gossip_slowdown=2.5, **more)), made(Arm(**more))
+    times = {"GOSSIP_INTERVAL": "500ms", "PROBE_INTERVAL": "2500ms", "PROBE_TIMEOUT": "1250ms"}
+    for key in (("Deployment", "app"), ("StatefulSet", "consul")):
+        after, before = (
+            next(entry for entry in objects[key]["spec"]["template"]["spec"]["containers"] if entry["name"] == "consul")
+            for objects in (slow, usual)
+        )
+        assert {entry["name"]: entry.pop("value") for entry in after["env"] if entry["name"] in times} == times
+        after["env"] = [entry for entry in after["env"] if entry["name"] not in times]
+        flag = after["command"].pop()
+        assert all(f'{name.lower()} = "$({name})"' in flag for name in times)
+        assert after == before
+
+
+@pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2, "shipper": "rsyslog"}])
+@pytest.mark.parametrize(("component", "changed"), [("sidecar-limit", ("logger", "resources")), ("agent-gc", ("consul", "env"))])
+def test_a_remedy_changes_one_field_of_one_container(more, component, changed):
+    objects, usual = made(Arm(**more, components=(str(paths.project() / "manifests/mitigations" / component),))), made(Arm(**more))
+    assert {key for key in objects if objects[key] != usual[key]} == {("Namespace", "lab"), ("Deployment", "app")}
+    pod, before = containers(objects), containers(usual)
+    assert {(name, field) for name in pod for field in pod[name] if pod[name][field] != before[name][field]} == {changed}
+
+
+@pytest.mark.parametrize("pool", ["shared", "own"])
+def test_its_pods_have_an_app_and_an_agent_with_their_own_names_and_service(pool):
+    objects = rendered(neighbour.kustomization, Neighbour(pods=4, pool=pool), "1.2.3", "198.19.208.0/20")
+    app = objects["Deployment", "neighbour-app"]["spec"]
+    pod = {entry["name"]: entry for entry in app["template"]["spec"]["containers"]}
+    assert (app["replicas"], set(pod), pod["consul"]["image"]) == (4, {"app", "consul"}, "cascade-lab/consul:1.2.3")
+    agent = pod["consul"]["command"]
+    assert 'name = "neighbour"' in agent[-1], "the first cluster's balancer sends users to `app`"
+    assert [word for word in agent if "retry-join" in word] == ["-retry-join=$(JOIN)"]
+    joins = {entry["name"]: entry.get("value") for entry in pod["consul"]["env"]}["JOIN"]
+    servers = [item["spec"]["clusterIP"] for (what, name), item in objects.items() if (what, name) == ("Service", "neighbour-consul")]
+    assert (f"{servers[0]}:8301" if servers else "198.19.192.20:8301") == joins
+    assert bool(servers) == (pool == "own") == (("Deployment", "neighbour-consul") in objects)
+    assert objects["Service", "neighbour-agent"]["spec"]["ports"][0]["nodePort"] in small().ports

@@ -1,0 +1,65 @@
+"""The edge from hand-written outcomes, and in simulated searches with noise and stray outcomes."""
+
+import math
+
+import numpy as np
+import pytest
+
+from lab.studies.edge.estimate import RUNS_MAX, Axis, Edge, estimate
+
+OUTAGE = Axis(30, 300)
+
+
+def search(axis: Axis, edge: float, seed: int, hint: float | None = None) -> tuple[Edge, int]:
+    """Runs of a platform that breaks at `edge`, with 15 % noise and 2 % stray outcomes."""
+    chance = np.random.default_rng(seed)
+    outcomes: list[tuple[float, bool]] = []
+    while not (estimated := estimate(axis, outcomes, hint)).settled and len(outcomes) < RUNS_MAX:
+        beyond = axis.step(estimated.next) * math.log(1.09) + 0.15 * chance.normal() > axis.step(edge) * math.log(1.09)
+        outcomes.append((estimated.next, beyond != (chance.random() < 0.02)))
+    return estimated, len(outcomes)
+
+
+def test_the_first_run_is_in_the_middle_of_the_range_or_where_the_simulator_has_the_edge() -> None:
+    assert estimate(OUTAGE, []).next == pytest.approx(95, rel=0.05)
+    assert estimate(OUTAGE, [], hint=200).next == pytest.approx(200, rel=0.1)
+
+
+def test_runs_on_both_sides_enclose_the_edge() -> None:
+    estimated = estimate(OUTAGE, [(95, False), (170, True), (125, False), (150, True), (135, False)])
+    assert estimated.found == "edge"
+    assert 125 < estimated.middle < 160
+    assert estimated.likely[0] < estimated.middle < estimated.likely[1]
+
+
+def test_one_stray_loss_does_not_move_the_edge_far() -> None:
+    outcomes = [(95, False), (170, True), (125, False), (150, True), (135, False)]
+    stray = estimate(OUTAGE, [*outcomes, (60, True)])
+    assert stray.middle == pytest.approx(estimate(OUTAGE, outcomes).middle, rel=0.1)
+
+
+def test_none_up_to_the_end_and_all_from_the_beginning() -> None:
+    survived = estimate(OUTAGE, [(95, False), (170, False), (240, False), (300, False), (300, False)])
+    assert (survived.found, survived.settled, survived.next) == ("none", True, 300)
+    lost = estimate(OUTAGE, [(95, True), (52, True), (37, True), (30, True), (30, True)])
+    assert (lost.found, lost.settled, lost.next) == ("all", True, 30)
+
+
+def test_three_runs_are_the_least() -> None:
+    assert not estimate(OUTAGE, [(300, False)] * 2, hint=600).settled
+    assert estimate(OUTAGE, [(300, False)] * 3, hint=600).settled
+
+
+@pytest.mark.parametrize("axis", [OUTAGE, Axis(300, 30)], ids=["rising", "falling"])
+def test_a_simulated_search_is_near_the_edge_after_some_seven_runs(axis: Axis) -> None:
+    edges = np.random.default_rng(1).uniform(50, 250, 60)
+    estimated = [search(axis, edge, seed) for seed, edge in enumerate(edges)]
+    errors = [abs(result.middle / edge - 1) for (result, _), edge in zip(estimated, edges, strict=True)]
+    assert np.median(errors) < 0.09
+    assert np.quantile(errors, 0.9) < 0.25
+    assert np.mean([runs for _, runs in estimated]) < 8
+
+
+def test_a_good_hint_saves_runs() -> None:
+    alone, helped = (np.mean([search(OUTAGE, 140, seed, hint)[1] for seed in range(40)]) for hint in (None, 150))
+    assert helped < alone - 0.5
