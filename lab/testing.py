@@ -10,7 +10,7 @@ from typing import Any, Literal
 import pytest
 
 from lab import api
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.backends import judging
 from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
@@ -22,7 +22,7 @@ class Lab:
     def __init__(self, *, keep: bool, say: Callable[[str], None]) -> None:
         self._keep = keep
         self._say = say
-        self._remover: Leashed | None = None
+        self._remover: ChildProcess | None = None
 
     def __call__(
         self,
@@ -89,7 +89,7 @@ class Lab:
         if self._keep or self._remover is not None:
             return
         leave = [reaper.LEAVE_ENGINE] if engine.find() else []
-        self._remover = Leashed([sys.executable, "-m", reaper.__name__, *leave], log=Path(os.devnull))
+        self._remover = ChildProcess([sys.executable, "-m", reaper.__name__, *leave], log=Path(os.devnull))
 
 
 def _links(quiet: Sequence[int]) -> list[int]:

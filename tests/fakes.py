@@ -14,7 +14,7 @@ from typing import Any
 import psutil
 
 from lab.adapters.clock import SystemClock
-from lab.agent.commands import Orders
+from lab.agent.commands import Handlers
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
@@ -129,7 +129,7 @@ class FakeAgent:
         self.claimed_by = ""
 
     def __call__(self, order: str, *, within_s: float = 0.0, **words: Any) -> Any:
-        inspect.signature(getattr(Orders, order)).bind(None, **words)  # the real one knows it
+        inspect.signature(getattr(Handlers, order)).bind(None, **words)  # the real one knows it
         self.asked.append(order)
         return getattr(self, order)(**words)
 

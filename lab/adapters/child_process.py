@@ -17,7 +17,7 @@ from lab.adapters import shell
 from lab.core.errors import Unavailable
 
 
-class Leashed:
+class ChildProcess:
     """A running program, and our end of its standard input.
 
     Args:

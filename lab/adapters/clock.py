@@ -4,7 +4,7 @@ import time
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 
-from lab.core.nodes import Ask
+from lab.core.nodes import Call
 
 COMPARISONS = 5
 """Chosen: the quickest of a few answers has the smallest error."""
@@ -30,7 +30,7 @@ class SystemClock:
 class NodesClock(SystemClock):
     """Its wall time is that of the nodes' machine, as in the times that Kubernetes tells."""
 
-    def __init__(self, ask: Ask) -> None:
+    def __init__(self, ask: Call) -> None:
         self._ask = ask
 
     @cached_property

@@ -13,10 +13,10 @@ from select import select
 from typing import Any
 
 from lab.adapters import shell
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.adapters.kube import NAMESPACE
 from lab.adapters.kubeconfig import Context
-from lab.adapters.rpc_client import Conversation, late
+from lab.adapters.rpc_client import RpcClient, late
 
 COORDINATOR = "deployment/coordinator"
 GREET_EVERY_S = 2.0
@@ -30,9 +30,9 @@ def in_pod(context: Context, pod: str, argv: Sequence[str]) -> list[str]:
     return context.kubectl("exec", "--namespace", NAMESPACE, "--stdin", pod, "--", *argv)
 
 
-def greeted(context: Context, pod: str, argv: Sequence[str], errors: Path) -> Leashed:
+def greeted(context: Context, pod: str, argv: Sequence[str], errors: Path) -> ChildProcess:
     """Start a program in a pod of the lab, and send it a line `{}` now and then, for as long as both of us run."""
-    program = Leashed(in_pod(context, pod, argv), env=context.env, errors=errors)
+    program = ChildProcess(in_pod(context, pod, argv), env=context.env, errors=errors)
 
     def greet() -> None:
         while program.code is None:
@@ -49,7 +49,7 @@ class Coordinator:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._lock = threading.Lock()
-        self._open: tuple[Leashed, Conversation] | None = None
+        self._open: tuple[ChildProcess, RpcClient] | None = None
 
     def ask(self, orders: Mapping[str, Mapping[str, Any]], within_s: float) -> list[Any]:
         """Give each of these nodes its order, all at once; returns the answers in the same order.
@@ -72,17 +72,17 @@ class Coordinator:
                 self._open[0].end(GREET_EVERY_S)
             self._open = None
 
-    def _talk(self) -> Conversation:
+    def _talk(self) -> RpcClient:
         with self._lock:
             if self._open is None or self._open[1].over:
                 log = self._context.state / "kubectl.log"
                 relay = greeted(self._context, COORDINATOR, ["python3", "-S", "-m", "agent.coordinator", "relay"], log)
-                self._open = relay, Conversation(relay.send)
+                self._open = relay, RpcClient(relay.send)
                 threading.Thread(target=_listen, args=(*self._open, log), name="coordinator", daemon=True).start()
             return self._open[1]
 
 
-def _listen(relay: Leashed, talk: Conversation, log: Path) -> None:
+def _listen(relay: ChildProcess, talk: RpcClient, log: Path) -> None:
     with relay.output, contextlib.suppress(OSError, ValueError):
         while select([relay.output], [], [], SILENCE_S)[0] and (received := os.read(relay.output.fileno(), 1 << 20)):
             talk.hear(received)

@@ -235,7 +235,7 @@ class Kube:
         manager = {"fieldManager": "cascade-lab", "force": "true"}
         self._call("PATCH", f"{NAMESPACES}/{NAMESPACE}/secrets/{name}", manager, secret)
 
-    def forget(self, path: str) -> None:
+    def delete(self, path: str) -> None:
         """Delete the object at `path`; objects that it owns follow later. Idempotent."""
         try:
             self._call("DELETE", path, {}, {"propagationPolicy": "Background"})

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from lab.adapters.local_processes import started_s
-from lab.core.nodes import Ask
+from lab.core.nodes import Call
 
 
 @contextmanager
-def at_niceness(niceness: int, agent: Ask) -> Iterator[None]:
+def at_niceness(niceness: int, agent: Call) -> Iterator[None]:
     """Run a block at `niceness` (-20 is the highest priority, 19 the lowest). The node agent sets it, as this process may not be root.
 
     Nothing changes if the nodes are on another machine, where the agent does not see this process.

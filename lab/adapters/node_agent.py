@@ -19,7 +19,7 @@ from uuid import uuid4
 from docker.utils.socket import frames_iter
 
 from lab.adapters.docker import Docker
-from lab.adapters.rpc_client import Conversation, late
+from lab.adapters.rpc_client import RpcClient, late
 from lab.core.errors import Unavailable
 from lab.core.nodes import ANSWERS_WITHIN_S
 
@@ -64,7 +64,7 @@ class NodeAgent:
         self._session: _Session | None = None
 
     def __call__(self, order: str, *, within_s: float = ANSWERS_WITHIN_S, **words: Any) -> Any:
-        """See `lab.core.nodes.Ask`."""
+        """See `lab.core.nodes.Call`."""
         with self._lock:
             if self._session is None or self._session.talk.over:
                 self._session = _Session(self._docker)
@@ -85,7 +85,7 @@ class _Session:
         self._docker = docker
         self._socket.sendall(program())
         self._writing = threading.Lock()
-        self.talk = Conversation(self._send)
+        self.talk = RpcClient(self._send)
         threading.Thread(target=self._listen, name="node agent", daemon=True).start()
 
     def ask(self, order: dict[str, Any], within_s: float) -> Any:

@@ -1,4 +1,4 @@
-"""Orders to a node agent and its answers, as lines of JSON on any stream. Thread-safe."""
+"""Commands to a node agent and its answers, as lines of JSON on any stream. Thread-safe."""
 
 import itertools
 import json
@@ -9,7 +9,7 @@ from typing import Any
 from lab.core.errors import Unavailable
 
 
-class Conversation:
+class RpcClient:
     """Matches answers with orders.
 
     Args:

@@ -36,7 +36,7 @@ def quantity(text: str | float) -> float:
     return float(parse_quantity(text))  # type: ignore[no-untyped-call]
 
 
-class TeamKube(Kube):
+class ScopedKube(Kube):
     """The API behind a context.
 
     Raises:
@@ -82,6 +82,6 @@ class TeamKube(Kube):
         """Create or change an object of one of `KINDS`. Fields that it no longer has are removed."""
         self._call("PATCH", f"{KINDS[item['kind']]}/{item['metadata']['name']}", {"fieldManager": "cascade-lab", "force": "true"}, item)
 
-    def forget_all(self, kind: str, selector: str) -> None:
+    def delete_collection(self, kind: str, selector: str) -> None:
         """Delete all objects of one of `KINDS` with these labels; objects that they own follow later."""
         self._call("DELETE", KINDS[kind], {"labelSelector": selector}, {"propagationPolicy": "Background"}, timeout_s=60.0)

@@ -4,13 +4,13 @@ import json
 import sys
 from typing import Any
 
-from .commands import Orders
+from .commands import Handlers
 from .session import Session
 
 
 def main() -> None:
     """Read orders until the input ends, then undo what is still open. The first argument names the process that gives the orders."""
-    session = Session(Orders(*sys.argv[1:2]), _say)
+    session = Session(Handlers(*sys.argv[1:2]), _say)
     for line in sys.stdin:
         session.take(json.loads(line))
     session.end()

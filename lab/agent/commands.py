@@ -1,4 +1,4 @@
-"""Every order that the agent knows: each public method of `Orders`, with its arguments by name."""
+"""Every order that the agent knows: each public method of `Handlers`, with its arguments by name."""
 
 import os
 import time
@@ -19,7 +19,7 @@ COUNTERS_BYTES = 16_384
 """Chosen: pods keep 64 bytes, and the end of rsyslog's statistics has several complete sets of counters."""
 
 
-class Orders:
+class Handlers:
     """The orders of one session. Nodes are named by the full ids of their containers."""
 
     counters_folder = COUNTERS
@@ -29,10 +29,10 @@ class Orders:
         self._loops = Loops()
         self._logs = AgentLogs()
         self._agents = processes.ConsulAgents()
-        self.undo = Undo(self.obey, owner)
+        self.undo = Undo(self.dispatch, owner)
         self.claimed = Claim(owner)
 
-    def obey(self, order: Order) -> object:
+    def dispatch(self, order: Order) -> object:
         """Carry out one order; returns its answer.
 
         Raises:
@@ -41,7 +41,7 @@ class Orders:
         words = dict(order)
         name = words.pop("order")
         method = getattr(self, name, None)
-        if name.startswith("_") or name == "obey" or not callable(method):
+        if name.startswith("_") or name == "dispatch" or not callable(method):
             raise Failed("give an order to the node agent", f"it does not know {name!r}; it may be of another version")
         self._check(name, [*words.get("nodes", ()), *([words["node"]] if "node" in words else ())])
         try:

@@ -1,6 +1,6 @@
 """Passes orders from the lab to the agents on a team's cluster, and their answers back.
 
-Agents call its port and show the token. Orders come only through a socket in its own pod, which the lab reaches with `kubectl exec`
+Agents call its port and show the token. Handlers come only through a socket in its own pod, which the lab reaches with `kubectl exec`
 (`coordinator relay`): so only those who may use the namespace can give any.
 """
 

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from .commands import Orders
-from .own_node import OwnNodeOrders
+from .commands import Handlers
+from .own_node import OwnNodeHandlers
 from .session import Session
 
 SILENCE_S = 10.0
@@ -33,7 +33,7 @@ class Sessions:
         silence_s: see `SILENCE_S`.
     """
 
-    def __init__(self, connection: socket.socket, orders_of: Callable[[str], Orders], silence_s: float = SILENCE_S) -> None:
+    def __init__(self, connection: socket.socket, orders_of: Callable[[str], Handlers], silence_s: float = SILENCE_S) -> None:
         self._connection = connection
         self._orders_of = orders_of
         self._silence_s = silence_s
@@ -84,7 +84,7 @@ class Sessions:
 def main() -> None:
     """Undo what a killed agent has left, then serve the coordinator, and call it again whenever it is gone."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    OwnNodeOrders().undo_all()
+    OwnNodeHandlers().undo_all()
     host, _, port = os.environ["COORDINATOR"].rpartition(":")
     greeting = json.dumps({"node": os.environ["NODE_NAME"], "token": os.environ["TOKEN"]}).encode() + b"\n"
     while True:
@@ -92,7 +92,7 @@ def main() -> None:
             with socket.create_connection((host, int(port)), LOOK_S * 3) as connection:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 connection.sendall(greeting)
-                Sessions(connection, OwnNodeOrders).serve()
+                Sessions(connection, OwnNodeHandlers).serve()
         except OSError as error:
             sys.stderr.write(f"no connection to the coordinator: {error}\n")
         time.sleep(LOOK_S)

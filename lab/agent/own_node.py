@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from . import processes
-from .commands import Orders
+from .commands import Handlers
 from .failure import Failed
 from .logs import LOGS
 from .nodes import KUBELET, PODS, Node
@@ -29,7 +29,7 @@ ENDPOINT = re.compile(r"""container-?runtime-?endpoint["']?[\s=:"']+(?:unix://)?
 """As an option of the kubelet, or in its file. /var/run is a link that only works on the node itself."""
 KUBELETS = ("kubelet", "k3s-agent", "k3s-server", "kubelite")
 NOT_HERE = {"pin", "thaw", "raise_inotify", "restore_inotify", "blackhole", "set_niceness"}
-"""Orders that change a machine."""
+"""Commands that change a machine."""
 SHIMS = "".join(f'{name}() {{ python3 -S -m agent.lab_pids {name} "$@"; }}; ' for name in ("pgrep", "pkill"))
 """In the scripts of faults, these two see only the lab's pods."""
 
@@ -120,7 +120,7 @@ class OwnNode(Node):
         raise Failed("look at this node", f"process {pid} is in no control group")
 
 
-class OwnNodeOrders(Orders):
+class OwnNodeHandlers(Handlers):
     """The orders of one session. Whichever node an order names, it is about this one."""
 
     counters_folder = HOST / FILES / "tally"
@@ -131,7 +131,7 @@ class OwnNodeOrders(Orders):
         return self._node(node).cpu_left()
 
     def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:  # noqa: ARG002  # the node knows its own
-        """See `Orders.runtime`."""
+        """See `Handlers.runtime`."""
         return super().runtime(node, self._node(node).socket, timeout_s, container)
 
     def consul_agents(self) -> list[str]:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any
 
-from .commands import Orders
+from .commands import Handlers
 from .failure import Failed
 
 AT_ONCE = 64
@@ -23,7 +23,7 @@ class Session:
         answer: gets each answer, with the `id` of its order; called by one thread at a time.
     """
 
-    def __init__(self, orders: Orders, answer: Callable[[dict[str, Any]], object]) -> None:
+    def __init__(self, orders: Handlers, answer: Callable[[dict[str, Any]], object]) -> None:
         self._orders = orders
         self._answer = answer
         self._writing = threading.Lock()
@@ -36,7 +36,7 @@ class Session:
     def take(self, order: dict[str, Any]) -> None:
         """Begin to carry out an order."""
         is_patient = order["order"] in PATIENT
-        carried_out = self._pool.submit(self._obey, order)
+        carried_out = self._pool.submit(self._dispatch, order)
         if not is_patient:
             self._acting = [*(action for action in self._acting if not action.done()), carried_out]
 
@@ -48,10 +48,10 @@ class Session:
         self._orders.undo.all()
         self._pool.shutdown()
 
-    def _obey(self, order: dict[str, Any]) -> None:
+    def _dispatch(self, order: dict[str, Any]) -> None:
         answer: dict[str, Any] = {"id": order.pop("id")}
         try:
-            answer["answer"] = self._orders.obey(order)
+            answer["answer"] = self._orders.dispatch(order)
         except Failed as error:
             answer["failed"] = [error.tried, error.cause]
         except Exception as error:  # noqa: BLE001  # the lab must hear of it

@@ -41,13 +41,13 @@ class Undo:
     """The faults that this session can undo. They are undone in parallel, so that a node that does not answer holds up no other.
 
     Args:
-        obey: carries out one order; raises if that fails.
+        dispatch: carries out one order; raises if that fails.
         owner: name of the process that gives the orders; its next session takes over if this one dies.
         folder: where the files are.
     """
 
-    def __init__(self, obey: Callable[[Order], object], owner: str = "", folder: Path = FOLDER) -> None:
-        self._obey = obey
+    def __init__(self, dispatch: Callable[[Order], object], owner: str = "", folder: Path = FOLDER) -> None:
+        self._dispatch = dispatch
         self._owner = owner
         self._folder = folder
         self._held: dict[str, _Held] = {}
@@ -121,7 +121,7 @@ class Undo:
         while waiting and name in self._held:  # else the lab has healed it in the meantime
             try:
                 with contextlib.suppress(Gone):
-                    _need(waiting[0], self._obey(waiting[0]))
+                    _need(waiting[0], self._dispatch(waiting[0]))
             except Exception:  # noqa: BLE001  # a starved node can answer anything; try again
                 if time.monotonic() >= until_s:
                     return False

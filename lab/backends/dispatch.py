@@ -21,7 +21,7 @@ from lab.runner.folder import choose_folder
 from lab.sim.chain.plan import Scenario
 
 if TYPE_CHECKING:
-    from lab.backends.existing.remote import Visit
+    from lab.backends.existing.remote import RemoteTarget
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """The names that kustomize accepts."""
@@ -31,7 +31,9 @@ COMPILING_TAKES = "about half a minute"
 """Before the first simulation. Measured: 23 s on an idle virtual machine."""
 
 
-def run(experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole, visit: "Visit | None" = None) -> Judged:
+def run(
+    experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole, target: "RemoteTarget | None" = None
+) -> Judged:
     """Run the experiment in a world that supports it, judge it and write the report.
 
     Args:
@@ -40,7 +42,7 @@ def run(experiment: Experiment, world: str, out: Path | None, command: str, cons
         out: folder of the run; None for `runs/UTC-name`.
         command: the command that repeats it, for the history.
         console: shows the progress.
-        visit: a team's cluster to use instead of this machine's.
+        target: a team's cluster to use instead of this machine's.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -51,17 +53,17 @@ def run(experiment: Experiment, world: str, out: Path | None, command: str, cons
 
         return simulator.run(experiment, out, console)
     from lab.backends.existing import runner as existing_runner  # noqa: PLC0415
-    from lab.backends.existing.remote import visiting  # noqa: PLC0415
+    from lab.backends.existing.remote import deployed  # noqa: PLC0415
     from lab.backends.kind import runner  # noqa: PLC0415
 
-    if visit is None:
+    if target is None:
         return runner.run(experiment, out, command, console)
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # fail now, not after minutes
-    with visiting(visit, [experiment], console) as cluster:
+    with deployed(target, [experiment], console) as cluster:
         return existing_runner.run(cluster, experiment, out, command, console)
 
 
-def rehearse(experiment: Experiment, console: LabConsole, visit: "Visit | None" = None) -> None:
+def print_plan(experiment: Experiment, console: LabConsole, target: "RemoteTarget | None" = None) -> None:
     """Print what a run on containers would do.
 
     Raises:
@@ -70,8 +72,8 @@ def rehearse(experiment: Experiment, console: LabConsole, visit: "Visit | None" 
     from lab.backends.existing import remote as visits  # noqa: PLC0415
     from lab.backends.kind import dry_run  # noqa: PLC0415
 
-    if visit:
-        visits.rehearse(visit, [experiment], console)
+    if target:
+        visits.print_plan(target, [experiment], console)
         return
     for line in dry_run.lines(experiment):
         console.line(line)
@@ -129,7 +131,7 @@ def _refuse_on_a_teams_cluster(chosen: Experiment) -> None:
     """
     _refuse_on_containers(chosen)
     needs = {
-        **{act.name: act.only_on_kind for act in chosen.acts},
+        **{act.name: act.only_on_kind for act in chosen.actions},
         "neighbour.pods": "it makes a second cluster" * bool(chosen.neighbour.pods),
         "consul.encryption": "its keys are kept for this machine's lab" * (chosen.consul.encryption != "off"),
         "shape.runtime": "it replaces the nodes" * (chosen.shape.runtime != DEFAULT_RUNTIME),

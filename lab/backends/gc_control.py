@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def uncollected() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Disable the garbage collector for a block. It would take a tenth of the time and find nothing."""
     was_on = gc.isenabled()
     gc.disable()

@@ -5,7 +5,7 @@ from pathlib import Path
 from shlex import quote
 from typing import NamedTuple
 
-from lab.backends.gc_control import uncollected
+from lab.backends.gc_control import gc_disabled
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.files import write_whole
@@ -25,7 +25,7 @@ class Judged(NamedTuple):
     verdict: Verdict
 
 
-@uncollected()
+@gc_disabled()
 def judge(folder: Path) -> Judged:
     """Read and judge a stored run; writes nothing.
 
@@ -44,7 +44,7 @@ def write_verdict(run: Judged) -> None:
     _write(run.folder / "verdict.json", run.verdict.to_json(), run)
 
 
-@uncollected()
+@gc_disabled()
 def judge_and_report(folder: Path) -> Judged:
     """Judge a stored run, and write verdict.json and report.html.
 

@@ -18,7 +18,7 @@ import numpy as np
 from lab.adapters.clock import SystemClock
 from lab.backends import provenance
 from lab.backends.dispatch import COMPILING_TAKES, sidecar_cores
-from lab.backends.gc_control import uncollected
+from lab.backends.gc_control import gc_disabled
 from lab.backends.judging import Judged, judge, judge_and_report
 from lab.backends.parallel import Key, on_all_cores
 from lab.checkers.verdict import Verdict
@@ -135,7 +135,7 @@ def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
     return {key: _job(experiment, calibration.costs(), header) for key, experiment in experiments.items()}
 
 
-@uncollected()
+@gc_disabled()
 def make(job: Job, folder: Path, passed: Passed | None = None) -> Judged:
     """Simulate the run, judge it and write its files into `folder`.
 

@@ -80,7 +80,7 @@ def up(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them f
     if there := visit_of(context, kubeconfig, images_from, pull_secret, yes=yes):
         if runtime or images != "auto":
             raise Refused("use --runtime or --images with --context", "they are for the lab's own nodes", "leave them out")
-        with remote.visiting(there, [], console):
+        with remote.deployed(there, [], console):
             options = there.context.options
             console.line(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
         return

@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 
 if TYPE_CHECKING:
     from lab.adapters.kubeconfig import Context
-    from lab.backends.existing.remote import Visit
+    from lab.backends.existing.remote import RemoteTarget
 
 ContextName = Annotated[
     str | None,
@@ -39,7 +39,7 @@ def context_of(name: str | None, kubeconfig: Path | None) -> "Context | None":
     return resolve(name, kubeconfig)
 
 
-def visit_of(name: str | None, kubeconfig: Path | None, registry: str, pull_secret: Path | None, *, yes: bool) -> "Visit | None":
+def visit_of(name: str | None, kubeconfig: Path | None, registry: str, pull_secret: Path | None, *, yes: bool) -> "RemoteTarget | None":
     """What the options ask for; None for this machine's lab.
 
     Raises:
@@ -49,9 +49,9 @@ def visit_of(name: str | None, kubeconfig: Path | None, registry: str, pull_secr
         if registry or pull_secret:
             raise Refused("use --images-from or --pull-secret", "they are for a cluster that the lab did not make", "add --context NAME")
         return None
-    from lab.backends.existing.remote import Visit  # noqa: PLC0415  # as above
+    from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415  # as above
 
-    return Visit(context, registry, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Go on?", err=True)))
+    return RemoteTarget(context, registry, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Go on?", err=True)))
 
 
 def changes_there(experiment: str, changes: Sequence[str]) -> list[str]:

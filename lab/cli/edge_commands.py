@@ -63,15 +63,15 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
     earlier ones leave the most doubt. Writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
     search.
     """
-    visit = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
-    place = visit.context.server if visit else world
+    target = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
+    place = target.context.server if target else world
     plan = Sweep(experiment, tuple(changes or ()), (varied,), 0, place, tuple(arms or ()))
-    question = searching.Question.of(plan, read(experiment))
+    question = searching.SearchSpec.of(plan, read(experiment))
     if at_least is not None and not question.axis.has(at_least):
         raise Refused(f"see if nodes survive {question.field}={at_least:g}", f"it is not within --vary {varied}", "choose a wider range")
     chosen = {arm: question.base(arm) for arm in question.arms}
     name = next(iter(chosen.values())).name
-    where = re.sub(r"\W+", "-", f"-{context}") if visit else "-sim" * (world == "sim")
+    where = re.sub(r"\W+", "-", f"-{context}") if target else "-sim" * (world == "sim")
     folder = out or Path("runs") / f"edge-{name}{where}"
     console = terminal(on_stderr=as_json)
 
@@ -82,9 +82,9 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
         write_whole(folder / "junit.xml", page.as_junit(name, place, searches, at_least))
 
     for variant in chosen.values():
-        refuse_unsupported(variant, world, of_a_team=visit is not None)
+        refuse_unsupported(variant, world, of_a_team=target is not None)
     keep(replace(plan, varied=(question.field,)), chosen, folder)  # another range may continue it
-    search = partial(searching.on_existing, visit) if visit else searching.simulate if world == "sim" else searching.on_containers
+    search = partial(searching.on_existing, target) if target else searching.simulate if world == "sim" else searching.on_containers
     by_arm = search(question, folder, console, write)
     for result in by_arm.values():
         console.line(f"{result.arm}: {page.sentence(result)}" if result.arm else page.sentence(result))

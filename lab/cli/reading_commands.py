@@ -24,7 +24,7 @@ from lab.report.folder import read
 from lab.report.run import why as provenance
 from lab.report.run.sentence import is_simulated
 from lab.report.serve.routes import Site
-from lab.report.serve.run_index import Shelf, shown
+from lab.report.serve.run_index import RunIndex, shown
 
 RUNS = Path("runs")
 PORT = 8321
@@ -111,7 +111,7 @@ def serve(
     if runs != RUNS and not runs.is_dir():
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
-    site = LocalSite(Site(Shelf(runs, SystemClock())).answer, port)
+    site = LocalSite(Site(RunIndex(runs, SystemClock())).answer, port)
     terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
     try:
         site.serve()

@@ -81,21 +81,21 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     `--world sim` simulates the run without containers. With `--context` the lab checks that cluster, shows its plan, runs there, and
     leaves again, unless `lab up` has put it there.
     """
-    visit = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
+    target = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
-    chosen = load_experiment(experiment, changes_there(experiment, changes) if visit else changes)
+    chosen = load_experiment(experiment, changes_there(experiment, changes) if target else changes)
     _refuse_options(world, repeat, dry_run=dry_run)
-    refuse_unsupported(chosen, world, of_a_team=visit is not None)
+    refuse_unsupported(chosen, world, of_a_team=target is not None)
     console = terminal(on_stderr=as_json)
     if dry_run:
-        dispatch.rehearse(chosen, console, visit)
+        dispatch.print_plan(chosen, console, target)
         return
     if repeat > 1:
         from lab.backends.simulator import run_seeds  # noqa: PLC0415  # it takes seconds to load
 
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
-        done = dispatch.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, visit)
+        done = dispatch.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
         verdicts = {done.folder: done.verdict}
         judging.print_summary(done, console)
     for folder, verdict in verdicts.items() if as_json else ():

@@ -20,7 +20,7 @@ ANSWERS_WITHIN_S = 8.0
 """Chosen: a program takes 0.1 s in an idle node and 2 s in a starved one; a heal may take 10 s."""
 
 
-class Ask(Protocol):
+class Call(Protocol):
     """Gives one order to the node agent and returns its answer (`lab.agent.commands`).
 
     Raises:
@@ -93,7 +93,7 @@ class Nodes:
         ids: looks up the id of each node; called again after a node did not answer.
     """
 
-    def __init__(self, ask: Ask, ids: Callable[[], Mapping[str, str]]) -> None:
+    def __init__(self, ask: Call, ids: Callable[[], Mapping[str, str]]) -> None:
         self.ask = ask
         self._ids = ids
         self._cached_ids: Mapping[str, str] = {}
@@ -213,7 +213,7 @@ class Nodes:
     def noting(self, orders: list[dict[str, Any]]) -> "Nodes":
         """The same nodes, whose orders are only added to this list."""
 
-        def note(order: str, *, within_s: float = 0.0, **words: Any) -> Any:  # noqa: ARG001  # signature of Ask
+        def note(order: str, *, within_s: float = 0.0, **words: Any) -> Any:  # noqa: ARG001  # signature of Call
             orders.append({"order": order, **words})
             return [0, ""] if order == "run" else 0
 

@@ -16,7 +16,7 @@ from lab.experiments.neighbour import Neighbour, Wanted
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, TO_STDOUT, Shipper
 from lab.experiments.vault import Vault
-from lab.faults.fault import Act, Fault
+from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
 
 LINES_PER_REQUEST = 20
@@ -239,7 +239,7 @@ class Experiment(Strict):
         return self
 
     @property
-    def acts(self) -> list[Act]:
+    def actions(self) -> list[Action]:
         """The faults, then the remedies. The timeline refers to them by their index here."""
         return [*self.faults, *self.remedies]
 

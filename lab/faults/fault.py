@@ -13,7 +13,7 @@ Period = Annotated[Duration, Field(ge=1, le=600)]
 """Chosen: finding the processes takes up to a second."""
 
 
-class Act(Strict, ABC):
+class Action(Strict, ABC):
     """A fault or remedy.
 
     `inject` and `heal` are safe to repeat, `heal` also when nothing was injected: another process may do it.
@@ -32,7 +32,7 @@ class Act(Strict, ABC):
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s, and for a fault within the outage phase")
 
     @model_validator(mode="after")
-    def _heals_after_it_injects(self) -> "Act":
+    def _heals_after_it_injects(self) -> "Action":
         if self.heal_at_s <= self.inject_at_s:
             raise ValueError(f"heal_at_s ({self.heal_at_s:g}) must be greater than inject_at_s ({self.inject_at_s:g})")
         return self
@@ -64,7 +64,7 @@ class Act(Strict, ABC):
         """Does it have a visible effect, such as a broker that does not answer? Without one, the verdict is unknown."""
 
 
-class Fault(Act):
+class Fault(Action):
     """Damage that the node agent can undo by itself.
 
     `heal` only gives orders to `cluster.nodes` and uses no answer: the agent writes them down before the fault is injected.
@@ -74,16 +74,16 @@ class Fault(Act):
 
     @property
     def name(self) -> str:
-        """See `Act.name`."""
+        """See `Action.name`."""
         return self.fault
 
 
-class Remedy(Act):
+class Remedy(Action):
     """What helps the system, in any phase. Healing it means to end it."""
 
     remedy: str
 
     @property
     def name(self) -> str:
-        """See `Act.name`."""
+        """See `Action.name`."""
         return self.remedy

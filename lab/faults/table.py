@@ -3,7 +3,7 @@
 from typing import Any, get_args
 
 from lab.faults.churn_pods import ChurnPods
-from lab.faults.fault import Act, Fault, Remedy
+from lab.faults.fault import Action, Fault, Remedy
 from lab.faults.flap_broker import FlapBroker
 from lab.faults.kill_agents import KillAgents
 from lab.faults.partition_broker import PartitionBroker
@@ -22,5 +22,5 @@ def _by_name(union: Any, field: str) -> dict[str, Any]:
 
 FAULTS: dict[str, type[Fault]] = _by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _by_name(AnyRemedy, "remedy")
-ACTS: dict[str, type[Act]] = {**FAULTS, **REMEDIES}
+ACTS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
 """By name."""

@@ -23,7 +23,7 @@ class Keys:
 
     def __init__(self, abort: Callable[[], None] | None = None, leave: Callable[[], None] | None = None) -> None:
         self._abort = abort
-        self._leave = leave
+        self._uninstall = leave
         self._heard = False
         self._asks = False
         self._ending = False
@@ -53,8 +53,8 @@ class Keys:
             self.paused = not self.paused
         elif key == "a" and self._abort is not None and not self._ending:
             self._asks = True
-        elif key == "q" and self._leave is not None:
-            self._leave()
+        elif key == "q" and self._uninstall is not None:
+            self._uninstall()
 
     def line(self) -> str:
         """The last line of the screen."""
@@ -83,7 +83,7 @@ class Keys:
 
     def _offered(self) -> list[tuple[str, str]]:
         abort = [("a", "abort")] if self._abort is not None else []
-        leave = [("q", "quit")] if self._leave is not None else []
+        leave = [("q", "quit")] if self._uninstall is not None else []
         return [("p", "pause"), *abort, *leave, ("?", "help")]
 
 

@@ -15,7 +15,7 @@ from dataclasses import asdict
 from pathlib import Path
 from select import select
 
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.checkers.judge import check_all
 from lab.checkers.run_times import RunTimes
 from lab.core.errors import LabError
@@ -51,7 +51,7 @@ class LightsProcess:
             run: folder of the run.
             tell: receives the links whenever one has changed; called from another thread.
         """
-        self._child = Leashed([sys.executable, "-m", "lab.live.link_status", str(run)])
+        self._child = ChildProcess([sys.executable, "-m", "lab.live.link_status", str(run)])
         self._tell = tell
         self._thread = threading.Thread(target=self._listen, name="lights", daemon=True)
         self._thread.start()

@@ -73,7 +73,7 @@ class Calibration:
         """The use that caps are computed from."""
         return Use(self.use_cores, self.core_use_cores)
 
-    def outdone(self, calm_cores: float) -> bool:
+    def is_stale(self, calm_cores: float) -> bool:
         """Is the current use without load so much lower that the calibration was disturbed by other work?"""
         return calm_cores < TRUE_SHARE * self.calm_cores
 

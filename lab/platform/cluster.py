@@ -80,7 +80,7 @@ class PlatformCluster(Cluster, ABC):
         """Address and port of the service behind every canary, as the balancer reaches it."""
         return CANARY
 
-    def apply(self, arm: overlays.Arm) -> None:
+    def apply(self, arm: overlays.Overlay) -> None:
         """Give it the manifests of an arm, with 0 workload pods.
 
         Raises:
@@ -185,7 +185,7 @@ class PlatformCluster(Cluster, ABC):
         """Record that no run has used the cluster, with its number of pods."""
         write_whole(self.state / PRISTINE, str(pods))
 
-    def touch(self) -> None:
+    def mark_dirty(self) -> None:
         """Record that a run uses the cluster."""
         (self.state / PRISTINE).unlink(missing_ok=True)
 

@@ -34,7 +34,7 @@ FOLDER = paths.STATE / "arm"
 
 
 @dataclass(frozen=True, slots=True)
-class Arm:
+class Overlay:
     """The differences from the default manifests.
 
     Args:
@@ -60,7 +60,7 @@ class Arm:
     components: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, experiment: Experiment) -> "Arm":
+    def of(cls, experiment: Experiment) -> "Overlay":
         """The arm for an experiment."""
         guarded = experiment.consul.encryption != "off" or experiment.remedies
         encryption = experiment.consul.encryption if guarded else ""
@@ -74,7 +74,7 @@ class Arm:
         )
 
     @classmethod
-    def of_workload(cls, workload: Workload) -> "Arm":
+    def of_workload(cls, workload: Workload) -> "Overlay":
         """The arm for calibrating nodes: this workload with the default Consul, shipper and Vault, so that all compared arms get the same
         CPU caps.
         """
@@ -93,7 +93,7 @@ class Arm:
     @property
     def annotation(self) -> str:
         """Text for the cluster's annotation: each difference, or "" for the default manifests."""
-        usual = asdict(Arm())
+        usual = asdict(Overlay())
         changed = {name: value for name, value in asdict(self).items() if value != usual[name]}
         return json.dumps(changed, sort_keys=True) if changed else ""
 
@@ -103,17 +103,17 @@ def applied(kube: Kube) -> str:
     return _annotations_in(kube).get(ANNOTATION, "")
 
 
-def is_applied(kube: Kube, arm: Arm) -> bool:
+def is_applied(kube: Kube, arm: Overlay) -> bool:
     """Is this arm applied, with the current manifests?"""
     return {ANNOTATION: "", MADE_FROM: "", **_annotations_in(kube)}.items() >= annotations(arm).items()
 
 
-def annotations(arm: Arm) -> dict[str, str]:
+def annotations(arm: Overlay) -> dict[str, str]:
     """The annotations of the namespace for this arm."""
     return {ANNOTATION: arm.annotation, MADE_FROM: fingerprint(arm, paths.project() / "manifests")}
 
 
-def fingerprint(arm: Arm, manifests: Path) -> str:
+def fingerprint(arm: Overlay, manifests: Path) -> str:
     """Hash of all files of an arm."""
     digest = hashlib.sha256()
     for folder in (manifests, *map(Path, arm.components)):
@@ -140,7 +140,7 @@ def note(kube: Kube, words: str) -> None:
     kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {ANNOTATION: words or None}}})
 
 
-def apply(arm: Arm, kube: Kube, objects: Callable[[Arm], None]) -> None:
+def apply(arm: Overlay, kube: Kube, objects: Callable[[Overlay], None]) -> None:
     """Apply this arm with 0 workload pods; `objects` gives its manifests to the cluster. The caller restarts the pods of stateful sets.
 
     Raises:
@@ -154,7 +154,7 @@ def apply(arm: Arm, kube: Kube, objects: Callable[[Arm], None]) -> None:
     note(kube, arm.annotation)
 
 
-def write(arm: Arm, pods: int, folder: Path | None = None) -> Path:
+def write(arm: Overlay, pods: int, folder: Path | None = None) -> Path:
     """Write the arm for `kubectl apply -k`, with this number of workload pods; by default into `FOLDER`."""
     folder = folder or FOLDER
     folder.mkdir(parents=True, exist_ok=True)
@@ -163,7 +163,7 @@ def write(arm: Arm, pods: int, folder: Path | None = None) -> Path:
     return folder
 
 
-def kustomization(arm: Arm, manifests: Path, folder: Path, pods: int = 0) -> dict[str, Any]:
+def kustomization(arm: Overlay, manifests: Path, folder: Path, pods: int = 0) -> dict[str, Any]:
     """The kustomization of an arm.
 
     Args:
@@ -201,13 +201,13 @@ def kustomization(arm: Arm, manifests: Path, folder: Path, pods: int = 0) -> dic
     }
 
 
-def _made_from(arm: Arm, manifests: Path) -> dict[str, str]:
+def _made_from(arm: Overlay, manifests: Path) -> dict[str, str]:
     """Patch with the annotations of the namespace."""
     said = {"name": NAMESPACE, "annotations": {MADE_FROM: fingerprint(arm, manifests)}}
     return {"patch": json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": said})}
 
 
-def _numbers(arm: Arm) -> Iterator[dict[str, str]]:
+def _numbers(arm: Overlay) -> Iterator[dict[str, str]]:
     """Patches that set the lines for each request, and the number of agents per pod and the gossip intervals (manifests/factors)."""
     if arm.lines_per_request != LINES_PER_REQUEST:
         yield env_patch("Deployment", "app", "app", {"LINES_PER_REQUEST": f"{arm.lines_per_request}"})

@@ -18,7 +18,7 @@ from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from lab.platform.redeploy import settle
 from lab.platform.settle import until
 
@@ -58,7 +58,7 @@ class PlatformNotReady(TimedOut):
     """The restarted Kafka, Consul, Vault or balancer does not become ready; restarting again is faster than waiting."""
 
 
-def fresh(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Arm) -> None:
+def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Overlay) -> None:
     """Restart Kafka, Consul and Vault and bring up `pods` workload pods as the arm says, without CPU caps.
 
     Raises:
@@ -84,15 +84,15 @@ def clear(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
 
 def discard(cluster: PlatformCluster, kube: Kube) -> None:
     """Delete all workload pods without waiting."""
-    cluster.touch()  # `_fill` starts from no pods
+    cluster.mark_dirty()  # `_fill` starts from no pods
     kube.scale("app", 0)
     _delete(kube, "app")
 
 
-def _fill(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Arm) -> None:
+def _fill(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Overlay) -> None:
     until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_ALLOWED_S)
     there = cluster.pristine_pods() or 0
-    cluster.touch()
+    cluster.mark_dirty()
     # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
     for some in [*_steps(there, pods, arm.agents_per_pod), pods] if arm.agents_per_pod > 1 else ():
         kube.scale("app", some)
@@ -136,7 +136,7 @@ def _steps(there: int, pods: int, agents_per_pod: int) -> Sequence[int]:
     return range(there + more, pods, more)
 
 
-def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Arm) -> None:
+def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Overlay) -> None:
     """Wait for Kafka (if the arm has it), a Consul leader, an unsealed Vault, `pods` running pods, one pool of exactly their agents and the
     servers, and the load balancer.
 
@@ -194,7 +194,7 @@ def _strangers(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tup
     return text, sorted(name for name in foreign if members[name] in GONE)
 
 
-def _sweep(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Arm, *, change: bool) -> None:
+def _sweep(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Overlay, *, change: bool) -> None:
     """Replace all pods; with `change`, apply the arm first."""
     clear(cluster, kube, progress)
     cluster.forget_tallies()
@@ -220,7 +220,7 @@ def _soon(cluster: PlatformCluster, progress: Progress, title: str, look: Callab
         raise PlatformNotReady(*error.args) from error
 
 
-def _core(cluster: PlatformCluster, arm: Arm) -> dict[str, int]:
+def _core(cluster: PlatformCluster, arm: Overlay) -> dict[str, int]:
     """Number of pods of each service that restarts before a run of this arm, in the order of their deletion."""
     core = {**CORE_PODS, "vault": INSTANCES[arm.vault]}
     if not arm.logging:
@@ -234,7 +234,7 @@ def _delete(kube: Kube, name: str) -> None:
     kube.delete_pods(labelled(name))
 
 
-def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Arm) -> None:
+def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Overlay) -> None:
     """Apply another arm to the cluster.
 
     All pods are deleted first, and their controllers must have noticed it. Otherwise a stateful set would replace them one by one, or
@@ -246,7 +246,7 @@ def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Arm) 
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_counting())
 
     overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its arm again
-    kube.forget(COLLECTORS)  # applying an arm does not delete objects
+    kube.delete(COLLECTORS)  # applying an arm does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
         _delete(kube, name)

@@ -47,7 +47,7 @@ class NeighbourWatch:
         self._watch.run(lambda kind, fields: emit(self._mark + kind, fields), stop)
 
 
-class NeighbourHandles:
+class NeighbourContext:
     """What the probes of one neighbour share. Create it once per run, after the neighbour is up.
 
     Args:
@@ -68,13 +68,13 @@ class NeighbourHandles:
         self.leases = [LeaseWatch(source) for source in kube.leases_sources()]
 
 
-def neighbour_watches(handles: NeighbourHandles) -> list[Watch]:
+def neighbour_watches(handles: NeighbourContext) -> list[Watch]:
     """Watch a neighbour's nodes, their leases, and the gossip pool as one of its agents sees it."""
     watches: list[Watch] = [handles.ready, *handles.leases, handles.members]
     return [NeighbourWatch(watch, handles.mark) for watch in watches]
 
 
-def neighbour_probes(handles: NeighbourHandles) -> list[Probe]:
+def neighbour_probes(handles: NeighbourContext) -> list[Probe]:
     """Probes of links 2, 3, 5 and 6 at a neighbour: the health of its nodes, its agents' view of the pool, and their latency."""
     cluster, clock = handles.cluster, handles.cluster.clock
     agents = Consul(handles.agents_port, timeout_s=10.0, keep=False)

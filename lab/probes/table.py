@@ -38,7 +38,7 @@ from lab.probes.vault import VaultLogins, VaultProbe
 
 
 @dataclass
-class Handles:
+class ProbeContext:
     """What the probes of one run share. Make it once per run: the watches fill the caches that the probes read.
 
     Args:
@@ -76,12 +76,12 @@ class Handles:
         self.members = MemberWatch(Consul(SERVERS_PORT, timeout_s=5.0), self.living)
 
 
-def standard_watches(handles: Handles) -> list[Watch]:
+def standard_watches(handles: ProbeContext) -> list[Watch]:
     """The watches of a run. Start them before the probes, which read their caches."""
     return [handles.pods, handles.ready, *handles.leases, EventWatch(handles.kube.events_source(), handles.clock), handles.members]
 
 
-def standard_probes(handles: Handles) -> list[Probe]:
+def standard_probes(handles: ProbeContext) -> list[Probe]:
     """The probes of links 0 to 9, and of the lab itself.
 
     A client that keeps its connection serves one probe, so that none has to wait for another. A deploy consists of several requests, so
@@ -119,12 +119,12 @@ def standard_probes(handles: Handles) -> list[Probe]:
     ]
 
 
-def _runtime_s(handles: Handles, node: str, timeout_s: float, container: str = "") -> float:
+def _runtime_s(handles: ProbeContext, node: str, timeout_s: float, container: str = "") -> float:
     """How long the runtime of a node took to answer, in seconds."""
     return handles.nodes.runtime_s(node, handles.runtime.socket, timeout_s, container)
 
 
-def _runtime_probes(handles: Handles) -> list[Probe]:
+def _runtime_probes(handles: ProbeContext) -> list[Probe]:
     """How well the nodes' runtimes and kubelets work. None with the default runtime and shipper, to keep the load on the nodes low."""
     if handles.runtime == CONTAINERD and handles.shipper not in TO_STDOUT:
         return []
@@ -137,7 +137,7 @@ def _runtime_probes(handles: Handles) -> list[Probe]:
     ]
 
 
-def _log_probe(handles: Handles) -> Probe:
+def _log_probe(handles: ProbeContext) -> Probe:
     """Backlogs, by what the shipper keeps: a tally in each pod, counters of its own in each pod, or counters of its own on each node."""
 
     def kept(pods: Iterable[str]) -> dict[str, Tally]:

@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError
 from lab.core.ledger import Entry, Ledger
-from lab.faults.fault import Act, Fault
+from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
 from lab.runner.heal import Failure, close, heal_entry
 from lab.runner.watchdog_client import Watchdog
@@ -29,7 +29,7 @@ take more than 10 s to create the first pod of a redeployment."""
 LOOK_EVERY_S = 0.05
 
 
-def undo_orders(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
+def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
     """The orders that undo a fault: those that `heal` gives to a copy of the cluster whose nodes only write them down."""
     orders: list[dict[str, Any]] = []
     noted = copy(cluster)
@@ -41,11 +41,11 @@ def undo_orders(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
 @dataclass(slots=True)
 class _OpenFault:
     entry: Entry
-    fault: Act
+    fault: Action
     event: int
 
 
-class Injuries:
+class FaultInjector:
     """The faults of one run.
 
     Args:
@@ -65,7 +65,7 @@ class Injuries:
         self._open: dict[int, _OpenFault] = {}
         self._used: dict[int, Entry] = {}
 
-    def inject(self, number: int, fault: Act, heal_by_s: float, cause: int) -> None:
+    def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
         """Record the fault in the ledger and at the node agent, inject it, check that it is active, and look for its effect.
 
         Args:
@@ -105,7 +105,7 @@ class Injuries:
         """Let the node agent write down how to undo the fault."""
         try:
             after_s = entry.heal_by_s - self._cluster.clock.now_s()
-            self._cluster.nodes.hold(entry.id, undo_orders(fault, self._cluster), after_s)
+            self._cluster.nodes.hold(entry.id, undo_commands(fault, self._cluster), after_s)
         except LabError as error:
             del self._open[number]
             close(self._ledger, entry)

@@ -13,7 +13,7 @@ from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
 from lab.runner.heal import Failure, not_healed
-from lab.runner.injector import Injuries
+from lab.runner.injector import FaultInjector
 from lab.runner.sampling import Sampling
 from lab.runner.steady import WAIT_S, Gate
 from lab.runner.timeline import TimelineStep, end_s, timeline
@@ -77,7 +77,7 @@ class Phases:
     progress: Progress
     recorder: Recorder
     gate: Gate
-    injuries: Injuries
+    injector: FaultInjector
     load: LoadGenerator
     alive: Callable[[], None]
     """Raises if there is a reason to stop."""
@@ -105,7 +105,7 @@ class Phases:
     def heal(self) -> list[Failure]:
         """Heal every fault and stop the load; returns the faults that are not confirmed as healed."""
         self.note("phase", sync=True, phase="heal", state="begin")
-        failed = self.injuries.heal_all()
+        failed = self.injector.heal_all()
         self._stop_load()
         self.note("phase", sync=True, phase="heal", state="end")
         return failed
@@ -171,10 +171,10 @@ class Phases:
             self._start_load("flood", self.experiment.flood_s, seq)
             return
         if step.action == "inject" and step.fault is not None:
-            spec = self.experiment.acts[step.fault]
+            spec = self.experiment.actions[step.fault]
             planned_s = self.clock.now_s() + origin_s + spec.heal_at_s - self.recorder.now_s()
-            self.injuries.inject(step.fault, spec, planned_s, seq)
-        elif step.fault is not None and (failure := self.injuries.heal(step.fault, seq)):
+            self.injector.inject(step.fault, spec, planned_s, seq)
+        elif step.fault is not None and (failure := self.injector.heal(step.fault, seq)):
             raise not_healed([failure])
         self.recorder.record("step", cause=seq, step=step.name, state="end")
 

@@ -18,7 +18,7 @@ from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
 from lab.history.recorder import Recorder
 from lab.runner.folder import EXPERIMENT_FILE, choose_folder, make_folder, need_space, write_experiment
 from lab.runner.heal import not_healed, take_over
-from lab.runner.injector import Injuries
+from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
 from lab.runner.lock import run_lock
 from lab.runner.phases import Phases, World
@@ -56,7 +56,7 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Parts:
+class RunContext:
     """The parts that a run uses.
 
     Args:
@@ -83,7 +83,7 @@ class RunOutcome:
     error: LabError | None
 
 
-def run_experiment(request: Request, parts: Parts) -> RunOutcome:
+def run_experiment(request: Request, parts: RunContext) -> RunOutcome:
     """Heal leftover faults, run the experiment, heal again, and return how it ended.
 
     Raises:
@@ -111,7 +111,7 @@ def run_experiment(request: Request, parts: Parts) -> RunOutcome:
 
 
 class _Run:
-    def __init__(self, request: Request, parts: Parts, folder: Path, interrupts: Interrupts) -> None:
+    def __init__(self, request: Request, parts: RunContext, folder: Path, interrupts: Interrupts) -> None:
         self._request = request
         self._parts = parts
         self._folder = folder
@@ -121,9 +121,9 @@ class _Run:
         self._history = HistoryWriter(folder / HISTORY_FILE, parts.clock, (gate.see, *parts.observers))
         self._recorder = Recorder(self._history, interrupts.shielded)
         ledger = Ledger(request.state / LEDGER.name)
-        injuries = Injuries(folder.name, parts.world.cluster, ledger, self._recorder, parts.guard)
+        injector = FaultInjector(folder.name, parts.world.cluster, ledger, self._recorder, parts.guard)
         load = parts.world.load(folder)
-        self._phases = Phases(experiment, parts.world, parts.clock, parts.progress, self._recorder, gate, injuries, load, self._alive)
+        self._phases = Phases(experiment, parts.world, parts.clock, parts.progress, self._recorder, gate, injector, load, self._alive)
 
     def go(self, facts: Mapping[str, Any]) -> RunOutcome:
         """Run the experiment. After any signal or error, heal."""

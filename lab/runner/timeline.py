@@ -16,7 +16,7 @@ class TimelineStep:
         at_s: seconds after the steady phase.
         action: what to do.
         name: the phase, or the step's name in the history.
-        fault: index of the fault or remedy in `Experiment.acts`, for heal and inject.
+        fault: index of the fault or remedy in `Experiment.actions`, for heal and inject.
     """
 
     at_s: float
@@ -41,7 +41,7 @@ def timeline(experiment: Experiment) -> list[TimelineStep]:
     if experiment.flood_s and experiment.workload.flood_lines_per_s:
         steps += [TimelineStep(flood_s, "flood", "flood"), TimelineStep(calm_s, "steady-load", "flood")]
     steps.append(TimelineStep(calm_s, "begin-phase", "recovery"))
-    for number, act in enumerate(experiment.acts):
+    for number, act in enumerate(experiment.actions):
         over = "release" if number < len(experiment.faults) else "remedy-over"
         steps.append(TimelineStep(act.inject_at_s, "inject", act.name, number))
         steps.append(TimelineStep(act.heal_at_s, "heal", over, number))

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from select import select
 
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.core.clock import Clock
 from lab.core.errors import Aborted
 
@@ -41,15 +41,15 @@ class Watchdog:
     def __init__(self, spec: WatchdogSpec, clock: Clock) -> None:
         self._spec = spec
         self._clock = clock
-        self._process: Leashed | None = None
+        self._process: ChildProcess | None = None
         self._ready = False
 
-    def start(self) -> Leashed:
+    def start(self) -> ChildProcess:
         """Start it in the background, unless it is running; `ensure` waits until it is ready."""
         if self._process is None or self._process.code is not None:
             self.end()
             spec, self._ready = self._spec, False
-            self._process = Leashed(
+            self._process = ChildProcess(
                 [sys.executable, "-m", "lab.runner.watchdog", spec.cluster, str(spec.ledger), str(spec.state), *spec.arguments]
             )
         return self._process

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import tail
 from lab.experiments.experiment import Workload
 from lab.workload.locust import GRACE_S, LoadSettings, environment
@@ -22,7 +22,7 @@ HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
 FIRST_REQUEST_WITHIN_S = 60.0
 """Chosen: master and worker start in 3 s with a core each, and a small core node has a fraction of one."""
 
-Start = Callable[[str, Sequence[str], Path], Leashed]
+Start = Callable[[str, Sequence[str], Path], ChildProcess]
 """Starts a command in a pod, with a file for its errors; see `lab.adapters.coordinator.greeted`."""
 
 
@@ -45,8 +45,8 @@ class LoadInPods:
         self._pods = pods
         self._start = start
         self._log = settings.csv.with_name("locust.log")
-        self._locust: list[Leashed] = []
-        self._watchers: list[Leashed] = []
+        self._locust: list[ChildProcess] = []
+        self._watchers: list[ChildProcess] = []
         self._copying: list[threading.Thread] = []
         self._writing = threading.Lock()
         self._began = threading.Event()
@@ -78,14 +78,14 @@ class LoadInPods:
         code = next((program.code for program in (*self._locust, *self._watchers) if program.code), None)
         return f"a program of the load stopped with exit code {code}: {tail(self._log)}" if code else None
 
-    def _run(self, pod: str, variables: Mapping[str, str], program: str, *words: str) -> Leashed:
+    def _run(self, pod: str, variables: Mapping[str, str], program: str, *words: str) -> ChildProcess:
         command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/leash.py"]
         running = self._start(pod, [*command, f"loadtests/{program}", *words], self._log)
         self._copying.append(thread := threading.Thread(target=self._copy, args=(running,), name=f"requests of {pod}", daemon=True))
         thread.start()
         return running
 
-    def _copy(self, running: Leashed) -> None:
+    def _copy(self, running: ChildProcess) -> None:
         with running.output:
             for row in running.output:
                 with self._writing, self._settings.csv.open("ab") as file:
@@ -93,7 +93,7 @@ class LoadInPods:
                 self._began.set()
 
 
-def _end(programs: list[Leashed]) -> None:
+def _end(programs: list[ChildProcess]) -> None:
     for program in programs:
         program.release(0)
     while programs:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import tail
 from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES
@@ -60,8 +60,8 @@ class Load:
     def __init__(self, settings: LoadSettings) -> None:
         self._settings = settings
         self._log = settings.csv.with_name("locust.log")
-        self._running: Leashed | None = None
-        self._watchers: Leashed | None = None
+        self._running: ChildProcess | None = None
+        self._watchers: ChildProcess | None = None
 
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` (steady or flood) for `duration_s`, after stopping the current one.
@@ -97,8 +97,8 @@ class Load:
                 return f"{name} stopped with exit code {running.code}: {tail(self._log)}"
         return None
 
-    def _leashed(self, command: Sequence[str], env: Mapping[str, str]) -> Leashed:
-        return Leashed(command, self._log, {**env, "LOAD_LEASH_FD": "0"})
+    def _leashed(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:
+        return ChildProcess(command, self._log, {**env, "LOAD_LEASH_FD": "0"})
 
     def _end_locust(self) -> None:
         if self._running:

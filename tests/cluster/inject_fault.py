@@ -9,18 +9,18 @@ from lab.backends.kind.runner import WATCHDOG
 from lab.clusters.kind.cluster import open_main
 from lab.core.ledger import Ledger
 from lab.core.paths import LEDGER
-from lab.faults.fault import Act
+from lab.faults.fault import Action
 from lab.faults.table import ACTS, REMEDIES
 from lab.history.history import HistoryWriter
 from lab.history.recorder import Recorder
-from lab.runner.injector import Injuries
+from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupts
 from lab.runner.watchdog_client import Watchdog
 
 LONG_S = 600.0
 
 
-def act_of(name: str, settings: dict[str, object]) -> Act:
+def action_of(name: str, settings: dict[str, object]) -> Action:
     """A fault or a remedy, as in an experiment file."""
     return ACTS[name].model_validate({"remedy" if name in REMEDIES else "fault": name, **settings})
 
@@ -31,8 +31,8 @@ def main() -> None:
     guard = Watchdog(WATCHDOG, clock)
     guard.start()
     recorder = Recorder(HistoryWriter(folder / "history.jsonl", clock), Interrupts().shielded)
-    injuries = Injuries(folder.name, open_main(), Ledger(LEDGER), recorder, guard)
-    injuries.inject(0, act_of(name, settings), clock.now_s() + LONG_S, recorder.record("step", step=name, state="begin"))
+    injector = FaultInjector(folder.name, open_main(), Ledger(LEDGER), recorder, guard)
+    injector.inject(0, action_of(name, settings), clock.now_s() + LONG_S, recorder.record("step", step=name, state="begin"))
     sys.stdout.write("injected\n")
     sys.stdout.flush()
     clock.sleep(LONG_S)

@@ -33,7 +33,7 @@ from lab.platform import overlays
 from lab.runner.heal import SEEN_WITHIN_S
 from lab.workload.locust import Load, LoadSettings
 from tests.cluster.command import LAB, SMALL, cascade_happens, lab, status, verdict, wait_for
-from tests.cluster.inject_fault import act_of
+from tests.cluster.inject_fault import action_of
 from tests.cluster.machine import dead_groups, machine
 from tests.cluster.watched import WatchedRun
 
@@ -83,7 +83,7 @@ def test_up_brings_everything_and_a_second_call_changes_nothing(before: dict[str
     assert again.code == 0
     assert "was already running" in again.text
     with contextlib.closing(open_main().kube()) as kube:
-        assert overlays.is_applied(kube, overlays.Arm())  # so that no run restarts the core needlessly
+        assert overlays.is_applied(kube, overlays.Overlay())  # so that no run restarts the core needlessly
     nodes.clean_work()  # a build of images begins with it, and the nodes are made from images that were containers once
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
@@ -127,7 +127,7 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
     """On the pods that baseline has left, all of which are there again after the fault before."""
     settings = SETTINGS.get(name, {})
     _await_pods()
-    cluster, fault = open_main(), act_of(name, settings)
+    cluster, fault = open_main(), action_of(name, settings)
     assert not fault.is_active(cluster)
     argv = [sys.executable, "-m", "tests.cluster.inject_fault", name, json.dumps(settings), str(tmp_path)]
     run = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)

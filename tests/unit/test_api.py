@@ -76,7 +76,7 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr(
         "lab.backends.kind.local_lab.bring_lab_up", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
     )
-    monkeypatch.setattr("lab.testing.Leashed", lambda *_, **__: calls.append("remover") or SimpleNamespace(release=dict, code=0))
+    monkeypatch.setattr("lab.testing.ChildProcess", lambda *_, **__: calls.append("remover") or SimpleNamespace(release=dict, code=0))
     return calls
 
 

@@ -12,7 +12,7 @@ from lab.adapters import forwarder
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import NAMESPACE, Object
 from lab.adapters.kubeconfig import Context
-from lab.adapters.scoped_kube import TeamKube
+from lab.adapters.scoped_kube import ScopedKube
 from lab.clusters.existing import checks, install, manifests
 from lab.clusters.existing.cluster import PORTS, ExistingCluster
 from lab.clusters.existing.objects import RUN, Installation, containers, fitted, in_registry, pod_of
@@ -27,7 +27,7 @@ from lab.images import auto, build, push
 from lab.images.table import IMAGES, ON_REQUEST
 from lab.live.console import LabConsole
 from lab.platform import overlays, reset
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from lab.runner import heal as healing
 from lab.runner.injector import OVERDUE_S
 from lab.runner.lock import run_lock
@@ -40,7 +40,7 @@ SHOWN_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
-class Visit:
+class RemoteTarget:
     """What the user has asked for.
 
     Args:
@@ -57,13 +57,13 @@ class Visit:
 
 
 @contextlib.contextmanager
-def visiting(visit: Visit, wanted: Sequence[Experiment], console: LabConsole, runs: int = 1) -> Iterator[ExistingCluster]:
+def deployed(target: RemoteTarget, wanted: Sequence[Experiment], console: LabConsole, runs: int = 1) -> Iterator[ExistingCluster]:
     """The lab on the cluster for a block, ready for these experiments. If it was not there before, it leaves afterwards.
 
     Without experiments it starts one workload pod, and stays.
 
     Args:
-        visit: where, and with which images.
+        target: where, and with which images.
         wanted: the experiments.
         console: shows checks, plan and progress.
         runs: the most that there will be of each.
@@ -72,45 +72,45 @@ def visiting(visit: Visit, wanted: Sequence[Experiment], console: LabConsole, ru
         Refused: a check failed, or the plan was not confirmed; the cluster is as it was.
         LabError: the lab did not start there, or could not leave.
     """
-    with opened(visit.context, console) as kube:
-        installation, login, objects = _planned(kube, visit, wanted, console, runs)
+    with opened(target.context, console) as kube:
+        installation, login, objects = _planned(kube, target, wanted, console, runs)
         if taken := [port for port in PORTS if not forwarder.is_free(port)]:
             why = "another lab or program on this machine listens there"
             raise Refused(f"use the port {taken[0]} of 127.0.0.1", why, "end it; for the one on kind: make lab-down")
-        if not visit.confirm():
+        if not target.confirm():
             raise Refused("go on", "the plan was not confirmed; nothing was changed", "confirm it in a terminal, or add --yes")
-        visit.context.state.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with contextlib.closing(ExistingCluster(visit.context, installation)) as cluster, contextlib.ExitStack() as leaving:
-            if install.recall(kube) is None:
-                leaving.callback(_leave, cluster, console)
-            _move_in(cluster, kube, login, objects, console)
-            arm = Arm.of(wanted[0]) if wanted else Arm()
+        target.context.state.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with contextlib.closing(ExistingCluster(target.context, installation)) as cluster, contextlib.ExitStack() as leaving:
+            if install.find_installation(kube) is None:
+                leaving.callback(_uninstall, cluster, console)
+            _install(cluster, kube, login, objects, console)
+            arm = Overlay.of(wanted[0]) if wanted else Overlay()
             if not install.has_platform(kube):  # a reset needs one to begin with
                 cluster.forget_tallies()
                 overlays.apply(arm, kube, cluster.apply)
                 cluster.keep_pristine(0)
             with cluster.forwarded():
                 if not wanted:
-                    reset.fresh(cluster, kube, console, 1, arm)
+                    reset.reset_platform(cluster, kube, console, 1, arm)
                     cluster.keep_pristine(1)
                     leaving.pop_all()
                 yield cluster
 
 
-def rehearse(visit: Visit, wanted: Sequence[Experiment], console: LabConsole) -> None:
+def print_plan(target: RemoteTarget, wanted: Sequence[Experiment], console: LabConsole) -> None:
     """Show checks and plan, and change nothing.
 
     Raises:
         Refused: a check failed.
     """
-    with opened(visit.context, console) as kube:
-        _planned(kube, visit, wanted, console, 1)
+    with opened(target.context, console) as kube:
+        _planned(kube, target, wanted, console, 1)
 
 
 def status(context: Context, console: LabConsole) -> Status:
     """What the lab has on the cluster. Changes nothing."""
     with opened(context, console) as kube:
-        is_up, present = install.recall(kube) is not None, install.present(kube)
+        is_up, present = install.find_installation(kube) is not None, install.present(kube)
     faults = [entry.fault for entry in Ledger(context.state / paths.LEDGER.name).open_entries()]
     return Status([context.name] if is_up else [], faults, [] if is_up else present)
 
@@ -123,7 +123,7 @@ def heal(context: Context, console: LabConsole) -> list[str]:
         NotHealed: a fault is still active.
     """
     with opened(context, console) as kube:
-        if (installation := install.recall(kube)) is None:
+        if (installation := install.find_installation(kube)) is None:
             return []
         with contextlib.closing(ExistingCluster(context, installation)) as cluster, _locked(cluster):
             install.await_agents(console, cluster)
@@ -138,7 +138,7 @@ def down(context: Context, console: LabConsole) -> None:
         Aborted: something is left; the message names it.
     """
     with opened(context, console), contextlib.closing(ExistingCluster(context, Installation("", ""))) as cluster:
-        _leave(cluster, console)
+        _uninstall(cluster, console)
 
 
 def push_images(console: LabConsole, registry: str) -> None:
@@ -156,11 +156,11 @@ def push_images(console: LabConsole, registry: str) -> None:
 
 
 @contextlib.contextmanager
-def opened(context: Context, console: LabConsole) -> Iterator[TeamKube]:
+def opened(context: Context, console: LabConsole) -> Iterator[ScopedKube]:
     """The cluster's API for a block. Commands that an error suggests get the context, as they would mean this machine without it."""
     console.line(f"context {context.name}: {context.server}")
     try:
-        with contextlib.closing(TeamKube(context)) as kube:
+        with contextlib.closing(ScopedKube(context)) as kube:
             yield kube
     except LabError as error:
         error.next_step = re.sub(r"\blab (up|down|heal|status)\b(?! --)", lambda found: f"{found[0]} {context.options}", error.next_step)
@@ -169,21 +169,21 @@ def opened(context: Context, console: LabConsole) -> Iterator[TeamKube]:
 
 
 def _planned(
-    kube: TeamKube, visit: Visit, wanted: Sequence[Experiment], console: LabConsole, runs: int
+    kube: ScopedKube, target: RemoteTarget, wanted: Sequence[Experiment], console: LabConsole, runs: int
 ) -> tuple[Installation, str, list[Object]]:
     """Show checks and plan; returns the stay, a new pull secret or "", and all objects, whose images still have the lab's names."""
     objects = [*manifests.helpers(), *_largest(wanted)]
     _show(console, [checks.rights(kube)])
-    before = install.recall(kube)
-    registry = push.checked(visit.registry) if visit.registry else before.registry if before else push.last_registry()
+    before = install.find_installation(kube)
+    registry = push.checked(target.registry) if target.registry else before.registry if before else push.last_registry()
     run = before.run if before else SystemClock().utc().strftime("%Y%m%dT%H%M%SZ")
-    login = install.login_of(visit.pull_secret, registry) if visit.pull_secret and registry else ""
+    login = install.login_of(target.pull_secret, registry) if target.pull_secret and registry else ""
     installation = Installation(run, registry, bool(login or (before and before.has_login)))
     architecture = next((one.architecture for one in push.pushed(registry).values()), "")
     images = checks.Check(
         "images", f"from {registry or 'nowhere yet'}", "" if registry else "lab images push REGISTRY, or --images-from REGISTRY"
     )
-    _show(console, [*checks.before(kube, visit.context, fitted(objects, installation), architecture), images])
+    _show(console, [*checks.before(kube, target.context, fitted(objects, installation), architecture), images])
     for line in _plan(kube, installation, objects, wanted, runs):
         console.line(line)
     return installation, login, objects
@@ -191,12 +191,14 @@ def _planned(
 
 def _largest(wanted: Sequence[Experiment]) -> list[Object]:
     """The platform's objects for all these experiments; of those with the same name, the one of the experiment with the most pods."""
-    sizes = sorted(((one.workload.pods, Arm.of(one)) for one in wanted), key=lambda size: size[0]) or [(1, Arm())]
+    sizes = sorted(((one.workload.pods, Overlay.of(one)) for one in wanted), key=lambda size: size[0]) or [(1, Overlay())]
     every = [item for pods, arm in sizes for item in manifests.platform(arm, pods)]
     return list({(item["kind"], item["metadata"]["name"], *_images([item])): item for item in every}.values())
 
 
-def _plan(kube: TeamKube, installation: Installation, objects: Sequence[Object], wanted: Sequence[Experiment], runs: int) -> Iterator[str]:
+def _plan(
+    kube: ScopedKube, installation: Installation, objects: Sequence[Object], wanted: Sequence[Experiment], runs: int
+) -> Iterator[str]:
     kinds = Counter(kind for kind, _ in {(item["kind"], item["metadata"]["name"]) for item in objects})
     nodes = [node["metadata"]["name"] for node in kube.nodes()]
     yield "plan"
@@ -210,17 +212,17 @@ def _plan(kube: TeamKube, installation: Installation, objects: Sequence[Object],
         workload = one.workload
         load = f"{workload.requests_per_s:g} requests/s from {counted(workers_for(workload), 'Locust worker')}"
         yield f"  load      {one.name}: {counted(workload.pods, 'pod')}, {load}; app nodes may become NotReady"
-        for act in one.acts:
+        for act in one.actions:
             yield f"  fault     {act.name} for {act.heal_at_s - act.inject_at_s:g} s, at most {OVERDUE_S:g} s longer: {act.blast_radius}"
     if wanted:
         longest_s = max(one.steady_s + WAIT_S + end_s(one) for one in wanted)
         yield f"  duration  {counted(runs * len(wanted), 'run')} at most, each with up to {longest_s / 60:.0f} min of load, after some minutes to start pods"
 
 
-def _move_in(cluster: ExistingCluster, kube: TeamKube, login: str, objects: Sequence[Object], console: LabConsole) -> None:
+def _install(cluster: ExistingCluster, kube: ScopedKube, login: str, objects: Sequence[Object], console: LabConsole) -> None:
     with _locked(cluster):
         installation, registry = cluster.installation, cluster.installation.registry
-        if install.recall(kube):
+        if install.find_installation(kube):
             with contextlib.suppress(Unavailable):  # agents that do not answer are applied again below
                 cluster.nodes.claim()  # a run on another machine must not lose its pods
         install.open_namespace(console, kube, installation)
@@ -228,7 +230,7 @@ def _move_in(cluster: ExistingCluster, kube: TeamKube, login: str, objects: Sequ
         unpushed = _unpushed(registry, objects)
         push.push(console, registry, {tag: in_registry(registry, tag) for tag in unpushed})
         cluster.installation = replace(installation, digests={tag: one.digest for tag, one in push.pushed(registry).items()})
-        install.move_in(console, cluster, login)
+        install.install(console, cluster, login)
         cluster.nodes.claim()
     for line in _cpu_left(cluster):
         console.line(line)
@@ -245,10 +247,10 @@ def _cpu_left(cluster: ExistingCluster) -> Iterator[str]:
     yield "  CPU alone loses a node only if they need more than that; the report compares it with what they use"
 
 
-def _leave(cluster: ExistingCluster, console: LabConsole) -> None:
+def _uninstall(cluster: ExistingCluster, console: LabConsole) -> None:
     cluster.state.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _locked(cluster):
-        for warning in install.move_out(console, cluster):
+        for warning in install.uninstall(console, cluster):
             console.line(f"warning: {warning}")
     shutil.rmtree(cluster.state, ignore_errors=True)
 

@@ -27,10 +27,10 @@ from lab.images import versions
 from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.platform import calibrate, fidelity, reset
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from lab.platform.settle import until
-from lab.probes.table import Handles, standard_probes, standard_watches
-from lab.runner.run import Parts, Request, run_experiment
+from lab.probes.table import ProbeContext, standard_probes, standard_watches
+from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from lab.workload import in_pods
 from lab.workload.locust import LoadSettings
@@ -50,7 +50,7 @@ def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, comm
     experiment = experiment.model_copy(update={"shape": Shape()})  # not used, so the checkers must not count on it
     request = Request(experiment, command=command, git=provenance.git(), out=out, state=state)
     with contextlib.closing(ExistingWorld(console, experiment, cluster)) as world, live_view(console.rich) as view:
-        outcome = run_experiment(request, Parts(world, clock, console, Watchdog(watchdog, clock), view.observers, view))
+        outcome = run_experiment(request, RunContext(world, clock, console, Watchdog(watchdog, clock), view.observers, view))
     return runner.judged(outcome, console)
 
 
@@ -62,10 +62,10 @@ class ExistingWorld:
         self._experiment = experiment
         self.cluster = cluster
         self._kube = cluster.kube()
-        self._handles: Handles | None = None
+        self._handles: ProbeContext | None = None
 
     def provide(self) -> None:
-        """See `World.provide`; the visit has seen to the images."""
+        """See `World.provide`; images were pushed during the installation."""
 
     @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
     def reset(self, pods: int) -> None:
@@ -75,7 +75,7 @@ class ExistingWorld:
         if cluster.pristine_pods() is None:
             reset.clear(cluster, self._kube, self._progress)
             until(self._progress, cluster.clock, "deleted pods to stop", self._strays, reset.SETTLE_ALLOWED_S)
-        reset.fresh(cluster, self._kube, self._progress, pods, Arm.of(self._experiment))
+        reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
         ready = f"{workers} pods for Locust"
         until(self._progress, cluster.clock, ready, lambda: "" if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S)
         calibrate.await_calm(cluster, self._progress)

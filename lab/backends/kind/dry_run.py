@@ -19,9 +19,9 @@ from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.faults.fault import Fault
 from lab.platform import calibrate, caps, overlays
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from lab.probes.table import standard_probes, standard_watches
-from lab.runner.injector import OVERDUE_S, undo_orders
+from lab.runner.injector import OVERDUE_S, undo_commands
 from lab.runner.timeline import end_s, timeline
 from lab.workload.locust import LoadSettings, argv, environment
 
@@ -58,7 +58,7 @@ def _refuse(order: str, **_: Any) -> Any:
 
 
 def _platform(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
-    arm, beside = Arm.of(experiment), experiment.neighbour
+    arm, beside = Overlay.of(experiment), experiment.neighbour
     if beside.pods:
         yield f"create {beside.clusters} small cluster(s) beside this one until the run is over: {beside.pods} pods each, {beside.pool} gossip pool"
     for tag, roles in world.images_to_load(arm).items():
@@ -87,14 +87,14 @@ def _phases(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
         elif step.action == "flood":
             yield f"{at} {_load(experiment, 'flood', experiment.flood_s)}"
         elif step.fault is not None:
-            act = experiment.acts[step.fault]
+            act = experiment.actions[step.fault]
             if step.action == "heal":
                 yield f"{at} heal {act.name}"
                 continue
             yield f"{at} inject {act.name}, which affects at most {act.blast_radius}"
             if isinstance(act, Fault):
                 yield f"    undone by the node agent at {experiment.steady_s + act.heal_at_s + OVERDUE_S:g} s at the latest:"
-                yield from (f"    {json.dumps(order)}" for order in undo_orders(act, cluster))
+                yield from (f"    {json.dumps(order)}" for order in undo_commands(act, cluster))
 
 
 def _load(experiment: Experiment, profile: str, duration_s: float) -> str:

@@ -16,7 +16,7 @@ from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.runner.folder import choose_folder
 from lab.runner.lock import run_lock
-from lab.runner.run import Parts, Request, RunOutcome, run_experiment
+from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.LEDGER, paths.STATE)
@@ -46,7 +46,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     first = at_niceness(FIRST, world.cluster.nodes.ask)
     try:
         with live_view(console.rich) as view:
-            outcome = run_experiment(request, Parts(world, clock, console, guard, view.observers, view, first))
+            outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, first))
     finally:
         if experiment.neighbour.pods:
             _dismiss_neighbours(console)

@@ -34,12 +34,12 @@ from lab.images.table import by_part
 from lab.platform import calibrate as calibration
 from lab.platform import caps, components, fidelity, neighbour, reset
 from lab.platform.cluster import PlatformCluster
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.platform.settle import until
 from lab.platform.shipped import tallies
-from lab.probes.neighbour import NeighbourHandles, by_pool, neighbour_probes, neighbour_watches
-from lab.probes.table import Handles, standard_probes, standard_watches
+from lab.probes.neighbour import NeighbourContext, by_pool, neighbour_probes, neighbour_watches
+from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner.lock import run_lock
 from lab.workload.accounting import account
 from lab.workload.delivered import account_arrived
@@ -74,8 +74,8 @@ class LabWorld:
             raise Refused("run an experiment", "the lab is not running", "lab up")
         self._kube = self.cluster.kube()
         self._cpu_weights: dict[str, float] | None = None
-        self._handles: Handles | None = None
-        self._handles_beside: list[NeighbourHandles] = []
+        self._handles: ProbeContext | None = None
+        self._handles_beside: list[NeighbourContext] = []
         self._runtime = _runtime_of(experiment)
 
     def provide(self) -> None:
@@ -97,7 +97,7 @@ class LabWorld:
     def reset(self, pods: int) -> None:
         """See `World.reset`."""
         self._kube.close()
-        arm = Arm.of(self._experiment)
+        arm = Overlay.of(self._experiment)
         dismiss_neighbours(self._progress, [self.cluster, *self._all_beside])
         self._kube = fresh_cluster(self._progress, self.cluster, pods, arm, self._runtime, self._beside)
         self._join_neighbours()
@@ -148,16 +148,16 @@ class LabWorld:
         """Count where every log line went."""
         return accounting(self._experiment, self.cluster, self._kube)
 
-    def _shared(self) -> Handles:
+    def _shared(self) -> ProbeContext:
         if self._handles is None:
             self._handles = handles(self._experiment, self.cluster, self._kube)
         return self._handles
 
-    def _neighbours(self) -> list[NeighbourHandles]:
+    def _neighbours(self) -> list[NeighbourContext]:
         if not self._handles_beside:
             _, living = by_pool(self.cluster.nodes.consul_agents, self._experiment.neighbour)
             self._handles_beside = [
-                NeighbourHandles(number, cluster, cluster.kube(), cluster.agents_port, living)
+                NeighbourContext(number, cluster, cluster.kube(), cluster.agents_port, living)
                 for number, cluster in enumerate(self._beside, 1)
             ]
         return self._handles_beside
@@ -182,7 +182,7 @@ class LabWorld:
 
     def _to_measure(self, stored: calibration.Calibration | None, calm_cores: float) -> bool:
         """Is the calibration missing, or was the machine busy with other work during it?"""
-        return stored is None or (self._measures() and stored.outdone(calm_cores))
+        return stored is None or (self._measures() and stored.is_stale(calm_cores))
 
     def _measures(self) -> bool:
         """Can the nodes be calibrated with the settings of this run?
@@ -190,9 +190,9 @@ class LabWorld:
         Not with another Consul version or shipper or a neighbour, which use a different amount of CPU: compared arms must have the same
         caps.
         """
-        measured = Arm.of_workload(self._experiment.workload)
+        measured = Overlay.of_workload(self._experiment.workload)
         same = (measured, replace(measured, encryption="off"))  # a later key does not change the CPU use
-        return not self._in_sweep and not self._experiment.neighbour.pods and Arm.of(self._experiment) in same
+        return not self._in_sweep and not self._experiment.neighbour.pods and Overlay.of(self._experiment) in same
 
     def _plan(self) -> caps.Plan:
         wanted = self._experiment
@@ -203,11 +203,11 @@ class LabWorld:
             raise
 
 
-def handles(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> Handles:
+def handles(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
     """What the standard probes of this experiment share."""
     workload = experiment.workload
     living, _ = by_pool(cluster.nodes.consul_agents, experiment.neighbour)
-    return Handles(
+    return ProbeContext(
         cluster.clock,
         kube,
         cluster.nodes,
@@ -245,7 +245,7 @@ def build_ahead(progress: Progress, wanted: Iterable[Experiment]) -> None:
 
 def _build_parts(progress: Progress, cluster: KindCluster, wanted: Experiment) -> None:
     """Build the images of the experiment that are not part of the default set. Those of the user's components must be there."""
-    for tag in components.images(Arm.of(wanted).components):
+    for tag in components.images(Overlay.of(wanted).components):
         if image_id(tag) is None:
             raise Refused(
                 f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
@@ -262,7 +262,7 @@ def calibrate(
 ) -> calibration.Calibration:
     """Start the workload without CPU caps, measure, and store the result. Without `runtime` the app nodes keep theirs."""
     cluster = cluster or open_all()[0]
-    fresh_cluster(progress, cluster, workload.pods, Arm.of_workload(workload), runtime).close()
+    fresh_cluster(progress, cluster, workload.pods, Overlay.of_workload(workload), runtime).close()
     measured = _measured(progress, cluster, workload, calibration.await_calm(cluster, progress))
     cluster.keep_pristine(workload.pods)
     return measured
@@ -275,7 +275,7 @@ def fresh_cluster(
     progress: Progress,
     cluster: KindCluster,
     pods: int,
-    arm: Arm,
+    arm: Overlay,
     runtime: NodeRuntime | None = None,
     beside: Sequence[KindCluster] = (),
 ) -> Kube:
@@ -288,7 +288,7 @@ def fresh_cluster(
     kube = cluster.kube()
     if why := bring_up.other_runtime(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False):
         kube.close()
-        bring_up.renew(progress, cluster, why, runtime, Arm(lines_per_request=arm.lines_per_request))  # saves restarting its services
+        bring_up.renew(progress, cluster, why, runtime, Overlay(lines_per_request=arm.lines_per_request))  # saves restarting its services
         kube = cluster.kube()
     for number, target in enumerate(beside):
         if not target.exists():
@@ -300,7 +300,7 @@ def fresh_cluster(
     for tag, roles in wanted.items():
         for target in (cluster, *beside):
             target.load_image(progress, tag, roles, partial(_image_id, tag))
-    reset.fresh(cluster, kube, progress, pods, arm)
+    reset.reset_platform(cluster, kube, progress, pods, arm)
     return kube
 
 
@@ -316,7 +316,7 @@ def dismiss_neighbours(progress: Progress, clusters: Sequence[KindCluster] | Non
     return bool(left)
 
 
-def images_to_load(arm: Arm) -> dict[str, list[str]]:
+def images_to_load(arm: Overlay) -> dict[str, list[str]]:
     """Images that the arm needs and the node images do not have, each with the roles of the nodes that need it."""
     wanted = {
         versions.CONSUL_RECIPES[arm.consul]: arm.consul != versions.CONSUL,

@@ -12,7 +12,7 @@ AskEach = Callable[[Mapping[str, Order], float], list[Any]]
 """See `lab.adapters.coordinator.Coordinator.ask`."""
 
 OF_CORE = frozenset({"claim", "utc_s", "machine_cpu", "family"})
-"""Orders that name no node and need one answer. Others that name none go to all."""
+"""Commands that name no node and need one answer. Others that name none go to all."""
 JOINED: Mapping[str, Callable[[list[Any]], Any]] = {
     "send_signal": sum,
     "loop": lambda answers: {name: sum(answer[name] for answer in answers) for name in ("running", "used_s")},
@@ -23,7 +23,7 @@ JOINED: Mapping[str, Callable[[list[Any]], Any]] = {
 
 
 class Agents:
-    """An `Ask`.
+    """An `Call`.
 
     Args:
         ask_each: reaches the agents.
@@ -37,7 +37,7 @@ class Agents:
         self._nodes = nodes
 
     def __call__(self, order: str, *, within_s: float = ANSWERS_WITHIN_S, **words: Any) -> Any:
-        """See `lab.core.nodes.Ask`."""
+        """See `lab.core.nodes.Call`."""
         orders = self._split({"order": order, **words})
         if order == "release":
             with contextlib.suppress(Unavailable):  # an agent that misses it only undoes the fault once more

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from lab.adapters.kube import NAMESPACE, NAMESPACES, NODES, Object
 from lab.adapters.kubeconfig import Context
-from lab.adapters.scoped_kube import KINDS, ROLE, TeamKube, quantity
+from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube, quantity
 from lab.clusters.existing import manifests
 from lab.clusters.existing.objects import RUN, containers, pod_of
 from lab.core.errors import Unavailable
@@ -39,7 +39,7 @@ class Check:
     fix: str = ""
 
 
-def before(kube: TeamKube, context: Context, objects: Sequence[Object], architecture: str = "") -> Iterator[Check]:
+def before(kube: ScopedKube, context: Context, objects: Sequence[Object], architecture: str = "") -> Iterator[Check]:
     """The checks between `rights` and `admission`. Those that depend on a failed one are left out.
 
     Args:
@@ -63,7 +63,7 @@ def before(kube: TeamKube, context: Context, objects: Sequence[Object], architec
     yield zones(kube, nodes, kubectl)
 
 
-def rights(kube: TeamKube) -> Check:
+def rights(kube: ScopedKube) -> Check:
     """The user may do all that manifests/existing/rights.yaml grants, and create the namespace if it is not there."""
     wanted = [
         (verb, group, resource, role["metadata"].get("namespace", ""), next(iter(rule.get("resourceNames", [""]))))
@@ -164,7 +164,7 @@ def capacity(nodes: Sequence[Object], pods: Mapping[str, Sequence[Object]], obje
     return Check("capacity", ", ".join(seen))
 
 
-def zones(kube: TeamKube, nodes: Sequence[Object], kubectl: str) -> Check:
+def zones(kube: ScopedKube, nodes: Sequence[Object], kubectl: str) -> Check:
     """The lab's nodes are less than `ZONE_SHARE` of each zone. Lists no more nodes than that takes."""
     for zone, ours in Counter(node["metadata"]["labels"].get(ZONE, "") for node in nodes).items():
         enough = math.floor(ours / ZONE_SHARE) + 1
@@ -177,7 +177,7 @@ def zones(kube: TeamKube, nodes: Sequence[Object], kubectl: str) -> Check:
     return Check("zone", f"the lab's nodes are less than {ZONE_SHARE:.0%} of each")
 
 
-def admission(kube: TeamKube, objects: Sequence[Object]) -> Check:
+def admission(kube: ScopedKube, objects: Sequence[Object]) -> Check:
     """The cluster would take each of the lab's pods. Policies look at pods, not at what makes them, so this needs the namespace."""
     for item in objects:
         if pod := pod_of(item):
@@ -192,20 +192,20 @@ def admission(kube: TeamKube, objects: Sequence[Object]) -> Check:
     return Check("admission", "privileged pods with the node's processes are admitted")
 
 
-def _may(kube: TeamKube, verb: str, group: str, resource: str, within: str, name: str) -> bool:
+def _may(kube: ScopedKube, verb: str, group: str, resource: str, within: str, name: str) -> bool:
     resource, _, part = resource.partition("/")
     asked = {"verb": verb, "group": group, "resource": resource, "subresource": part, "namespace": within, "name": name}
     review = kube.create("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": asked}})
     return bool(review["status"]["allowed"])
 
 
-def _user(kube: TeamKube) -> str:
+def _user(kube: ScopedKube) -> str:
     with contextlib.suppress(Unavailable):  # before Kubernetes 1.28
         return str(kube.create("/apis/authentication.k8s.io/v1/selfsubjectreviews", {})["status"]["userInfo"]["username"])
     return "USER"
 
 
-def _others_pods(kube: TeamKube, node: str) -> list[Object]:
+def _others_pods(kube: ScopedKube, node: str) -> list[Object]:
     running = f"spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"
     return list(kube.get("/api/v1/pods", {"fieldSelector": running, "labelSelector": f"!{RUN}"})["items"])
 

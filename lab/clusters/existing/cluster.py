@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from lab.adapters import forwarder
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.adapters.clock import NodesClock, SystemClock
 from lab.adapters.coordinator import COORDINATOR, Coordinator, in_pod
 from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
-from lab.adapters.scoped_kube import KINDS, ROLE, TeamKube
+from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
 from lab.clusters.existing import manifests
 from lab.clusters.existing.agents import Agents
 from lab.clusters.existing.objects import Installation, fitted
@@ -21,7 +21,7 @@ from lab.core.nodes import CAP_PERIOD_S, Nodes, in_parallel
 from lab.core.progress import Progress
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 
 PORTS: Mapping[int, str] = {
     18500: "consul-external:8500",
@@ -58,16 +58,16 @@ class ExistingCluster(PlatformCluster):
         )
         self.state = context.state
 
-    def kube(self) -> TeamKube:
+    def kube(self) -> ScopedKube:
         """See `PlatformCluster.kube`."""
-        return TeamKube(self.context)
+        return ScopedKube(self.context)
 
     def canary(self) -> tuple[str, int]:
         """See `PlatformCluster.canary`; the cluster has chosen the address."""
         with contextlib.closing(self.kube()) as kube:
             return kube.get(f"{KINDS['Service']}/canary")["spec"]["clusterIP"], super().canary()[1]
 
-    def apply(self, arm: Arm) -> None:
+    def apply(self, arm: Overlay) -> None:
         """See `PlatformCluster.apply`."""
         with contextlib.closing(self.kube()) as kube:
             for item in fitted(manifests.platform(arm), self.installation):
@@ -91,7 +91,7 @@ class ExistingCluster(PlatformCluster):
         ways = [f"{port}:{service}" for port, service in PORTS.items()]
         far_end = in_pod(self.context, COORDINATOR, ["python3", "-S", "-m", "agent.tunnel", *ways])
         log = self.state / "kubectl.log"
-        near_end = Leashed(
+        near_end = ChildProcess(
             [sys.executable, "-m", forwarder.MODULE, forwarder.LEASHED, json.dumps(far_end), *map(str, PORTS)], log, self.context.env
         )
         try:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Object
-from lab.adapters.scoped_kube import KINDS, TeamKube
+from lab.adapters.scoped_kube import KINDS, ScopedKube
 from lab.clusters.existing import manifests
 from lab.clusters.existing.checks import PART_OF
 from lab.clusters.existing.cluster import ExistingCluster
@@ -32,7 +32,7 @@ GONE_WITHIN_S = 120.0
 CLOCK = SystemClock()
 
 
-def recall(kube: TeamKube) -> Installation | None:
+def find_installation(kube: ScopedKube) -> Installation | None:
     """The stay that is under way, or None."""
     record = kube.find(f"{KINDS['ConfigMap']}/{RECORD}") if _is_ours(kube.find(HOME)) else None
     if record is None or RUN not in record["metadata"].get("labels", {}):
@@ -62,7 +62,7 @@ def login_of(file: Path, registry: str) -> str:
     return json.dumps({"auths": ours})
 
 
-def open_namespace(progress: Progress, kube: TeamKube, installation: Installation) -> None:
+def open_namespace(progress: Progress, kube: ScopedKube, installation: Installation) -> None:
     """Create the namespace, unless an administrator has. Only one that the lab has created carries the run's label."""
     if kube.find(HOME) is None:
         home = manifests.read("rights")[0]
@@ -72,7 +72,7 @@ def open_namespace(progress: Progress, kube: TeamKube, installation: Installatio
     until(progress, CLOCK, f"the namespace {NAMESPACE}", lambda: "" if kube.find(account) else "no service account yet", ENDS_WITHIN_S)
 
 
-def move_in(progress: Progress, cluster: ExistingCluster, login: str) -> None:
+def install(progress: Progress, cluster: ExistingCluster, login: str) -> None:
     """Start the lab's helpers, and wait until each agent answers. `login` is a new pull secret, or "".
 
     Raises:
@@ -114,12 +114,12 @@ def await_agents(progress: Progress, cluster: ExistingCluster) -> None:
     until(progress, CLOCK, "an answer of each agent", look, GONE_WITHIN_S)
 
 
-def has_platform(kube: TeamKube) -> bool:
+def has_platform(kube: ScopedKube) -> bool:
     """Were the manifests of an arm applied?"""
     return kube.find(f"{KINDS['Deployment']}/app") is not None and overlays.MADE_FROM in kube.get(HOME)["metadata"].get("annotations", {})
 
 
-def present(kube: TeamKube) -> list[str]:
+def present(kube: ScopedKube) -> list[str]:
     """All that carries the run's label, as `Kind/name`."""
     home = kube.find(HOME)
     if home is None or not _is_ours(home):
@@ -130,7 +130,7 @@ def present(kube: TeamKube) -> list[str]:
     return [*([f"Namespace/{NAMESPACE}"] if RUN in home["metadata"]["labels"] else []), *inside]
 
 
-def move_out(progress: Progress, cluster: ExistingCluster) -> list[str]:
+def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
     """Remove all that carries the run's label; returns warnings about what could not be confirmed.
 
     Raises:
@@ -152,31 +152,31 @@ def move_out(progress: Progress, cluster: ExistingCluster) -> list[str]:
         cluster.close()
         _remove(progress, kube, "the agents to end", RUN)
         if home and RUN in home["metadata"]["labels"]:
-            kube.forget(HOME)
+            kube.delete(HOME)
         else:
             kube.merge(HOME, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
             for kind in KINDS:
-                kube.forget_all(kind, RUN)
+                kube.delete_collection(kind, RUN)
         until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_left(kube)), GONE_WITHIN_S)
     return warnings
 
 
-def _left(kube: TeamKube) -> list[str]:
+def _left(kube: ScopedKube) -> list[str]:
     home = kube.find(HOME)
     return [f"Namespace/{NAMESPACE}"] if home and "deletionTimestamp" in home["metadata"] else present(kube)
 
 
-def _remove(progress: Progress, kube: TeamKube, title: str, selector: str) -> None:
+def _remove(progress: Progress, kube: ScopedKube, title: str, selector: str) -> None:
     """Delete pods and what makes them. Those of a lost node would hold the namespace for ever."""
     for kind in ("Deployment", "StatefulSet", "DaemonSet", "Pod"):
-        kube.forget_all(kind, selector)
+        kube.delete_collection(kind, selector)
     try:
         until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else "", ENDS_WITHIN_S)
     except Aborted:
         kube.delete_pods(selector)
 
 
-def _starting(kube: TeamKube, wanted: int) -> str:
+def _starting(kube: ScopedKube, wanted: int) -> str:
     pods: Sequence[Object] = kube.pods(f"{NAME_LABEL} in ({','.join(HELPERS)})")
     ready = sum(map(pod_ready, pods))
     return "" if ready == wanted == len(pods) else f"{ready} of {wanted} ready{held_up(pods)}"

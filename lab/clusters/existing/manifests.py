@@ -13,14 +13,14 @@ from lab.adapters.kubeconfig import READS_WITHIN_S, kubectl
 from lab.clusters.existing.objects import pod_of
 from lab.core import paths
 from lab.platform import overlays
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 
 FOLDER = paths.project() / "manifests" / "existing"
 PROGRAMS = {"agent": Path(__file__).parents[2] / "agent", "load": paths.project() / "loadtests"}
 """Folders whose Python files become a ConfigMap each, so that the pods always run this version of them."""
 
 
-def platform(arm: Arm, pods: int = 0) -> list[Object]:
+def platform(arm: Overlay, pods: int = 0) -> list[Object]:
     """The objects of an arm with this number of workload pods, without the namespace.
 
     Raises:

@@ -26,7 +26,7 @@ from lab.platform.settle import until
 
 FIRST_PODS = 1
 """Chosen: one workload pod is enough to show that the lab works; runs start their own number."""
-USUAL = overlays.Arm()
+USUAL = overlays.Overlay()
 """The manifests as they are."""
 READY_ALLOWED_S = 180.0
 """Chosen: takes 20 s on 2 idle cores."""
@@ -46,7 +46,7 @@ ENDPOINTS = {
 }
 
 
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, arm: overlays.Arm = USUAL) -> bool:
+def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, arm: overlays.Overlay = USUAL) -> bool:
     """Start the lab; returns True if anything had to be created.
 
     The app nodes get this container `runtime`; without one, an existing cluster keeps its own. A new one starts with `arm`, which
@@ -111,7 +111,7 @@ def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
     return f"its app nodes have {here.words} instead of {wanted.words}"
 
 
-def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, arm: overlays.Arm = USUAL) -> bool:
+def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, arm: overlays.Overlay = USUAL) -> bool:
     """Recreate the cluster. Keeps the images, the host's settings, and the container runtime of the app nodes without `runtime`."""
     runtime = runtime or cluster.runtime
     with progress.step(f"Removing the old cluster ({why})"):
@@ -141,7 +141,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm: overlays.Arm) -> None:
+def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm: overlays.Overlay) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way pods are already scheduled when the nodes become ready.
@@ -179,7 +179,7 @@ def _first(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.weigh(node, USUAL_SHARES)
 
 
-def _apply_early(cluster: KindCluster, arm: overlays.Arm) -> bool:
+def _apply_early(cluster: KindCluster, arm: overlays.Overlay) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; returns False if its API does not answer yet."""
     place = cluster.config.api
     if not api.answers(place):
@@ -191,7 +191,7 @@ def _apply_early(cluster: KindCluster, arm: overlays.Arm) -> bool:
     return True
 
 
-def _apply(kubeconfig: Path, arm: overlays.Arm) -> None:
+def _apply(kubeconfig: Path, arm: overlays.Overlay) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]

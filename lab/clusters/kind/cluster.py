@@ -19,7 +19,7 @@ from lab.clusters.kind.config import SMALL_MAX, Config, main, small
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.core.nodes import CAP_PERIOD_S, Ask, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, Call, Nodes, in_parallel
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime, of_image
 from lab.platform.cluster import PlatformCluster
@@ -42,7 +42,7 @@ class KindCluster(PlatformCluster):
         config: what kind makes.
     """
 
-    def __init__(self, docker: Docker, agent: Ask, clock: Clock, config: Config) -> None:
+    def __init__(self, docker: Docker, agent: Call, clock: Clock, config: Config) -> None:
         self.docker = docker
         self.config = config
         kubeconfig = paths.KUBECONFIG if config.name == CLUSTER else paths.STATE / f"{config.name}.kubeconfig"

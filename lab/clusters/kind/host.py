@@ -7,7 +7,7 @@ nodes is dropped.
 import json
 
 from lab.core import paths
-from lab.core.nodes import Ask
+from lab.core.nodes import Call
 
 INOTIFY_INSTANCES = 512
 """kind's documentation, known issues, "pod errors due to too many open files"."""
@@ -22,13 +22,13 @@ RECORD = "machine"
 """Name under which the node agent keeps the old values, on that machine."""
 
 
-def _before(ask: Ask) -> str:
+def _before(ask: Call) -> str:
     """The old values, or "" if the lab has not changed them. Earlier versions kept them where `lab` runs."""
     earlier = paths.STATE / "host.json"
     return str(ask("kept", name=RECORD)) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
 
 
-def prepare(ask: Ask) -> None:
+def prepare(ask: Call) -> None:
     """Change limit and route. Idempotent; saves the old values first."""
     if not _before(ask):
         before = {"inotify_instances": ask("raise_inotify", at_least=0), "blackhole": ask("has_blackhole", cidr=RANGE)}
@@ -37,7 +37,7 @@ def prepare(ask: Ask) -> None:
     ask("blackhole", cidr=RANGE, there=True)
 
 
-def restore(ask: Ask) -> None:
+def restore(ask: Call) -> None:
     """Undo `prepare`. Idempotent."""
     saved = _before(ask)
     if not saved:

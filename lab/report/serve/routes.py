@@ -14,7 +14,7 @@ from lab.report.folder import read
 from lab.report.run import page
 from lab.report.run.control import control_of
 from lab.report.serve.live_metrics import none_running
-from lab.report.serve.run_index import FILES, Shelf, shown
+from lab.report.serve.run_index import FILES, RunIndex, shown
 from lab.report.template import FOLDER, fill
 
 HTML = "text/html; charset=utf-8"
@@ -33,7 +33,7 @@ class Reply:
 class Site:
     """Answers all requests of the site from the stored runs."""
 
-    def __init__(self, shelf: Shelf) -> None:
+    def __init__(self, shelf: RunIndex) -> None:
         self._shelf = shelf
 
     def answer(self, address: str) -> Reply:

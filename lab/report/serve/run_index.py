@@ -73,7 +73,7 @@ def opening_of(folder: Path) -> dict[str, Any]:
     return opened(opening.fields, f"the history {path}")
 
 
-class Shelf:
+class RunIndex:
     """Reads the folder again for each request. Not thread-safe; the site uses one thread."""
 
     def __init__(self, folder: Path, clock: Clock) -> None:

@@ -19,7 +19,7 @@ TICKS = 4
 
 
 @dataclass(frozen=True, slots=True)
-class Tried:
+class Trial:
     """One run: its value on the axis, its verdict, and the address of its report, "" if it has none."""
 
     value: float
@@ -46,7 +46,7 @@ class Search:
     arm: str
     field: str
     axis: Axis
-    runs: Sequence[Tried]
+    runs: Sequence[Trial]
     hints: Mapping[int, float]
 
     def outcomes(self, link: int) -> list[tuple[float, bool]]:
@@ -239,7 +239,7 @@ def _row(search: Search) -> dict[str, Any]:
     return {"arm": search.arm, "answer": sentence(search), "hint": hint_sentence(search), "dots": dots, "marks": marks, "ticks": ticks}
 
 
-def _outcome(run: Tried) -> tuple[str, str]:
+def _outcome(run: Trial) -> tuple[str, str]:
     lost, down = run.fired(LOST), run.fired(STAYS_DOWN)
     if lost is None:
         return "unclear", "not known whether nodes were lost"

@@ -21,11 +21,11 @@ from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.runner.timeline import end_s
 from lab.studies.edge.estimate import RUNS_MAX, RUNS_MIN, Axis
-from lab.studies.edge.page import LOST, STAYS_DOWN, Search, Tried
+from lab.studies.edge.page import LOST, STAYS_DOWN, Search, Trial
 from lab.studies.sweep.plan import Planned, Sweep, Variant, cells
 
 if TYPE_CHECKING:
-    from lab.backends.existing.remote import Visit
+    from lab.backends.existing.remote import RemoteTarget
     from lab.studies.sweep.on_containers import Start
 
 PREPARING_S = 120.0
@@ -36,11 +36,11 @@ HINTS = "simulated"
 Hints = Mapping[Variant, Mapping[int, float]]
 """For each variant, the simulator's edge of each link."""
 Searches = Mapping[Variant, Search]
-Run = Callable[[Planned, Experiment], Tried]
+Run = Callable[[Planned, Experiment], Trial]
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class SearchSpec:
     """What to search.
 
     Args:
@@ -56,7 +56,7 @@ class Question:
     whole: bool
 
     @classmethod
-    def of(cls, plan: Sweep, source: Written) -> "Question":
+    def of(cls, plan: Sweep, source: Written) -> "SearchSpec":
         """Read the range, and check both of its ends.
 
         Raises:
@@ -117,7 +117,7 @@ def _value(experiment: Experiment, field: str) -> float:
     raise Refused(f"vary {field} in steps", "it is not a number", "lab experiments fields lists every field")
 
 
-def search(question: Question, links: Sequence[int], hints: Hints, run: Run, show: Callable[[Searches], None]) -> Searches:
+def search(question: SearchSpec, links: Sequence[int], hints: Hints, run: Run, show: Callable[[Searches], None]) -> Searches:
     """Make runs until the edges of all links are known, or there were `RUNS_MAX` for each. The variants take turns, because a machine
     changes over the hours.
 
@@ -146,7 +146,7 @@ def _next(so_far: Search, links: Sequence[int]) -> float | None:
     return None
 
 
-def simulate(question: Question, out: Path, console: LabConsole, show: Callable[[Searches], None] = lambda _: None) -> Searches:
+def simulate(question: SearchSpec, out: Path, console: LabConsole, show: Callable[[Searches], None] = lambda _: None) -> Searches:
     """Search both edges in the simulator.
 
     Raises:
@@ -161,14 +161,14 @@ def simulate(question: Question, out: Path, console: LabConsole, show: Callable[
     out.mkdir(parents=True, exist_ok=True)
     with console.step(f"Simulating {question.plan.experiment}", in_simulator.ALLOWED_S) as step:
 
-        def run(planned: Planned, experiment: Experiment) -> Tried:
+        def run(planned: Planned, experiment: Experiment) -> Trial:
             step.say(planned.cell.title)
-            return Tried(_value(experiment, question.field), in_simulator.simulate(out, planned, experiment))
+            return Trial(_value(experiment, question.field), in_simulator.simulate(out, planned, experiment))
 
         return search(question, (LOST, STAYS_DOWN), {}, run, show)
 
 
-def _hints(question: Question, out: Path, console: LabConsole) -> Hints:
+def _hints(question: SearchSpec, out: Path, console: LabConsole) -> Hints:
     """Where the simulator has the edges, for the variants that it supports."""
     searches: dict[Variant, Search] = {}
     for arm in question.plan.arms or ("",):
@@ -180,7 +180,7 @@ def _hints(question: Question, out: Path, console: LabConsole) -> Hints:
     return {arm: {link: ended.edge(link).middle for link in (LOST, STAYS_DOWN) if ended.outcomes(link)} for arm, ended in searches.items()}
 
 
-def on_containers(question: Question, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
+def on_containers(question: SearchSpec, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
     """Search the edge from which on nodes are lost, beginning where the simulator has it. The same runs show whether the platform recovers
     by itself.
 
@@ -201,42 +201,42 @@ def on_containers(question: Question, out: Path, console: LabConsole, show: Call
     return search(question, (LOST,), _hints(question, out, console), partial(_stored_or_run, question, out, console, None), show)
 
 
-def on_existing(visit: "Visit", question: Question, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
+def on_existing(target: "RemoteTarget", question: SearchSpec, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
     """As `on_containers`, on a team's cluster. The simulator does not know its nodes, so the search begins in the middle of the range.
 
     Raises:
         LabError: as for `on_containers`; or the field is one of `shape`, which has no effect there.
     """
     from lab.backends.existing import runner as existing  # noqa: PLC0415
-    from lab.backends.existing.remote import visiting  # noqa: PLC0415
+    from lab.backends.existing.remote import deployed  # noqa: PLC0415
 
     if location(question.field)[0] == "shape":
         raise Refused(f"vary {question.field} on your cluster", "the lab does not change its nodes", "--vary outage_s=30..600")
     harshest = [question.experiment(question.run(arm, 1, question.axis.harmful)) for arm in question.arms]
     console.line(_takes(question))
-    with visiting(visit, harshest, console, RUNS_MAX) as cluster:
+    with deployed(target, harshest, console, RUNS_MAX) as cluster:
         return search(question, (LOST,), {}, partial(_stored_or_run, question, out, console, partial(existing.run, cluster)), show)
 
 
 def _stored_or_run(
-    question: Question, out: Path, console: LabConsole, start: "Start | None", planned: Planned, experiment: Experiment
-) -> Tried:
+    question: SearchSpec, out: Path, console: LabConsole, start: "Start | None", planned: Planned, experiment: Experiment
+) -> Trial:
     from lab.studies.sweep import on_containers as sweep_on_containers  # noqa: PLC0415
 
     for folder in out.glob(f"{planned.round:02d}-*"):  # another range, or another fit of the simulator, may have chosen another value
         if verdict := sweep_on_containers.judged(folder):
             value = _value(Experiment.model_validate_json((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), question.field)
             if folder.name == question.run(Variant((), planned.cell.arm.rpartition(" ")[0]), planned.round, value).folder:
-                return Tried(value, verdict, f"{quote(folder.name)}/report.html")
+                return Trial(value, verdict, f"{quote(folder.name)}/report.html")
     folder = out / planned.folder
     console.line(f"run {planned.round}: {planned.cell.title}")
     sweep_on_containers.run(question.plan, planned, experiment, out, console, start)
     if (verdict := sweep_on_containers.judged(folder)) is None:
         raise Aborted("finish the search", f"{folder} has no complete verdict", "run the same command again to retry")
-    return Tried(_value(experiment, question.field), verdict, f"{quote(planned.folder)}/report.html")
+    return Trial(_value(experiment, question.field), verdict, f"{quote(planned.folder)}/report.html")
 
 
-def _takes(question: Question) -> str:
+def _takes(question: SearchSpec) -> str:
     """How long a search on containers takes, from its first run to its last."""
     middle = question.value(question.axis.value(question.axis.steps / 2))
     experiments = [question.experiment(question.run(arm, 1, middle)) for arm in question.arms]

@@ -148,7 +148,7 @@ def test_a_secret_is_made_or_filled_by_the_request_s_body_alone_and_no_message_h
         (lambda kube: kube.scale("app", 60), f"PATCH {APPS}/deployments/app/scale", {}, {"spec": {"replicas": 60}}),
         (lambda kube: kube.merge(APPS, {"paused": None}), f"PATCH {APPS}", {}, {"paused": None}),
         (lambda kube: kube.delete_pods("app=app"), f"DELETE {PODS}", {"labelSelector": "app=app"}, {"gracePeriodSeconds": 0}),
-        (lambda kube: kube.forget(APPS), "none, as it is gone already", {}, {"propagationPolicy": "Background"}),
+        (lambda kube: kube.delete(APPS), "none, as it is gone already", {}, {"propagationPolicy": "Background"}),
     ],
 )
 def test_a_change_reaches_the_server(server, kube, call, route, query, body):

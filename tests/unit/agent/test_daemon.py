@@ -10,7 +10,7 @@ from queue import Queue
 import pytest
 
 from lab.agent.claim import Claim
-from lab.agent.commands import Orders
+from lab.agent.commands import Handlers
 from lab.agent.coordinator import Coordinator
 from lab.agent.daemon import Sessions
 from lab.agent.undo import Undo
@@ -52,10 +52,10 @@ def ask(session, order):
 def agent(coordinator, folder, token="secret", silence_s=60.0):
     notes = Queue()
 
-    class Noting(Orders):
+    class Noting(Handlers):
         def __init__(self, owner):
             super().__init__(owner)
-            self.undo, self.claimed = Undo(self.obey, owner, folder), Claim(owner, folder)
+            self.undo, self.claimed = Undo(self.dispatch, owner, folder), Claim(owner, folder)
 
         def note(self, text):
             notes.put(text)

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from lab.agent import nodes
-from lab.agent.commands import Orders
+from lab.agent.commands import Handlers
 from lab.agent.failure import Failed, Gone
 from lab.agent.nodes import Node, thaw
 
@@ -68,16 +68,16 @@ def test_nodes_are_pinned_to_the_allowed_cores_in_turn_and_get_all_of_them_back(
 
 def test_a_node_that_was_restarted_is_looked_up_again(tmp_path, monkeypatch):
     monkeypatch.setattr(nodes, "Node", partial(Node, proc=tmp_path / "proc", groups=tmp_path / "cg"))
-    orders = Orders()
+    orders = Handlers()
     (tmp_path / "proc").mkdir()
     with pytest.raises(Gone):
-        orders.obey({"order": "cpu", "node": ID})
+        orders.dispatch({"order": "cpu", "node": ID})
     process(tmp_path, 7, f"0::/docker/{ID}\n", "7\t1")
     write(tmp_path / "proc/7/root/etc/name", "old")
-    assert orders.obey({"order": "read", "node": ID, "path": "/etc/name"}) == "old"
+    assert orders.dispatch({"order": "read", "node": ID, "path": "/etc/name"}) == "old"
     process(tmp_path, 7, "0::/somebody\n", "7")
     process(tmp_path, 8, f"0::/docker/{ID}\n", "8\t1")
-    orders.obey({"order": "write", "node": ID, "path": "/etc/name", "text": "new"})
+    orders.dispatch({"order": "write", "node": ID, "path": "/etc/name", "text": "new"})
     assert (tmp_path / "proc/8/root/etc/name").read_text() == "new"
 
 
@@ -95,11 +95,11 @@ def test_no_order_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypatch
     for container, labels in ((ours, {"io.x-k8s.kind.cluster": "cascade-lab-neighbour"}), (other, None)):
         write(tmp_path / container / "config.v2.json", json.dumps({"Config": {"Labels": labels}}))
     monkeypatch.setattr(nodes, "require_ours", partial(nodes.require_ours, containers=tmp_path))
-    orders = Orders()
+    orders = Handlers()
     signal = {"order": "send_signal", "program": "no such program", "number": 0}
-    assert orders.obey({**signal, "nodes": [ours, removed]}) == 0
+    assert orders.dispatch({**signal, "nodes": [ours, removed]}) == 0
     for wrong in (other, "", "../x"):  # an empty text would be part of every process's control group
         with pytest.raises(Failed, match="reach the container"):
-            orders.obey({**signal, "nodes": [ours, wrong]})
+            orders.dispatch({**signal, "nodes": [ours, wrong]})
         with pytest.raises(Failed, match="reach the container"):
-            orders.obey({"order": "cpu", "node": wrong})
+            orders.dispatch({"order": "cpu", "node": wrong})

@@ -7,7 +7,7 @@ import pytest
 
 from lab.agent import own_node, processes
 from lab.agent.failure import Failed
-from lab.agent.own_node import OwnNode, OwnNodeOrders
+from lab.agent.own_node import OwnNode, OwnNodeHandlers
 
 UID = "0a1b2c3d-0000-1111-2222-333344445555"
 
@@ -76,4 +76,4 @@ def test_the_java_of_another_team_is_not_the_labs(tmp_path):
 
 def test_orders_that_change_a_machine_are_refused():
     with pytest.raises(Failed, match="does not change the nodes"):
-        OwnNodeOrders().obey({"order": "pin", "node": "one", "number": 0})
+        OwnNodeHandlers().dispatch({"order": "pin", "node": "one", "number": 0})

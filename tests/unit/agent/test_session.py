@@ -124,12 +124,12 @@ def test_a_fault_that_cannot_be_undone_holds_up_no_other(tmp_path, monkeypatch):
     monkeypatch.setattr("lab.agent.undo.TRY_EVERY_S", 0.01)
     silent, undone = threading.Event(), []
 
-    def obey(order):
+    def dispatch(order):
         if order["order"] == "slow" and not silent.wait(20):
             raise Failed("undo", "the node does not answer")
         undone.append(order["order"])
 
-    undo = Undo(obey, folder=tmp_path)
+    undo = Undo(dispatch, folder=tmp_path)
     undo.hold("slow", [{"order": "slow"}], 0)
     undo.overdue()
     undo.hold("quick", [{"order": "quick"}], 0)

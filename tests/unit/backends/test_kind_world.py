@@ -14,7 +14,7 @@ from lab.experiments.load import load_experiment
 from lab.platform import calibrate
 from lab.platform.calibrate import Calibration
 from lab.platform.caps import CPU_WEIGHTS
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from tests.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.fakes import FakeClock, FakeProgress
 
@@ -109,21 +109,21 @@ def did(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return did
 
 
-def fresh(did: list[str], arm: Arm, beside: int = 0) -> None:
+def fresh(did: list[str], arm: Overlay, beside: int = 0) -> None:
     main, *others = [Prepared(str(number), did, there=not number) for number in range(beside + 1)]
     kind_world.fresh_cluster(FakeProgress(), main, 5, arm, None, others)  # type: ignore[arg-type]
 
 
 def test_neighbours_are_created_before_the_pods_and_images_are_loaded_without_pods(did: list[str]) -> None:
     """A busy gossip pool leaves the nodes no CPU to load images."""
-    fresh(did, Arm(consul="1.2.3"), beside=2)
+    fresh(did, Overlay(consul="1.2.3"), beside=2)
     created = ["create 1", "connect 1", "create 2", "connect 2"]
     assert did == [*created, "clear", "load_image 0", "load_image 1", "load_image 2", "fresh"]
 
 
 def test_an_image_of_the_users_own_is_loaded_and_must_exist(did: list[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     (tmp_path / "kustomization.yaml").write_text("containers: [{name: logger, image: mine:1}]", encoding="utf-8")
-    fresh(did, Arm(components=(str(tmp_path),)))
+    fresh(did, Overlay(components=(str(tmp_path),)))
     assert did == ["clear", "load_image 0", "fresh"]
     monkeypatch.setattr(kind_world, "image_id", lambda _: None)
     with pytest.raises(Refused, match="mine:1"):
@@ -140,5 +140,5 @@ def test_services_that_do_not_restart_cost_a_new_cluster_once(did: list[str], mo
     monkeypatch.setattr(kind_world, "needs_recreate", lambda *_, keep: next(reasons))
     monkeypatch.setattr(kind_world.reset, "fresh", stuck)
     with pytest.raises(kind_world.reset.PlatformNotReady):
-        fresh(did, Arm())
+        fresh(did, Overlay())
     assert did == ["fresh", "renew: 2 of 9 pods not ready", "fresh"]

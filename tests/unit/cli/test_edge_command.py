@@ -16,7 +16,7 @@ from lab.experiments.experiment import Experiment
 from lab.platform import calibrate
 from lab.report.sweep.tables import Simulated
 from lab.studies.edge.estimate import Axis
-from lab.studies.edge.page import Search, Tried, sentence
+from lab.studies.edge.page import Search, Trial, sentence
 from lab.studies.sweep import in_simulator
 from tests import histories
 from tests.command_line import Lab
@@ -164,7 +164,7 @@ def test_none_up_to_the_end_is_an_answer(platform: Platform, lab: Lab) -> None:
 
 
 def test_nobody_is_said_to_survive_what_a_run_did_not():
-    runs = (Tried(15.5, LOST), Tried(12, KEPT), Tried(14.2, KEPT))
+    runs = (Trial(15.5, LOST), Trial(12, KEPT), Trial(14.2, KEPT))
     search = Search("", "outage_s", Axis(5, 150), runs, {3: 15.5, 10: 31})
     assert (search.survives(14), search.survives(15)) == (True, False)
     answer = sentence(search).replace(GAP, " ")
@@ -176,11 +176,11 @@ def test_nobody_is_said_to_survive_what_a_run_did_not():
 
 def test_the_second_edge_is_named_where_lost_nodes_came_back():
     back = LOST.model_copy(update={"links": (*LOST.links[:10], KEPT.link(10))})
-    runs = (Tried(12, KEPT), Tried(20, back), Tried(40, back), Tried(60, LOST))
+    runs = (Trial(12, KEPT), Trial(20, back), Trial(40, back), Trial(60, LOST))
     answer = sentence(Search("", "outage_s", Axis(5, 150), runs, {})).replace(GAP, " ")
     assert 40 < float(answer.partition("From ")[2].split()[0]) < 60
 
 
 def test_a_loss_before_the_edge_is_named():
-    runs = (Tried(15.5, LOST), Tried(15.5, KEPT), Tried(18.4, KEPT), Tried(22, KEPT), Tried(26, LOST))
+    runs = (Trial(15.5, LOST), Trial(15.5, KEPT), Trial(18.4, KEPT), Trial(22, KEPT), Trial(26, LOST))
     assert "1 of 4 runs up to it lost nodes" in sentence(Search("", "outage_s", Axis(5, 150), runs, {3: 22})).replace(GAP, " ")

@@ -1,4 +1,4 @@
-"""Orders go to the agents that they concern, and come back as one answer."""
+"""Commands go to the agents that they concern, and come back as one answer."""
 
 from signal import SIGCONT
 

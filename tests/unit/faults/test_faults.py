@@ -13,7 +13,7 @@ from lab.core.ledger import Entry, Ledger
 from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
 from lab.runner.heal import heal_open
-from lab.runner.injector import undo_orders
+from lab.runner.injector import undo_commands
 from tests.fakes import FakeAgent, FakeClock, FakeCluster
 
 PROGRAMS = """
@@ -109,7 +109,7 @@ def test_it_acts_and_ends_however_often_it_is_asked(cluster: Any, name: str) -> 
 @every
 def test_the_node_agent_can_undo_it_alone(cluster: Any, agent: Shell, name: str) -> None:
     chosen = fault(name)
-    cluster.nodes.hold("run/0", undo_orders(chosen, cluster), 60.0)
+    cluster.nodes.hold("run/0", undo_commands(chosen, cluster), 60.0)
     chosen.inject(cluster)
     agent.undo("run/0")
     assert not chosen.is_active(cluster)

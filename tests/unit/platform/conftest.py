@@ -40,7 +40,7 @@ class FakeKube:
     def __init__(self, clock):
         self.clock = clock
         app = {"spec": {"replicas": 20, "strategy": {"type": "Recreate"}, "template": {"metadata": {"annotations": {}}}}}
-        self.objects = {APP: app, NAMESPACE: {"metadata": {"annotations": overlays.annotations(overlays.Arm())}}}
+        self.objects = {APP: app, NAMESPACE: {"metadata": {"annotations": overlays.annotations(overlays.Overlay())}}}
         self.sets, self.status, self.secrets = {}, {}, {}
         self.busy = self.largest_step = self.lost_until_s = self.counting_until_s = 0
         for name, replicas in {"app": 1, **CORE}.items():
@@ -80,7 +80,7 @@ class FakeKube:
         name = selector.partition("=")[2]
         self.scale(name, len(self.sets.pop(name)))
 
-    def forget(self, path):
+    def delete(self, path):
         self.sets.pop(Path(path).name, None)
 
     def close(self): ...

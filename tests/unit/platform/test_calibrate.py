@@ -133,6 +133,6 @@ def test_a_node_that_wants_nearly_all_of_its_cap_is_not_calm() -> None:
 def test_a_measurement_beside_other_work_is_outdone_by_a_calm_machine() -> None:
     found = measured()
     assert found.calm_cores == 0.1
-    assert found.outdone(TRUE_SHARE * 0.1 - 0.001)
-    assert not found.outdone(TRUE_SHARE * 0.1)
-    assert not found.outdone(0.2), "a busy machine today says nothing about the day before"
+    assert found.is_stale(TRUE_SHARE * 0.1 - 0.001)
+    assert not found.is_stale(TRUE_SHARE * 0.1)
+    assert not found.is_stale(0.2), "a busy machine today says nothing about the day before"

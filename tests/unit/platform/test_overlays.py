@@ -12,7 +12,7 @@ from lab.experiments.neighbour import Neighbour
 from lab.images import versions
 from lab.platform import calibrate, overlays
 from lab.platform.fidelity import fidelity
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 
 NOW = "2019-01-15T00:00:00+00:00"
 
@@ -20,17 +20,21 @@ NOW = "2019-01-15T00:00:00+00:00"
 @pytest.mark.parametrize(
     ("settings", "arm", "components"),
     [
-        ([], Arm(), ""),
-        (["consul.version=1.22.3"], Arm("1.22.3"), "unlimited-connections"),
-        (["remedies=[{remedy: redeploy-agents, heal_at_s: 60}]"], Arm(encryption="off"), "gossip-encryption"),
-        (["workload.shipper=rsyslog", "consul.encryption=on"], Arm(encryption="on", shipper="rsyslog"), "gossip-encryption rsyslog"),
-        (["workload.shipper=rsyslog-daemonset"], Arm(shipper="rsyslog-daemonset"), "rsyslog-daemonset"),
-        (["vault.storage=raft"], Arm(vault="raft"), "vault-raft"),
+        ([], Overlay(), ""),
+        (["consul.version=1.22.3"], Overlay("1.22.3"), "unlimited-connections"),
+        (["remedies=[{remedy: redeploy-agents, heal_at_s: 60}]"], Overlay(encryption="off"), "gossip-encryption"),
+        (["workload.shipper=rsyslog", "consul.encryption=on"], Overlay(encryption="on", shipper="rsyslog"), "gossip-encryption rsyslog"),
+        (["workload.shipper=rsyslog-daemonset"], Overlay(shipper="rsyslog-daemonset"), "rsyslog-daemonset"),
+        (["vault.storage=raft"], Overlay(vault="raft"), "vault-raft"),
     ],
 )
 def test_compared_settings_are_components_and_change_no_cpu_cap(settings, arm, components, tmp_path):
     experiment = load_experiment("ordered-flood", settings)
-    assert (Arm.of(experiment), Arm.of_workload(experiment.workload), overlays.storage(arm.annotation)) == (arm, Arm(), arm.vault)
+    assert (Overlay.of(experiment), Overlay.of_workload(experiment.workload), overlays.storage(arm.annotation)) == (
+        arm,
+        Overlay(),
+        arm.vault,
+    )
     made = overlays.kustomization(arm, paths.project() / "manifests", tmp_path)
     assert [Path(name).name for name in made["components"]] == components.split()
     assert all((tmp_path / name / "kustomization.yaml").is_file() for name in made["components"] + made["resources"])
@@ -38,7 +42,7 @@ def test_compared_settings_are_components_and_change_no_cpu_cap(settings, arm, c
 
 
 def test_the_numbers_of_a_workload_reach_its_containers_also_for_the_calibration(tmp_path):
-    arm = Arm.of_workload(Workload(lines_per_request=300, agents_per_pod=10, gossip_slowdown=4))
+    arm = Overlay.of_workload(Workload(lines_per_request=300, agents_per_pod=10, gossip_slowdown=4))
     patches = " ".join(patch["patch"] for patch in overlays.kustomization(arm, tmp_path, tmp_path)["patches"])
     for variable, value in {"LINES_PER_REQUEST": "300", "AGENTS": "10", "GOSSIP_INTERVAL": "800ms"}.items():
         assert json.dumps({"name": variable, "value": value}) in patches
@@ -50,12 +54,12 @@ def test_a_changed_file_of_the_lab_or_of_the_user_is_another_arm(kube, tmp_path,
     for path in (Path("mine/kustomization.yaml"), Path(file)):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("kind: Component\n")
-    arm = Arm.of(load_experiment("ordered-flood", ["components=[mine]", "vault.storage=raft"]))
+    arm = Overlay.of(load_experiment("ordered-flood", ["components=[mine]", "vault.storage=raft"]))
     assert overlays.kustomization(arm, tmp_path, tmp_path / "arm")["components"][-1] == "../mine"
     monkeypatch.setattr(paths, "project", lambda: tmp_path)
     for annotations in (None, overlays.annotations(arm)):
         kube.merge("/api/v1/namespaces/lab", {"metadata": {"annotations": annotations}})
-        assert (overlays.is_applied(kube, arm), overlays.is_applied(kube, Arm())) == (bool(annotations), False)
+        assert (overlays.is_applied(kube, arm), overlays.is_applied(kube, Overlay())) == (bool(annotations), False)
     Path(file).write_text("kind: Deployment\n")
     assert overlays.is_applied(kube, arm) == applied
 

@@ -17,7 +17,7 @@ from lab.experiments.neighbour import Neighbour
 from lab.experiments.vault import INSTANCES
 from lab.images import versions
 from lab.platform import neighbour, overlays
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 
 KUBECTL = shutil.which("kubectl", path=str(paths.cache() / "bin")) or shutil.which("kubectl")
 SIDECARS = {"app", "logger", "metrics", "consul"}
@@ -35,7 +35,7 @@ def rendered(kustomization, *settings):
     return {(item["kind"], item["metadata"]["name"]): item for item in YAML(typ="safe").load_all(ran.stdout)}
 
 
-def made(arm: Arm) -> dict[tuple[str, str], dict]:
+def made(arm: Overlay) -> dict[tuple[str, str], dict]:
     """Every object of the arm, by kind and name; the test may change them."""
     return deepcopy(rendered(overlays.kustomization, arm))
 
@@ -47,14 +47,14 @@ def containers(objects: dict[tuple[str, str], dict]) -> dict[str, dict]:
 
 @pytest.mark.parametrize(("version", "limited"), [("1.2.2", False), ("1.2.3", False), ("1.22.3", True)])
 def test_servers_that_limit_connections_are_told_not_to_and_others_refuse_the_setting(version: str, limited: bool) -> None:
-    objects = made(Arm(version, encryption="on", gossip_slowdown=2))
+    objects = made(Overlay(version, encryption="on", gossip_slowdown=2))
     (server,) = objects["StatefulSet", "consul"]["spec"]["template"]["spec"]["containers"]
     assert ("-hcl=limits { http_max_conns_per_client = 0 }" in server["command"]) is limited
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
 def test_rsyslog_is_the_logger_with_all_that_the_logger_has(more: dict) -> None:
-    pod, usual = containers(made(Arm(shipper="rsyslog", **more))), containers(made(Arm(**more)))
+    pod, usual = containers(made(Overlay(shipper="rsyslog", **more))), containers(made(Overlay(**more)))
     assert {entry["name"] for entry in pod["logger"]["env"]} == {"KAFKA", "POD_NAME", "NODE_NAME", "LOG_FILE", "WORK"}
     assert {name for name in pod if pod[name] != usual[name]} == {"logger"}
     assert {name for name, value in pod["logger"].items() if value != usual["logger"][name]} == {"image", "command", "env"}
@@ -62,19 +62,19 @@ def test_rsyslog_is_the_logger_with_all_that_the_logger_has(more: dict) -> None:
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
 def test_with_collectors_pods_have_no_logger_and_all_else_is_as_ever(more: dict) -> None:
-    objects = made(Arm(shipper="rsyslog-daemonset", **more))
+    objects = made(Overlay(shipper="rsyslog-daemonset", **more))
     pod = containers(objects)
     assert set(pod) == SIDECARS - {"logger"}
     assert any(entry["name"] == "AGENTS" for entry in pod["consul"]["env"]) == bool(more)
     assert any(pod["app"]["command"][-1] == f"{entry['mountPath']}/to_stdout.py" for entry in pod["app"]["volumeMounts"])
     assert "to_stdout.py" in objects["ConfigMap", "to-stdout"]["data"]
     assert objects["DaemonSet", "collector"]["metadata"]["namespace"] == "lab"
-    assert pod["metrics"] == containers(made(Arm()))["metrics"]
+    assert pod["metrics"] == containers(made(Overlay()))["metrics"]
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "logging": False}])
 def test_a_vault_with_storage_of_its_own_has_nothing_of_consul_and_all_else_of_the_usual_one(more: dict) -> None:
-    objects, usual = made(Arm(vault="raft", **more)), made(Arm(**more))
+    objects, usual = made(Overlay(vault="raft", **more)), made(Overlay(**more))
     spec, before = (entry["StatefulSet", "vault"]["spec"] for entry in (objects, usual))
     (vault,), (old,) = (entry["template"]["spec"]["containers"] for entry in (spec, before))
     assert (vault["image"], spec["replicas"]) == (f"cascade-lab/vault:{versions.VAULT_RAFT}", INSTANCES["raft"])
@@ -84,7 +84,7 @@ def test_a_vault_with_storage_of_its_own_has_nothing_of_consul_and_all_else_of_t
 
 
 def test_every_voter_is_asked_by_its_own_name_and_has_its_data_in_its_pod() -> None:
-    objects = made(Arm(vault="raft"))
+    objects = made(Overlay(vault="raft"))
     config, pod = objects["ConfigMap", "vault-config"]["data"]["server.hcl"], objects["StatefulSet", "vault"]["spec"]["template"]["spec"]
     service = objects["StatefulSet", "vault"]["spec"]["serviceName"]
     named = [line.split('"')[1] for line in config.splitlines() if "leader_api_addr" in line]
@@ -97,7 +97,7 @@ def test_every_voter_is_asked_by_its_own_name_and_has_its_data_in_its_pod() -> N
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 10, "logging": False}])
 def test_servers_and_agents_gossip_at_one_slow_pace_and_nothing_else_differs(more: dict) -> None:
-    slow, usual = made(Arm(gossip_slowdown=2.5, **more)), made(Arm(**more))
+    slow, usual = made(Overlay(gossip_slowdown=2.5, **more)), made(Overlay(**more))
     times = {"GOSSIP_INTERVAL": "500ms", "PROBE_INTERVAL": "2500ms", "PROBE_TIMEOUT": "1250ms"}
     for key in (("Deployment", "app"), ("StatefulSet", "consul")):
         after, before = (
@@ -114,7 +114,7 @@ def test_servers_and_agents_gossip_at_one_slow_pace_and_nothing_else_differs(mor
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2, "shipper": "rsyslog"}])
 @pytest.mark.parametrize(("component", "changed"), [("sidecar-limit", ("logger", "resources")), ("agent-gc", ("consul", "env"))])
 def test_a_remedy_changes_one_field_of_one_container(more, component, changed):
-    objects, usual = made(Arm(**more, components=(str(paths.project() / "manifests/mitigations" / component),))), made(Arm(**more))
+    objects, usual = made(Overlay(**more, components=(str(paths.project() / "manifests/mitigations" / component),))), made(Overlay(**more))
     assert {key for key in objects if objects[key] != usual[key]} == {("Namespace", "lab"), ("Deployment", "app")}
     pod, before = containers(objects), containers(usual)
     assert {(name, field) for name in pod for field in pod[name] if pod[name][field] != before[name][field]} == {changed}

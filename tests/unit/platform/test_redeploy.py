@@ -38,7 +38,7 @@ def restarts(cluster, kube):
     [("off", True, 2, True), ("on", False, 2, False), ("on-without-verify", True, 2, False), ("same-key-everywhere", True, 1, True)],
 )
 def test_the_key_depends_on_how_the_pool_began_and_the_next_run_applies_its_arm(cluster, encryption, verify, number, verifies):
-    kube, arm, key = cluster.api, overlays.Arm(encryption=encryption), gossip_key(number).get_secret_value()
+    kube, arm, key = cluster.api, overlays.Overlay(encryption=encryption), gossip_key(number).get_secret_value()
     overlays.note(kube, arm.annotation)
     RedeployAgents(remedy="redeploy-agents", verify=verify).inject(cluster)
     assert (kube.secrets["gossip"]["encrypt"], kube.secrets["gossip"]["encrypt_verify_incoming"]) == (key, verifies)
@@ -77,5 +77,5 @@ def test_it_is_under_way_until_all_pods_are_new_or_it_is_stopped_and_leaves_no_t
     assert (REDEPLOY.is_active(cluster), cluster.redeployment().replaced()) == (active, new)
     REDEPLOY.heal(cluster)
     assert (REDEPLOY.is_active(cluster), kube.get(APP)["spec"]["paused"]) == (False, active)
-    fresh(cluster, kube, FakeProgress(), 1, overlays.Arm())
+    fresh(cluster, kube, FakeProgress(), 1, overlays.Overlay())
     assert kube.get(APP)["spec"] == before

@@ -6,15 +6,15 @@ from lab.adapters import shell
 from lab.core.errors import Aborted, Unavailable
 from lab.platform import overlays, reset
 from lab.platform.gossip_key import gossip_key
-from lab.platform.overlays import Arm
+from lab.platform.overlays import Overlay
 from tests.fakes import FakeProgress, silent
 
 
 def fresh(cluster, pods=2, **arm):
     """Reset it; returns the number of old pods that are still there."""
     before = set(map(reset.uid_of, cluster.api.pods()))
-    reset.fresh(cluster, cluster.api, FakeProgress(), pods, Arm(**arm))
-    assert overlays.is_applied(cluster.api, Arm(**arm))
+    reset.reset_platform(cluster, cluster.api, FakeProgress(), pods, Overlay(**arm))
+    assert overlays.is_applied(cluster.api, Overlay(**arm))
     assert (len(cluster.api.sets["app"]), cluster.pristine_pods()) == (pods, None)
     return len(before & set(map(reset.uid_of, cluster.api.pods())))
 

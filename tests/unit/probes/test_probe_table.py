@@ -9,8 +9,8 @@ from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.neighbour import Neighbour
 from lab.probes.ask import FIRST_READING
-from lab.probes.neighbour import NeighbourHandles, NeighbourWatch, by_pool, neighbour_probes, neighbour_watches
-from lab.probes.table import Handles, standard_probes, standard_watches
+from lab.probes.neighbour import NeighbourContext, NeighbourWatch, by_pool, neighbour_probes, neighbour_watches
+from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from tests.fakes import FakeCluster, silent
 
 KUBE = SimpleNamespace(pods_source=ignore, nodes_source=ignore, leases_sources=lambda: [None], events_source=ignore)
@@ -22,7 +22,7 @@ def cluster(clock):
 
 
 def probes(cluster, pods=None, **settings):
-    handles = Handles(cluster.clock, KUBE, cluster.nodes, ["n1", "n2"], ["n1", "n2"], **settings)
+    handles = ProbeContext(cluster.clock, KUBE, cluster.nodes, ["n1", "n2"], ["n1", "n2"], **settings)
     if pods is not None:
         watch = next(watch for watch in standard_watches(handles) if watch.name == "pods")
         watch.replace(pods, ignore)
@@ -91,7 +91,7 @@ def test_a_starved_logger_that_counts_late_does_not_seem_to_have_used_more_than_
 
 @pytest.mark.parametrize(("number", "mark"), [(1, "neighbour_"), (2, "neighbour2_")])
 def test_all_that_is_measured_at_a_neighbour_has_its_mark(cluster, number, mark):
-    handles, events = NeighbourHandles(number, cluster, KUBE, 0, set), Events()
+    handles, events = NeighbourContext(number, cluster, KUBE, 0, set), Events()
     assert all(part.name.startswith(mark) for part in (*neighbour_probes(handles), *neighbour_watches(handles)))
     assert sampled(neighbour_probes(handles)[0]) == {f"{mark}nodes_not_ready cluster": "not read yet"}
     NeighbourWatch(SimpleNamespace(name="nodes", run=lambda emit, stop: emit("node", {"node": "n1"})), mark).run(events, None)

@@ -13,7 +13,7 @@ from lab.checkers.judge import judge
 from lab.history.history import HISTORY_FILE
 from lab.report.serve.live_metrics import Newest
 from lab.report.serve.routes import Site
-from lab.report.serve.run_index import FRESH_S, Shelf
+from lab.report.serve.run_index import FRESH_S, RunIndex
 from lab.report.template import FOLDER
 from tests import histories
 from tests.fakes import FakeClock
@@ -41,7 +41,7 @@ def runs(two_runs: Path, tmp_path: Path) -> Path:
 
 @pytest.fixture
 def site(runs: Path) -> Site:
-    return Site(Shelf(runs, FakeClock()))
+    return Site(RunIndex(runs, FakeClock()))
 
 
 def begun(runs: Path, until_s: float = 200.0, age_s: float = 1.0) -> Path:
@@ -72,7 +72,7 @@ def test_the_first_page_lists_the_runs_newest_first(site: Site) -> None:
 
 
 def test_an_empty_folder_says_how_to_start(tmp_path: Path) -> None:
-    assert "lab run cascade" in Site(Shelf(tmp_path / "none", FakeClock())).answer("/").body.decode()
+    assert "lab run cascade" in Site(RunIndex(tmp_path / "none", FakeClock())).answer("/").body.decode()
 
 
 def test_stored_files_are_given_with_their_type(site: Site) -> None:

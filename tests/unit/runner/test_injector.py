@@ -12,7 +12,7 @@ from lab.core.ledger import Ledger
 from lab.faults.pause_broker import PauseBroker
 from lab.history.history import History, HistoryWriter
 from lab.history.recorder import Recorder
-from lab.runner.injector import OVERDUE_S, Injuries
+from lab.runner.injector import OVERDUE_S, FaultInjector
 from lab.runner.interrupts import Interrupts
 from tests.fakes import FakeClock, FakeCluster, FakeGuard, silent
 
@@ -20,16 +20,16 @@ FAULT = PauseBroker(fault="pause-broker")
 
 
 @pytest.fixture
-def parts(tmp_path: Path) -> Iterator[tuple[Any, Ledger, Injuries]]:
+def parts(tmp_path: Path) -> Iterator[tuple[Any, Ledger, FaultInjector]]:
     cluster: Any = FakeCluster(clock=FakeClock())
     history = HistoryWriter(tmp_path / "history.jsonl", cluster.clock)
     ledger, recorder = Ledger(tmp_path / "ledger.jsonl"), Recorder(history, Interrupts().shielded)
-    yield cluster.agent, ledger, Injuries("run", cluster, ledger, recorder, FakeGuard())
+    yield cluster.agent, ledger, FaultInjector("run", cluster, ledger, recorder, FakeGuard())
     history.close()
 
 
-def test_ledger_and_agent_know_the_way_back_before_the_fault_acts_and_until_it_is_healed(parts: tuple[Any, Ledger, Injuries]) -> None:
-    agent, ledger, injuries = parts
+def test_ledger_and_agent_know_the_way_back_before_the_fault_acts_and_until_it_is_healed(parts: tuple[Any, Ledger, FaultInjector]) -> None:
+    agent, ledger, injector = parts
     send, seen = agent.send_signal, []
 
     def look(**words: Any) -> int:
@@ -37,27 +37,27 @@ def test_ledger_and_agent_know_the_way_back_before_the_fault_acts_and_until_it_i
         return send(**words)
 
     agent.send_signal = look
-    injuries.inject(0, FAULT, 1040.0, 0)
+    injector.inject(0, FAULT, 1040.0, 0)
     (entry,), held = seen[0]
     assert (entry.id, entry.fault, entry.heal_by_s) == ("run/0", "pause-broker", 1040.0 + OVERDUE_S)
     assert [(order["order"], order["number"]) for order in held["run/0"]] == [("send_signal", signal.SIGCONT)]
     assert agent.held == held
-    assert injuries.heal(0, None) is None
+    assert injector.heal(0, None) is None
     assert (agent.held, ledger.open_entries(), agent.frozen) == ({}, [], set())
 
 
-def test_nothing_is_injected_when_the_node_agent_cannot_write_it_down(parts: tuple[Any, Ledger, Injuries]) -> None:
-    agent, ledger, injuries = parts
+def test_nothing_is_injected_when_the_node_agent_cannot_write_it_down(parts: tuple[Any, Ledger, FaultInjector]) -> None:
+    agent, ledger, injector = parts
     agent.hold = silent
     with pytest.raises(Aborted, match="timed out; nothing was injected"):
-        injuries.inject(0, FAULT, 1040.0, 0)
-    assert injuries.heal_all() == []
+        injector.inject(0, FAULT, 1040.0, 0)
+    assert injector.heal_all() == []
     assert (agent.asked, ledger.open_entries()) == (["hold"], [])
 
 
 @pytest.mark.parametrize("error", [Unavailable("ask the node", "timed out after 8 s"), ValueError("invalid literal for int(): ''")])
 def test_a_world_that_does_not_answer_while_a_fault_is_looked_for_is_asked_again(
-    parts: tuple[Any, Ledger, Injuries], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception
+    parts: tuple[Any, Ledger, FaultInjector], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
     """The fault may be what keeps it from answering."""
     answers = iter([error, False])

@@ -18,7 +18,7 @@ from lab.core.ledger import Entry, Ledger
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
 from lab.runner.lock import run_lock
-from lab.runner.run import Parts, Request, RunOutcome, run_experiment
+from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from tests.fakes import FakeGuard, FakeProgress, FakeWorld, largest_file, silent
 
 
@@ -36,7 +36,7 @@ class Bench:
 
     def run(self, **changed: Any) -> RunOutcome:
         request = Request(experiment(**changed), command="lab run short", out=self.out, state=self.state)
-        return run_experiment(request, Parts(self.world, SystemClock(), FakeProgress(), self.guard, self.observers, **self.parts))
+        return run_experiment(request, RunContext(self.world, SystemClock(), FakeProgress(), self.guard, self.observers, **self.parts))
 
     @property
     def history(self) -> History:
@@ -54,7 +54,7 @@ class Bench:
 
 @pytest.fixture
 def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Bench:
-    for limit in ("heal.SEEN_WITHIN_S", "injuries.ACTS_WITHIN_S", "injuries.WITNESS_WITHIN_S"):
+    for limit in ("heal.SEEN_WITHIN_S", "injector.ACTS_WITHIN_S", "injector.WITNESS_WITHIN_S"):
         monkeypatch.setattr(f"lab.runner.{limit}", 0)  # the fake cluster answers at once
     return Bench(tmp_path)
 

@@ -40,4 +40,4 @@ def test_a_remedy_is_no_release_and_may_act_in_any_phase() -> None:
     experiment = load_experiment("ordered-flood", [f"remedies=[{remedy}]"])
     acts = [(step.at_s, step.action, step.name, step.fault) for step in timeline(experiment) if step.fault is not None]
     assert acts[1:] == [(40, "heal", "release", 0), (50, "inject", "redeploy-agents", 1), (175, "heal", "remedy-over", 1)]
-    assert [act.name for act in experiment.acts] == ["pause-broker", "redeploy-agents"]
+    assert [act.name for act in experiment.actions] == ["pause-broker", "redeploy-agents"]

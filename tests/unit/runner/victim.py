@@ -8,7 +8,7 @@ from short import experiment
 
 from lab.adapters.clock import SystemClock
 from lab.history.history import Event
-from lab.runner.run import Parts, Request, run_experiment
+from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from tests.fakes import FakeProgress, FakeWorld
 
@@ -33,7 +33,7 @@ def main() -> int:
     guard = Watchdog(WatchdogSpec("process_cluster:open_cluster", state / "ledger.jsonl", state), clock)
     world = FakeWorld()
     world.cluster = open_cluster()
-    outcome = run_experiment(Request(chosen, out=out, state=state), Parts(world, clock, FakeProgress(), guard, [observe]))
+    outcome = run_experiment(Request(chosen, out=out, state=state), RunContext(world, clock, FakeProgress(), guard, [observe]))
     sys.stderr.write(f"{outcome.status} {outcome.reason}\n")
     return outcome.error.exit_code if outcome.error else 0
 

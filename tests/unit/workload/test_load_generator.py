@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 import psutil
 import pytest
 
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.core.errors import Unavailable
 from lab.workload import locust
 from lab.workload.locust import Load, LoadSettings
@@ -91,7 +91,7 @@ def test_a_request_without_an_answer_is_a_line_with_an_error(tmp_path, start):
 
 def test_a_program_that_cannot_go_on_says_why(tmp_path, start):
     with pytest.raises(Unavailable, match="no-such-program"):
-        Leashed(["no-such-program"])
+        ChildProcess(["no-such-program"])
     (tmp_path / "locust.csv").mkdir()
     assert "IsADirectoryError" in eventually(start().problem)
     (tmp_path / "locust.csv").rmdir()
@@ -144,7 +144,7 @@ load.start("steady", 120)
 input()
 """
     others = set(psutil.Process().children(recursive=True))
-    lab = Leashed([sys.executable, "-c", script], tmp_path / "log")
+    lab = ChildProcess([sys.executable, "-c", script], tmp_path / "log")
     eventually(lambda: server.pages and server.queries)
     family = set(psutil.Process().children(recursive=True)) - others
     lab.end(60)
@@ -153,7 +153,7 @@ input()
 
 
 def test_a_program_that_ignores_sigterm_is_killed_with_its_children():
-    child = Leashed(["sh", "-c", "trap '' TERM; sleep 120 & echo $!; wait"])
+    child = ChildProcess(["sh", "-c", "trap '' TERM; sleep 120 & echo $!; wait"])
     with child.output as output:
         grandchild = psutil.Process(int(output.readline()))
     child.end(0.2)

@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.adapters.child_process import Leashed
+from lab.adapters.child_process import ChildProcess
 from lab.core.paths import project
 from lab.workload.in_pods import LoadInPods
 from lab.workload.locust import LoadSettings
@@ -45,7 +45,7 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
         port = str(free.getsockname()[1])
 
     def start(_, argv, errors):
-        program = Leashed([sys.executable if word == "python3" else word for word in argv], env={"LOAD_PORT": port}, errors=errors)
+        program = ChildProcess([sys.executable if word == "python3" else word for word in argv], env={"LOAD_PORT": port}, errors=errors)
         threading.Thread(target=greet, args=(program,), daemon=True).start()
         return program
 
