@@ -12,7 +12,7 @@ from lab.faults.redeploy_agents import RedeployAgents
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
 from lab.platform.redeploy import APP, MARK
-from lab.platform.reset import fresh
+from lab.platform.reset import reset_platform
 from tests.fakes import FakeProgress, silent
 
 REDEPLOY = RedeployAgents(remedy="redeploy-agents")
@@ -77,5 +77,5 @@ def test_it_is_under_way_until_all_pods_are_new_or_it_is_stopped_and_leaves_no_t
     assert (REDEPLOY.is_active(cluster), cluster.redeployment().replaced()) == (active, new)
     REDEPLOY.heal(cluster)
     assert (REDEPLOY.is_active(cluster), kube.get(APP)["spec"]["paused"]) == (False, active)
-    fresh(cluster, kube, FakeProgress(), 1, overlays.Overlay())
+    reset_platform(cluster, kube, FakeProgress(), 1, overlays.Overlay())
     assert kube.get(APP)["spec"] == before
