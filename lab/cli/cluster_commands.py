@@ -10,7 +10,7 @@ import typer
 from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
 from lab.backends.kind import local_lab, world
-from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, context_of, visit_of
+from lab.cli.context_options import ContextName, Kubeconfig, context_of, with_context_options
 from lab.cli.help import GIVEN_UP, HEALED, command
 from lab.cli.image_commands import Registry
 from lab.clusters.kind import bring_up, doctor, engine
@@ -60,15 +60,13 @@ def doctor_command(as_json: AsJson = False) -> None:
     exits=GIVEN_UP,
     see=("lab doctor", "lab run", "lab images", "lab down"),
 )
-def up(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them from the signature
+@with_context_options
+def up(  # one parameter an option; Typer reads them from the signature
     images: Annotated[auto.Mode, typer.Option(help="how to get missing images: auto, pull or build")] = "auto",
     registry: Registry = "",
     runtime: Annotated[Runtime | None, typer.Option(help=RUNTIME_HELP)] = None,
-    context: ContextName = None,
-    kubeconfig: Kubeconfig = None,
-    images_from: ImagesFrom = "",
-    pull_secret: PullSecret = None,
-    yes: Yes = False,
+    *,
+    target: remote.RemoteTarget | None,
 ) -> None:
     """Start the lab: engine, images, cluster, platform.
 
@@ -77,11 +75,11 @@ def up(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them f
     With `--context` it checks that cluster, shows its plan, and puts the platform into the namespace lab there.
     """
     console = terminal()
-    if there := visit_of(context, kubeconfig, images_from, pull_secret, yes=yes):
+    if target:
         if runtime or images != "auto":
             raise Refused("use --runtime or --images with --context", "they are for the lab's own nodes", "leave them out")
-        with remote.deployed(there, [], console):
-            options = there.context.options
+        with remote.deployed(target, [], console):
+            options = target.context.options
             console.line(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
         return
     made = local_lab.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)

@@ -1,9 +1,11 @@
 """The options with which commands work on a team's cluster instead of this machine's."""
 
+import functools
+import inspect
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -39,23 +41,39 @@ def context_of(name: str | None, kubeconfig: Path | None) -> "Context | None":
     return resolve(name, kubeconfig)
 
 
-def visit_of(name: str | None, kubeconfig: Path | None, registry: str, pull_secret: Path | None, *, yes: bool) -> "RemoteTarget | None":
-    """What the options ask for; None for this machine's lab.
+def _remote_target(
+    context: ContextName = None,
+    kubeconfig: Kubeconfig = None,
+    images_from: ImagesFrom = "",
+    pull_secret: PullSecret = None,
+    yes: Yes = False,
+) -> "RemoteTarget | None":
+    """Return the existing cluster that the options select, or None for this machine's lab.
 
     Raises:
-        Refused: as for `context_of`, or an option needs a context.
+        Refused: the context does not exist, or an option needs a context.
     """
-    if (context := context_of(name, kubeconfig)) is None:
-        if registry or pull_secret:
-            raise Refused("use --images-from or --pull-secret", "they are for a cluster that the lab did not make", "add --context NAME")
+    if (resolved := context_of(context, kubeconfig)) is None:
+        if images_from or pull_secret:
+            raise Refused("use --images-from or --pull-secret", "they are for an existing cluster", "add --context NAME")
         return None
-    from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415  # as above
+    from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415  # a simulated run needs no clients
 
-    return RemoteTarget(context, registry, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Go on?", err=True)))
+    return RemoteTarget(resolved, images_from, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Go on?", err=True)))
 
 
-def changes_there(experiment: str, changes: Sequence[str]) -> list[str]:
-    """The changes to an experiment on a team's cluster: there the lab's own are expected to hold."""
-    from lab.experiments.load import EXPERIMENTS  # noqa: PLC0415  # `lab status` needs no experiments
+def with_context_options(function: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the options of `_remote_target`, and pass their result to it as the keyword argument `target`."""
+    options = inspect.signature(_remote_target).parameters
+    own = [parameter for parameter in inspect.signature(function).parameters.values() if parameter.name != "target"]
+    parameters = [*own, *(option.replace(kind=option.KEYWORD_ONLY) for option in options.values())]
 
-    return [*(("expected.verdict=held", "expected.links=[]") if experiment in EXPERIMENTS else ()), *changes]
+    @functools.wraps(function)
+    def wrapper(**arguments: Any) -> None:
+        target = _remote_target(**{name: arguments.pop(name) for name in options})
+        function(**arguments, target=target)
+
+    # Typer reads a command's options from its signature and its annotations.
+    vars(wrapper)["__signature__"] = inspect.Signature(parameters)
+    wrapper.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    return wrapper

@@ -5,12 +5,12 @@ import re
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from lab.backends.dispatch import refuse_unsupported
-from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, visit_of
+from lab.cli.context_options import with_context_options
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import command
 from lab.cli.output import path_option
@@ -23,6 +23,9 @@ from lab.studies.edge import page
 from lab.studies.edge import search as searching
 from lab.studies.sweep.plan import Sweep, keep
 
+if TYPE_CHECKING:
+    from lab.backends.existing.remote import RemoteTarget
+
 
 @command(
     "lab edge cascade",
@@ -33,6 +36,7 @@ from lab.studies.sweep.plan import Sweep, keep
     exits="0 done, 1 the edge is lower than --at-least, 2 usage or refused, 3 no run has a clear result, 4 failed or interrupted, 5 not healed",
     see=("lab run", "lab sweep", "lab experiments fields"),
 )
+@with_context_options
 def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them from the signature
     experiment: Named,
     varied: Annotated[
@@ -51,11 +55,8 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
         float | None, typer.Option(metavar="VALUE", help="for CI: exit code 1 if nodes are lost before this value, with any --arm")
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="print only the result, as JSON; everything else goes to standard error")] = False,
-    context: ContextName = None,
-    kubeconfig: Kubeconfig = None,
-    images_from: ImagesFrom = "",
-    pull_secret: PullSecret = None,
-    yes: Yes = False,
+    *,
+    target: "RemoteTarget | None",
 ) -> None:
     """Find how long Kafka may be away until nodes are lost.
 
@@ -63,7 +64,6 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
     earlier ones leave the most doubt. Writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
     search.
     """
-    target = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
     place = target.context.server if target else world
     plan = Sweep(experiment, tuple(changes or ()), (varied,), 0, place, tuple(arms or ()))
     question = searching.SearchSpec.of(plan, read(experiment))
@@ -71,7 +71,7 @@ def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them
         raise Refused(f"see if nodes survive {question.field}={at_least:g}", f"it is not within --vary {varied}", "choose a wider range")
     chosen = {arm: question.base(arm) for arm in question.arms}
     name = next(iter(chosen.values())).name
-    where = re.sub(r"\W+", "-", f"-{context}") if target else "-sim" * (world == "sim")
+    where = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" * (world == "sim")
     folder = out or Path("runs") / f"edge-{name}{where}"
     console = terminal(on_stderr=as_json)
 

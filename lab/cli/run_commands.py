@@ -4,7 +4,7 @@ import json
 import shlex
 import sys
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -12,13 +12,16 @@ from lab.backends import dispatch, judging
 from lab.backends.dispatch import COMPILING_TAKES, refuse_unsupported
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
-from lab.cli.context_options import ContextName, ImagesFrom, Kubeconfig, PullSecret, Yes, changes_there, visit_of
+from lab.cli.context_options import with_context_options
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import JUDGED, command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.live.console import terminal
+
+if TYPE_CHECKING:
+    from lab.backends.existing.remote import RemoteTarget
 
 RunFolder = Annotated[
     Path,
@@ -50,6 +53,7 @@ World = Annotated[
     exits=f"{JUDGED}, 4 aborted or interrupted, 5 not healed",
     see=("lab experiments", "lab watch", "lab why", "lab sweep", "lab heal"),
 )
+@with_context_options
 def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them from the signature
     experiment: Named,
     out: Annotated[Path | None, path_option("folder of the run; default: runs/UTC-NAME")] = None,
@@ -67,11 +71,8 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     as_json: Annotated[
         bool, typer.Option("--json", help="print only the result, one line of JSON per run; everything else goes to standard error")
     ] = False,
-    context: ContextName = None,
-    kubeconfig: Kubeconfig = None,
-    images_from: ImagesFrom = "",
-    pull_secret: PullSecret = None,
-    yes: Yes = False,
+    *,
+    target: "RemoteTarget | None",
 ) -> None:
     """Run an experiment, judge it, and write its report.
 
@@ -81,9 +82,8 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     `--world sim` simulates the run without containers. With `--context` the lab checks that cluster, shows its plan, runs there, and
     leaves again, unless `lab up` has put it there.
     """
-    target = visit_of(context, kubeconfig, images_from, pull_secret, yes=yes)
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
-    chosen = load_experiment(experiment, changes_there(experiment, changes) if target else changes)
+    chosen = load_experiment(experiment(experiment, changes) if target else changes)
     _refuse_options(world, repeat, dry_run=dry_run)
     refuse_unsupported(chosen, world, of_a_team=target is not None)
     console = terminal(on_stderr=as_json)
