@@ -1,0 +1,30 @@
+"""Decides which result an experiment is expected to have on an existing cluster."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from lab.checkers.links.nodes_not_ready import LINK as NODES_NOT_READY
+from lab.experiments.load import EXPERIMENTS, Written, read
+from lab.experiments.yaml_source import plain
+
+EXPECT_HELD = ("expected.verdict=held", "expected.links=[]")
+
+
+def changes_for_existing_cluster(source: Written, changes: Sequence[str]) -> list[str]:
+    """Return the `--set` changes with which an experiment runs on an existing cluster.
+
+    The built-in experiments expect lost nodes only because the lab starves its own nodes of CPU. An existing cluster is expected to hold
+    instead, also in a copy that kept such an expectation. Any other expectation stays, and the user's `changes` take precedence.
+
+    Raises:
+        Refused: the source is not YAML with fields.
+    """
+    expected = _expected(source)
+    is_built_in = any(expected == _expected(read(name)) for name in EXPERIMENTS)
+    if is_built_in and NODES_NOT_READY.number in expected["links"]:
+        return [*EXPECT_HELD, *changes]
+    return list(changes)
+
+
+def _expected(source: Written) -> Any:
+    return plain(source.tree()).get("expected")
