@@ -23,7 +23,7 @@ from lab.platform import overlays, vault
 from lab.platform.caps import CPU_WEIGHTS, KUBELET, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
 
-__all__ = ["Cluster", "PlatformCluster"]
+__all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 
 Role = Literal["control-plane", "core", "app"]
 APPLY_ALLOWED_S = 60.0
@@ -34,7 +34,7 @@ WEIGHED_WITHIN_S = 30.0
 """Chosen: systemd answers within a second, on a busy node much later."""
 
 
-class PlatformCluster(Cluster, ABC):
+class PlatformCluster(Cluster):
     """What the platform needs of a cluster, besides what faults, probes and the runner know (`Cluster`).
 
     Args:
@@ -115,32 +115,6 @@ class PlatformCluster(Cluster, ABC):
         """The redeployment of its agents."""
         return RollingRedeployment(self, self.kube)
 
-    @abstractmethod
-    def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:
-        """Limit the CPU of these nodes, on average over each period; 0 removes a limit."""
-
-    @abstractmethod
-    def freeze(self, nodes: Sequence[str]) -> None:
-        """Stop these nodes, which nobody needs any more, to free their CPU."""
-
-    @abstractmethod
-    def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
-        """Load an image into the nodes with these roles that do not have it.
-
-        Args:
-            progress: shows a step if a node lacks it.
-            tag: its tag.
-            roles: roles of the nodes.
-            image: looks up its id.
-        """
-
-    def uncap(self) -> None:
-        """Remove all CPU limits. Idempotent."""
-        self.cap(dict.fromkeys(self.with_role("app", "core"), 0.0))
-        for node in self.app_nodes:
-            with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
-                self.nodes.pin(node, None)
-
     def pin(self) -> None:
         """Run each app node on one core, until `uncap`.
 
@@ -192,3 +166,33 @@ class PlatformCluster(Cluster, ABC):
     def forget_tallies(self) -> None:
         """Delete the counters of earlier pods."""
         self.nodes.forget_counters()
+
+
+class ManagedCluster(PlatformCluster, ABC):
+    """A cluster that the lab has created, so that it may also cap and stop the nodes and load images into them."""
+
+    @abstractmethod
+    def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:
+        """Limit the CPU of these nodes, on average over each period; 0 removes a limit."""
+
+    @abstractmethod
+    def freeze(self, nodes: Sequence[str]) -> None:
+        """Stop these nodes, which nobody needs any more, to free their CPU."""
+
+    @abstractmethod
+    def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
+        """Load an image into the nodes with these roles that do not have it.
+
+        Args:
+            progress: shows a step if a node lacks it.
+            tag: its tag.
+            roles: roles of the nodes.
+            image: looks up its id.
+        """
+
+    def uncap(self) -> None:
+        """Remove all CPU limits. Idempotent."""
+        self.cap(dict.fromkeys(self.with_role("app", "core"), 0.0))
+        for node in self.app_nodes:
+            with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
+                self.nodes.pin(node, None)

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from lab.adapters.kube import Kube, Object
 from lab.core.errors import Aborted, Unavailable
 from lab.core.progress import Progress
-from lab.platform.cluster import PlatformCluster
+from lab.platform.cluster import ManagedCluster
 from lab.platform.reset import discard, pod_ready, uid_of, unready_nodes
 from lab.platform.settle import until
 
@@ -23,7 +23,7 @@ STRAYS_MAX = 12
 """Largest number of deleted, still running pods worth waiting for. Chosen: 20 were not gone after `RESTS_WITHIN_S`."""
 
 
-def needs_recreate(cluster: PlatformCluster, kube: Kube, progress: Progress, *, keep: bool) -> str:
+def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool) -> str:
     """Remove the last run's CPU caps and return why the cluster must be recreated, or "" if it can be reused.
 
     After a cascade, nodes may still run dozens of deleted pods, which overload them again as soon as they get CPU. Cleaning that up takes
@@ -45,14 +45,14 @@ def needs_recreate(cluster: PlatformCluster, kube: Kube, progress: Progress, *, 
     return ""
 
 
-def pause_unrecoverable(cluster: PlatformCluster, kube: Kube) -> None:
+def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
     """Pause the app nodes of a cluster that the next run will recreate anyway, to free their CPU."""
     with suppress(Unavailable):  # an API server that does not answer may still recover
         if _spent(cluster, kube):
             cluster.freeze(cluster.app_nodes)
 
 
-def _spent(cluster: PlatformCluster, kube: Kube) -> str:
+def _spent(cluster: ManagedCluster, kube: Kube) -> str:
     """Why the cluster cannot recover quickly, or ""."""
     lost, strays = unready_nodes(kube), _strays(cluster, kube)
     if lost and strays:
@@ -64,7 +64,7 @@ def _too_many(strays: int) -> str:
     return _given_up(strays) if strays > STRAYS_MAX else ""
 
 
-def _restless(cluster: PlatformCluster, kube: Kube) -> str:
+def _restless(cluster: ManagedCluster, kube: Kube) -> str:
     lost = unready_nodes(kube)
     return f"not Ready: {lost}" if lost else _unready_pods(kube, cluster.clock.utc()) or _given_up(_strays(cluster, kube))
 
@@ -80,7 +80,7 @@ def _unready_pods(kube: Kube, now: datetime) -> str:
     return f"{unready} of {len(pods)} pods not ready" if unready else ""
 
 
-def _strays(cluster: PlatformCluster, kube: Kube) -> int:
+def _strays(cluster: ManagedCluster, kube: Kube) -> int:
     """Number of deleted pods that are still running. Reads the running pods first, so that a new pod is not counted."""
     alive = cluster.nodes.pods(cluster.app_nodes)
     return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # includes kube-proxy

@@ -3,7 +3,7 @@
 import contextlib
 import json
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from lab.adapters import forwarder
@@ -16,9 +16,7 @@ from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
 from lab.clusters.existing import manifests
 from lab.clusters.existing.agents import Agents
 from lab.clusters.existing.objects import Installation, fitted
-from lab.core.errors import Refused
-from lab.core.nodes import CAP_PERIOD_S, Nodes, in_parallel
-from lab.core.progress import Progress
+from lab.core.nodes import Nodes, in_parallel
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
@@ -104,23 +102,7 @@ class ExistingCluster(PlatformCluster):
         """End the session with the agents, which then undo what is still open."""
         self._coordinator.close()
 
-    def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:  # noqa: ARG002
-        """Refused."""
-        raise _not_ours("limit the CPU of nodes")
-
-    def freeze(self, nodes: Sequence[str]) -> None:  # noqa: ARG002
-        """Refused."""
-        raise _not_ours("stop nodes")
-
-    def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:  # noqa: ARG002
-        """Refused: its nodes pull from the registry."""
-        raise _not_ours("copy an image onto nodes")
-
 
 def open_to_heal(name: str, files: str, server: str) -> ExistingCluster:
     """The cluster of a `Context` with these fields, for the watchdog."""
     return ExistingCluster(Context(name, files, server), Installation("", ""))
-
-
-def _not_ours(tried: str) -> Refused:
-    return Refused(tried, "the lab does not change the nodes of a cluster that it did not make", "run it without --context")

@@ -22,7 +22,7 @@ from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, Call, Nodes, in_parallel
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime, of_image
-from lab.platform.cluster import PlatformCluster
+from lab.platform.cluster import ManagedCluster
 
 CREATE_ALLOWED_S = 300.0
 """Chosen: 7 nodes take 40 s on 2 idle cores, and four times as long on a busy machine."""
@@ -32,7 +32,7 @@ DELETE_TRIES = 5
 """Chosen: the engine waits 10 s for a killed container, and a starved node can take longer."""
 
 
-class KindCluster(PlatformCluster):
+class KindCluster(ManagedCluster):
     """A cluster whose nodes are containers.
 
     Args:
