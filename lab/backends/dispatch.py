@@ -1,34 +1,25 @@
-"""The worlds in which an experiment can run: containers or the simulator. Checks what each of them supports."""
+"""Passes an experiment to its back end (kind, an existing cluster or the simulator), and checks what each back end supports."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
-
-from ruamel.yaml import YAML
-from ruamel.yaml.error import YAMLError
+from typing import TYPE_CHECKING
 
 from lab.adapters.clock import SystemClock
 from lab.backends.judging import Judged
+from lab.backends.sidecar_limit import find_kustomization, sidecar_cores
 from lab.core.errors import Refused
-from lab.core.paths import in_project
 from lab.core.series import NOT_SIMULATED, statistic_of
-from lab.experiments.consul import Consul
 from lab.experiments.experiment import Experiment
-from lab.experiments.runtime import DEFAULT_RUNTIME
-from lab.experiments.shipper import DEFAULT_SHIPPER
-from lab.experiments.vault import DEFAULT_STORAGE
+from lab.experiments.traits import settings
 from lab.live.console import LabConsole
 from lab.runner.folder import choose_folder
+from lab.sim import COMPILING_TAKES as COMPILING_TAKES  # noqa: PLC0414
 from lab.sim.chain.plan import Scenario
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
 
-KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-"""The names that kustomize accepts."""
 PODS_MAX = 110
-"""When all other nodes are lost, one takes them all. Source: the kubelet's default of maxPods."""
-COMPILING_TAKES = "about half a minute"
-"""Before the first simulation. Measured: 23 s on an idle virtual machine."""
+"""One node must hold all pods when the others are lost, and this is the kubelet's default for maxPods."""
 
 
 def run(
@@ -42,12 +33,12 @@ def run(
         out: folder of the run; None for `runs/UTC-name`.
         command: the command that repeats it, for the history.
         console: shows the progress.
-        target: a team's cluster to use instead of this machine's.
+        target: an existing cluster to use instead of kind.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
     """
-    # Imported here, because each world needs packages that the other must not depend on.
+    # The back ends are imported here, because each needs packages that the others must work without.
     if world == "sim":
         from lab.backends import simulator  # noqa: PLC0415
 
@@ -58,7 +49,7 @@ def run(
 
     if target is None:
         return runner.run(experiment, out, command, console)
-    choose_folder(experiment.name, out, Path("runs"), SystemClock())  # fail now, not after minutes
+    choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A bad folder fails before the installation.
     with deployed(target, [experiment], console) as cluster:
         return existing_runner.run(cluster, experiment, out, command, console)
 
@@ -67,128 +58,80 @@ def print_plan(experiment: Experiment, console: LabConsole, target: "RemoteTarge
     """Print what a run on containers would do.
 
     Raises:
-        Refused: it could not begin.
+        Refused: the run could not start.
     """
-    from lab.backends.existing import remote as visits  # noqa: PLC0415
+    from lab.backends.existing import remote  # noqa: PLC0415
     from lab.backends.kind import dry_run  # noqa: PLC0415
 
     if target:
-        visits.print_plan(target, [experiment], console)
+        remote.print_plan(target, [experiment], console)
         return
     for line in dry_run.lines(experiment):
         console.line(line)
 
 
-def refuse_unsupported(chosen: Experiment, world: str, *, of_a_team: bool = False) -> None:
-    """Check that there is such a world, and that it supports the experiment; `of_a_team` for a cluster that the lab did not make.
+def refuse_unsupported(experiment: Experiment, world: str, *, of_a_team: bool = False) -> None:
+    """Check that the world exists and supports the experiment. `of_a_team` is True for a run with `--context`.
 
     Raises:
         Refused: it does not.
     """
     if world not in ("kind", "sim"):
         allowed = '"kind" (containers on this machine) or "sim" (the simulator)'
-        raise Refused(f"run {chosen.name}", f"world is {world!r}; allowed: {allowed}", 'world="sim"')
+        raise Refused(f"run {experiment.name}", f"world is {world!r}; allowed: {allowed}", 'world="sim"')
     if of_a_team and world == "sim":
         raise Refused("simulate a run on your cluster", "the simulator has only the lab's own nodes", "remove --context or --world sim")
-    if chosen.workload.pods > PODS_MAX and not of_a_team:
-        why = f"workload.pods is {chosen.workload.pods}; allowed on five nodes: 1 to {PODS_MAX}"
-        raise Refused(f"run {chosen.name}", why, "on a larger cluster: --context NAME; in the simulator: --set agents=N")
-    (_refuse_to_simulate if world == "sim" else _refuse_on_a_teams_cluster if of_a_team else _refuse_on_containers)(chosen)
+    if experiment.workload.pods > PODS_MAX and not of_a_team:
+        why = f"workload.pods is {experiment.workload.pods}; allowed on five nodes: 1 to {PODS_MAX}"
+        raise Refused(f"run {experiment.name}", why, "on a larger cluster: --context NAME; in the simulator: --set agents=N")
+    if world == "sim":
+        _refuse_to_simulate(experiment)
+        return
+    _refuse_on_containers(experiment)
+    if of_a_team:
+        _refuse_on_existing_cluster(experiment)
 
 
-def _refuse_to_simulate(chosen: Experiment) -> None:
+def _refuse_to_simulate(experiment: Experiment) -> None:
     """Check that the simulator supports the settings.
 
     Raises:
         Refused: some need containers.
     """
-    workload = chosen.workload
-    wanted = {
-        "consul": chosen.consul != Consul(),
-        "remedies": bool(chosen.remedies),
-        "components": any(sidecar_cores(component) is None for component in chosen.components),
-        "neighbour.pods": chosen.neighbour.pods > 0,
-        "workload.agents_per_pod": workload.agents_per_pod > 1,
-        "workload.gossip_slowdown": workload.gossip_slowdown > 1,
-        "workload.logging": not workload.logging,
-        "workload.shipper": workload.shipper != DEFAULT_SHIPPER,
-        "vault.storage": chosen.vault.storage != DEFAULT_STORAGE,
-        "shape.runtime": chosen.shape.runtime != DEFAULT_RUNTIME,
-    }
-    if real := [field for field, there in wanted.items() if there]:
-        knows = "the simulator only supports the default Consul, shipper, storage of Vault and container runtime, one agent per pod, one cluster, no remedies, and no components but a CPU limit on the logging sidecars"
-        raise Refused(f"simulate {', '.join(real)}", knows, "run the same command without --world sim")
-    if limit := next((limit for limit in chosen.limits if statistic_of(limit.series)[0] in NOT_SIMULATED), None):
+    unsupported = [setting.path for setting in settings(experiment) if not (setting.traits.simulated or setting.is_default)]
+    if any(sidecar_cores(component) is None for component in experiment.components):
+        unsupported.append("components")
+    if unsupported:
+        why = "the simulator supports only the defaults of these fields, and no components but a CPU limit on the logging sidecars"
+        raise Refused(f"simulate {', '.join(unsupported)}", why, "run the same command without --world sim")
+    if limit := next((limit for limit in experiment.limits if statistic_of(limit.series)[0] in NOT_SIMULATED), None):
         raise Refused(f"simulate the limit {limit.name}", f"the simulator has no {limit.series}", "remove the limit, or --world sim")
-    Scenario(chosen)  # refuses faults without a model
+    Scenario(experiment)  # This refuses faults that the simulator has no model of.
 
 
-def _refuse_on_a_teams_cluster(chosen: Experiment) -> None:
-    """Check that a cluster that the lab did not make supports the experiment.
+def _refuse_on_existing_cluster(experiment: Experiment) -> None:
+    """Check that an existing cluster supports the experiment.
 
     Raises:
         Refused: it needs nodes that the lab may change.
     """
-    _refuse_on_containers(chosen)
-    needs = {
-        **{act.name: act.only_on_kind for act in chosen.actions},
-        "neighbour.pods": "it makes a second cluster" * bool(chosen.neighbour.pods),
-        "consul.encryption": "its keys are kept for this machine's lab" * (chosen.consul.encryption != "off"),
-        "shape.runtime": "it replaces the nodes" * (chosen.shape.runtime != DEFAULT_RUNTIME),
-    }
+    needs: dict[str, str | None] = {action.name: action.only_on_kind for action in experiment.actions}
+    needs |= {setting.path: setting.traits.needs_kind for setting in settings(experiment) if not setting.is_default}
     if reasons := [f"{name}: {why}" for name, why in needs.items() if why]:
-        raise Refused(f"run {chosen.name} on a cluster that the lab did not make", "; ".join(reasons), "run it without --context")
+        raise Refused(f"run {experiment.name} on an existing cluster", "; ".join(reasons), "run it without --context")
 
 
-def _refuse_on_containers(chosen: Experiment) -> None:
+def _refuse_on_containers(experiment: Experiment) -> None:
     """Check that containers support the settings, and that the given components exist.
 
     Raises:
         Refused: `agents` is set, or a folder of `components` has no kustomization.
     """
-    if chosen.agents is not None:
+    if experiment.agents is not None:
         raise Refused(
-            f"run {chosen.agents} agents on containers",
+            f"run {experiment.agents} agents on containers",
             "`agents` only works in the simulator",
             "add --world sim, or use --set workload.pods=50",
         )
-    for component in chosen.components:
-        _kustomization(component)
-
-
-def sidecar_cores(component: str) -> float | None:
-    """The CPU limit that a component sets on the logging sidecars, in cores. None if it changes anything else.
-
-    Raises:
-        Refused: its folder has no kustomization.
-    """
-    file = _kustomization(component)
-    try:
-        patches = [patch.get("patch") or (file.parent / patch["path"]).read_text(encoding="utf-8") for patch in _yaml(file)["patches"]]
-        [limit] = [_yaml(patch) for patch in patches]
-        cpu = limit["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["cpu"]
-        only = set(_yaml(file)) <= {"apiVersion", "kind", "patches"} and limit == _limited(cpu)
-        return (float(cpu[:-1]) / 1000 if str(cpu).endswith("m") else float(cpu)) if only else None
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, YAMLError):
-        return None
-
-
-def _limited(cpu: object) -> dict[str, Any]:
-    container = {"name": "logger", "resources": {"limits": {"cpu": cpu}}}
-    named = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "app", "namespace": "lab"}}
-    return {**named, "spec": {"template": {"spec": {"containers": [container]}}}}
-
-
-def _yaml(source: Path | str) -> Any:
-    return YAML(typ="safe", pure=True).load(source)
-
-
-def _kustomization(component: str) -> Path:
-    folder = in_project(component)
-    if file := next((folder / name for name in KUSTOMIZATIONS if (folder / name).is_file()), None):
-        return file
-    raise Refused(
-        f"use the component {component}",
-        f"there is no {folder.resolve() / KUSTOMIZATIONS[0]}",
-        "choose a folder with one of kind Component, such as manifests/mitigations/sidecar-limit",
-    )
+    for component in experiment.components:
+        find_kustomization(component)

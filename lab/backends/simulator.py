@@ -17,10 +17,10 @@ import numpy as np
 
 from lab.adapters.clock import SystemClock
 from lab.backends import provenance
-from lab.backends.dispatch import COMPILING_TAKES, sidecar_cores
 from lab.backends.gc_control import gc_disabled
 from lab.backends.judging import Judged, judge, judge_and_report
 from lab.backends.parallel import Key, on_all_cores
+from lab.backends.sidecar_limit import sidecar_cores
 from lab.checkers.verdict import Verdict
 from lab.core import paths
 from lab.core.clock import Clock
@@ -36,7 +36,7 @@ from lab.live.console import LabConsole
 from lab.report.sweep.repeats import summary
 from lab.report.sweep.tables import Simulated
 from lab.runner.folder import make_folder, run_folder, write_experiment
-from lab.sim import compiled
+from lab.sim import COMPILING_TAKES, compiled
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import Passed, simulate
 from lab.sim.constants import Rules

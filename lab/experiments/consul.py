@@ -1,10 +1,11 @@
 """The Consul settings of an experiment: version and gossip encryption."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
 from lab.core.strict import Strict
+from lab.experiments.traits import NOT_SIMULATED, Traits
 
 ConsulVersion = Literal["1.2.2", "1.2.2-newgossip", "1.2.3", "1.22.3"]
 """1.2.2 is a version from before Target's upgrade to 1.2.3, 1.22.3 a current one; 1.2.2-newgossip is 1.2.2 with only the gossip libraries
@@ -22,8 +23,10 @@ DEFAULT_VERSION: ConsulVersion = "1.2.2"
 class Consul(Strict):
     """The Consul of servers and agents."""
 
-    version: ConsulVersion = Field(DEFAULT_VERSION, description="version of servers and agents; all but the default are built on first use")
-    encryption: Encryption = Field(
+    version: Annotated[ConsulVersion, NOT_SIMULATED] = Field(
+        DEFAULT_VERSION, description="version of servers and agents; all but the default are built on first use"
+    )
+    encryption: Annotated[Encryption, Traits(simulated=False, needs_kind="its keys are stored for the local lab")] = Field(
         "off",
         description="gossip encryption from the start; without verify, unencrypted gossip is accepted too; same-key-everywhere is the control arm, in which redeployed agents keep the old key",
     )

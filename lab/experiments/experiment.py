@@ -1,9 +1,10 @@
 """The data model of an experiment. It is loaded from YAML, validated before anything starts, and stored with the run."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, Field, ValidationInfo, model_validator
+from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, model_validator
 from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Duration, Seconds
@@ -15,6 +16,7 @@ from lab.experiments.limits import Limit
 from lab.experiments.neighbour import Neighbour, Wanted
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, TO_STDOUT, Shipper
+from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
@@ -38,47 +40,51 @@ Link = Annotated[int, AfterValidator(_existing_link)]
 class Workload(Strict):
     """Pods and user traffic. `requests_per_s` and `flood_lines_per_s` are totals over all pods."""
 
-    pods: int = Field(50, ge=1, le=5000, description="workload pods on all app nodes together; more than 110 only with --context")
-    agents_per_pod: int = Field(
+    pods: Annotated[int, Traits(simulated=True, calibration=True)] = Field(
+        50, ge=1, le=5000, description="workload pods on all app nodes together; more than 110 only with --context"
+    )
+    agents_per_pod: Annotated[int, Traits(simulated=False, calibration=True)] = Field(
         1,
         ge=1,
         le=20,
         description="Consul agents in each pod; with more than one, a dead agent is replaced by one with a new name",
     )
-    gossip_slowdown: float = Field(
+    gossip_slowdown: Annotated[float, Traits(simulated=False, calibration=True)] = Field(
         1,
         ge=1,
         le=20,
         description="multiplies gossip intervals and time-outs, so a small machine can carry a large pool",
     )
-    logging: bool = Field(
+    logging: Annotated[bool, Traits(simulated=False, calibration=True)] = Field(
         default=True,
         description="run Kafka and the logging sidecars; without them the app logs nothing, and links 0 and 1 cannot fire",
     )
-    shipper: Shipper = Field(
+    shipper: Annotated[Shipper, NOT_SIMULATED] = Field(
         DEFAULT_SHIPPER,
         description="program that ships the logs to Kafka: kafka-python (the lab's logging sidecar), rsyslog (as a sidecar), rsyslog-daemonset (one per node, reads stdout), or docker-fluentd (Docker's logging driver sends stdout to a collector on the node; needs shape.runtime dockerd); all but the first are built on first use",
     )
-    watches: int = Field(
+    watches: Annotated[int, SIMULATED] = Field(
         0,
         ge=0,
         le=2000,
         description="open blocking queries for the app's instances from clients outside the cluster; each change of the service wakes all of them",
     )
-    requests_per_s: float = Field(10, gt=0, le=2000, description="steady requests per second, sent without waiting for answers")
-    lines_per_request: int = Field(
+    requests_per_s: Annotated[float, Traits(simulated=True, calibration=True)] = Field(
+        10, gt=0, le=2000, description="steady requests per second, sent without waiting for answers"
+    )
+    lines_per_request: Annotated[int, Traits(simulated=True, calibration=True)] = Field(
         LINES_PER_REQUEST,
         ge=1,
         le=2000,
         description="log lines that the app writes for each request; while Kafka is away, they wait in the pods",
     )
-    flood_lines_per_s: float = Field(
+    flood_lines_per_s: Annotated[float, SIMULATED] = Field(
         0,
         ge=0,
         le=50_000,
         description="log lines per second that the load generator orders in the flood phase, on top of those for requests; 0 for none",
     )
-    through: Literal["pods", "balancer"] = Field(
+    through: Annotated[Literal["pods", "balancer"], SIMULATED] = Field(
         "pods",
         description="how requests reach the pods: pods (a NodePort, any ready pod), or balancer (the pods that Consul reports as healthy)",
     )
@@ -87,28 +93,30 @@ class Workload(Strict):
 class Shape(Strict):
     """CPU caps that let a small machine behave like large hosts; see the fidelity statement."""
 
-    cap_multiple: float = Field(2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its measured steady use")
-    cap_period_s: Duration = Field(
+    cap_multiple: Annotated[float, SIMULATED] = Field(
+        2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its measured steady use"
+    )
+    cap_period_s: Annotated[Duration, SIMULATED] = Field(
         CAP_PERIOD_S,
         ge=CAP_PERIOD_S,
         le=1,
         description="the cap of an app node holds on average over this time; the longer it is, the closer the kernel keeps to pods_weight, and the longer a full node stands still",
     )
-    pods_weight: float = Field(
+    pods_weight: Annotated[float, SIMULATED] = Field(
         96,
         ge=1,
         le=100,
         description="CPU weight of all pods of an app node, as a multiple of that of its system services: 96 as on 96 cores with cgroup v1, 37.5 as on 96 cores with cgroup v2",
     )
-    pinned: bool = Field(
+    pinned: Annotated[bool, SIMULATED] = Field(
         default=False,
         description="run each app node on one core, so that pods_weight counts as on a host whose cores are all busy; otherwise kubelet and runtime also use this machine's idle cores",
     )
-    runtime: Runtime = Field(
+    runtime: Annotated[Runtime, Traits(simulated=False, needs_kind="it replaces the nodes")] = Field(
         DEFAULT_RUNTIME,
         description="container runtime of the app nodes: containerd, or dockerd (one Docker daemon per node, as in the incident; its node image is built on first use, and the cluster is recreated)",
     )
-    core_cap_cores: float = Field(
+    core_cap_cores: Annotated[float, SIMULATED] = Field(
         0.4,
         gt=0,
         le=16,
@@ -119,39 +127,48 @@ class Shape(Strict):
 class Expected(Strict):
     """The expected result of a run."""
 
-    verdict: Literal["held", "deviated"]
-    links: list[Link] = Field(default_factory=list, description="links that must fire, in this order")
-    neighbour: Wanted = Field(
+    verdict: Annotated[Literal["held", "deviated"], SIMULATED]
+    links: Annotated[list[Link], SIMULATED] = Field(default_factory=list, description="links that must fire, in this order")
+    neighbour: Annotated[Wanted, SIMULATED] = Field(
         "unasked",
         description="expected state of the neighbour: calm, poisoned (it stays Ready, and links 5 or 6 fire at its agents), or unasked",
     )
 
 
+@dataclass(frozen=True, slots=True)
+class _Origin:
+    """Where the values of an experiment came from. Experiments with equal values are equal whatever their origin."""
+
+    user_set: frozenset[str] = field(default=frozenset(), compare=False)
+
+
 class Experiment(Strict):
     """One experiment. Phases: steady, outage, flood, recovery."""
 
-    name: str = Field(pattern=NAME, description="small letters, digits and hyphens, at most 41; begins with a letter")
-    title: str
-    hypothesis: str
-    hypothesis_links: list[Link] = Field(
+    name: Annotated[str, SIMULATED] = Field(pattern=NAME, description="small letters, digits and hyphens, at most 41; begins with a letter")
+    title: Annotated[str, SIMULATED]
+    hypothesis: Annotated[str, SIMULATED]
+    hypothesis_links: Annotated[list[Link], SIMULATED] = Field(
         default_factory=list,
         description="links that must not fire by the hypothesis; the verdict depends only on these; empty for all links",
     )
-    seed: int = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
-    steady_s: Duration = Field(45, ge=10, le=3600, description="seconds of steady state measured before the timeline starts")
-    outage_s: Seconds = Field(0, description="length of the outage phase, in which the faults are active")
-    flood_s: Seconds = Field(0, description="length of the flood phase, which starts when the outage ends")
-    recovery_s: Seconds = Field(120, description="length of the recovery phase; at least metastable_after_s")
-    recovery_ends_early: bool = Field(
+    seed: Annotated[int, SIMULATED] = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
+    steady_s: Annotated[Duration, SIMULATED] = Field(
+        45, ge=10, le=3600, description="seconds of steady state measured before the timeline starts"
+    )
+    outage_s: Annotated[Seconds, SIMULATED] = Field(0, description="length of the outage phase, in which the faults are active")
+    flood_s: Annotated[Seconds, SIMULATED] = Field(0, description="length of the flood phase, which starts when the outage ends")
+    recovery_s: Annotated[Seconds, SIMULATED] = Field(120, description="length of the recovery phase; at least metastable_after_s")
+    recovery_ends_early: Annotated[bool, SIMULATED] = Field(
         default=False, description="end the recovery phase once the steady state holds again; saves time, but hides a relapse"
     )
-    metastable_after_s: Seconds = Field(
+    metastable_after_s: Annotated[Seconds, SIMULATED] = Field(
         60,
         description="the run counts as metastable if the steady state is not back this long after Kafka is healthy and the flood is over",
     )
     workload: Workload = Workload()
     shape: Shape = Shape()
-    agents: int | None = Field(
+    agents: Annotated[int | None, SIMULATED] = Field(
         None,
         ge=1,
         le=100_000,
@@ -160,17 +177,18 @@ class Experiment(Strict):
     consul: Consul = Consul()
     vault: Vault = Vault()
     neighbour: Neighbour = Neighbour()
-    faults: list[Annotated[AnyFault, Field(discriminator="fault")]] = Field(default_factory=list)
-    remedies: list[AnyRemedy] = Field(default_factory=list, description="remedies to apply during the run")
-    components: list[str] = Field(
+    faults: Annotated[list[Annotated[AnyFault, Field(discriminator="fault")]], SIMULATED] = Field(default_factory=list)
+    remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(default_factory=list, description="remedies to apply during the run")
+    components: Annotated[list[str], SIMULATED] = Field(
         default_factory=list,
         description="folders with a kustomization.yaml of kind Component, applied to the lab's manifests in this order from the start of the run: your own remedy",
     )
-    limits: list[Limit] = Field(
+    limits: Annotated[list[Limit], SIMULATED] = Field(
         default_factory=list,
         description="limits on what is measured; a broken limit fails the run by its name, whatever the verdict on the chain",
     )
     expected: Expected
+    _origin: _Origin = PrivateAttr(_Origin())
 
     @model_validator(mode="after")
     def _phases_are_long_enough(self) -> "Experiment":
@@ -237,6 +255,21 @@ class Experiment(Strict):
                 if statistic_of(limit.series)[0] in series and not measured:
                     raise ValueError(f"limits.{number}.series ({limit.series}) is not measured in this experiment: it needs {needed}")
         return self
+
+    @property
+    def user_set(self) -> frozenset[str]:
+        """The paths of the values that the user chose, such as `shape.cap_multiple`. The lab may adapt the others to the machine.
+
+        They are the overridden values and, in a user's own file, those that differ from `cascade`. They survive `model_copy`, but are not
+        stored with the run.
+        """
+        return self._origin.user_set
+
+    def with_user_set(self, paths: Iterable[str]) -> "Experiment":
+        """Return a copy in which `user_set` has these paths."""
+        copy = self.model_copy()
+        copy._origin = _Origin(frozenset(paths))
+        return copy
 
     @property
     def actions(self) -> list[Action]:

@@ -1,9 +1,10 @@
 """Loads an experiment by name, by path or from standard input. Errors name the line, the field and the allowed values."""
 
 import difflib
+import functools
 import re
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -15,6 +16,7 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from lab.core.errors import Refused
 from lab.core.paths import given
 from lab.experiments.coerce import typed
+from lab.experiments.dependents import dependents
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain
 from lab.experiments.fields import Location, allowed_at, is_text
@@ -23,7 +25,9 @@ from lab.experiments.yaml_source import PARSER_ERRORS, as_written, decode, parse
 
 FOLDER = Path(__file__).resolve().parent
 EXPERIMENTS = {path.stem: path for path in sorted((FOLDER / "builtin").glob("*.yaml"))}
-"""Every experiment that comes with the lab."""
+"""These experiments come with the lab."""
+ALIASES = {"ordered-flood": "log-burst"}
+"""These former names still work. An experiment keeps the name by which it was loaded, so its folders and stored sweeps still match."""
 
 SCHEMA = FOLDER / "experiment.schema.json"
 """The published schema (`lab.experiments.fields.schema_text`)."""
@@ -60,7 +64,34 @@ def load_experiment(source: str | Written, overrides: Sequence[str] = ()) -> Exp
     """
     written = read(source) if isinstance(source, str) else source
     tree = written.tree()
-    return check(tree, put_all(tree, overrides), written.name)
+    changed = put_all(tree, overrides)
+    experiment = check(tree, changed, written.name)
+    values = dict(_leaves(experiment.model_dump()))
+    user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
+    if not is_builtin(written.name):
+        user_set |= {path for path, value in values.items() if (path, value) not in _cascade_values()}
+    return experiment.with_user_set(".".join(map(str, path)) for path in user_set)
+
+
+def is_builtin(name: str) -> bool:
+    """Return whether this is the name, or a former name, of an experiment that comes with the lab."""
+    return ALIASES.get(name, name) in EXPERIMENTS
+
+
+@functools.cache
+def _cascade_values() -> list[tuple[Location, object]]:
+    return list(_leaves(load_experiment("cascade").model_dump()))
+
+
+def _leaves(value: object, path: Location = ()) -> Iterator[tuple[Location, object]]:
+    """Yield each value of a dumped experiment with its location. A list of plain values counts as one value."""
+    if isinstance(value, list) and value and isinstance(value[0], dict):
+        value = dict(enumerate(value))
+    if isinstance(value, dict):
+        for key, child in value.items():
+            yield from _leaves(child, (*path, key))
+    else:
+        yield path, value
 
 
 def check(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Experiment:
@@ -92,9 +123,10 @@ def read(name_or_path: str) -> Written:
     Raises:
         Refused: there is no such experiment, or it cannot be read.
     """
-    if name_or_path in EXPERIMENTS:
-        path = EXPERIMENTS[name_or_path]
-        return Written(name_or_path, path.read_text(encoding="utf-8"))
+    if is_builtin(name_or_path):
+        name = ALIASES.get(name_or_path, name_or_path)
+        text = EXPERIMENTS[name].read_text(encoding="utf-8")
+        return Written(name_or_path, text.replace(f"\nname: {name}\n", f"\nname: {name_or_path}\n", 1))
     if name_or_path == "-":
         name, what = "from standard input", "read the experiment from standard input"
         return Written(name, decode(sys.stdin.buffer.read(), what))
@@ -138,12 +170,27 @@ def _near(stem: str, names: Iterable[str]) -> str:
 
 
 def put_all(tree: CommentedMap, overrides: Sequence[str]) -> dict[Location, str]:
-    """Apply each `a.b=value` to `tree`; returns the location of each with its text.
+    """Apply each `a.b=value` to `tree`, and return the changed locations, each with the override that changed it.
+
+    Values that depend on a changed one follow it (`lab.experiments.dependents`), unless an override names them too. A value that the
+    overrides have set together with the one it depends on follows later changes again, as when `--vary` comes after `--set`.
 
     Raises:
         Refused: it is not FIELD=VALUE, or there is no such field.
     """
-    return {_put(tree, override): override for override in overrides}
+    changed: dict[Location, str] = {}
+    named: set[Location] = set()
+    before = typed(plain(tree))
+    for override in overrides:
+        keys = _put(tree, override)
+        for (group, index, name), value in dependents(before, typed(plain(tree))).items():
+            if (group, index, name) not in named or keys in named:
+                tree[group][index][name] = f"{value:.12g}"
+                changed[group, index, name] = override
+        named.add(keys)
+        changed[keys] = override
+        before = typed(plain(tree))
+    return changed
 
 
 def location(field: str) -> Location:

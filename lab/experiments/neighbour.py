@@ -3,11 +3,12 @@
 In the incident the agents of all clusters were in one gossip pool, so the trouble of one cluster reached all others.
 """
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
 from lab.core.strict import Strict
+from lab.experiments.traits import SIMULATED, Traits
 
 PREFIX = "neighbour"
 """Prefixes of its pods and gossip members (`neighbour-`), and of its series and events in the history (`neighbour_`)."""
@@ -19,18 +20,21 @@ Found = Literal["calm", "poisoned", "unknown"]
 class Neighbour(Strict):
     """The neighbour of a run: a kind cluster with one control plane and one app node, which exists during the run."""
 
-    pods: int = Field(
+    pods: Annotated[int, Traits(simulated=False, needs_kind="it creates a second cluster")] = Field(
         0,
         ge=0,
         le=30,
         description="workload pods of a second, small cluster, each with the app and a Consul agent, without sidecars; 0 for no second cluster",
     )
-    pool: Literal["shared", "own"] = Field(
+    # The other fields have no effect while `pods` is 0, so every back end accepts them.
+    pool: Annotated[Literal["shared", "own"], SIMULATED] = Field(
         "shared",
         description="gossip pool of its agents: shared (with the first cluster, as in the incident), or own (with its own Consul server; the control arm)",
     )
-    clusters: int = Field(1, ge=1, le=3, description="number of such clusters")
-    cap_cores: float = Field(0.25, gt=0, le=16, description="CPU cap of its app node in cores; enough that it does not starve on its own")
+    clusters: Annotated[int, SIMULATED] = Field(1, ge=1, le=3, description="number of such clusters")
+    cap_cores: Annotated[float, SIMULATED] = Field(
+        0.25, gt=0, le=16, description="CPU cap of its app node in cores; enough that it does not starve on its own"
+    )
 
     @property
     def shares_the_pool(self) -> bool:

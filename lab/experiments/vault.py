@@ -1,11 +1,12 @@
 """The Vault of an experiment: its storage, its instances, and the status of the active one."""
 
 from collections.abc import Mapping
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
 from lab.core.strict import Strict
+from lab.experiments.traits import NOT_SIMULATED
 
 Storage = Literal["consul", "raft"]
 """consul: Vault keeps data and lock in Consul, as for the incident. raft: Vault's own storage, stable since 1.4, and so with a newer
@@ -24,7 +25,7 @@ ACTIVE: Final = 200
 class Vault(Strict):
     """The Vault of the platform."""
 
-    storage: Storage = Field(
+    storage: Annotated[Storage, NOT_SIMULATED] = Field(
         DEFAULT_STORAGE,
         description="storage of Vault's data and lock: consul (Vault 1.1.2, two instances), or raft (its own storage, without Consul; Vault 1.4.3, three instances, built on first use)",
     )

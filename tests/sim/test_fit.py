@@ -59,7 +59,7 @@ def test_the_fit_finds_what_the_runs_were_made_with_and_says_what_they_do_not_sh
 
 
 def test_a_run_is_measured_by_who_waited_and_who_was_lost() -> None:
-    outcome = simulate(load_experiment("ordered-flood"), kept.load(kept.COMMITTED).costs())
+    outcome = simulate(load_experiment("log-burst"), kept.load(kept.COMMITTED).costs())
     waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.measure(History(outcome.events))
     assert 0 < waited_s < since_s
     assert lost_s > losses > 0

@@ -58,7 +58,7 @@ def test_a_cascade_among_41_000_agents_takes_two_hours_in_two_minutes_and_4_gib(
 ) -> None:
     """The whole command: pool, chain, history, verdict and page. User and system seconds of the process."""
     options = [word for name, seconds in TWO_HOURS.items() for word in ("--set", f"{name}={seconds}")]
-    argv = [sys.executable, "-m", "lab.cli", "run", "ordered-flood", "--world", "sim", "--set", "agents=41000"]
+    argv = [sys.executable, "-m", "lab.cli", "run", "log-burst", "--world", "sim", "--set", "agents=41000"]
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     ran = subprocess.run([*argv, *options, "--out", str(tmp_path / "run")], capture_output=True, text=True, timeout=1800, check=False)
     used = resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../experiment.schema.json
 name: flood-only
-title: Log lines are ordered as in ordered-flood, without an outage before
+title: Log lines are ordered as in log-burst, without an outage before
 hypothesis: >-
   A burst of log lines alone, met by a Kafka that never went away, leaves nodes Ready, pods in place and Consul fast.
 seed: 20190115

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../experiment.schema.json
-name: ordered-flood
+name: log-burst
 title: What volume of log lines can the nodes take? It is ordered after a short outage
 hypothesis: >-
   7,000 ordered log lines a second after an outage of 40 s leave nodes Ready, pods in place and Consul fast.

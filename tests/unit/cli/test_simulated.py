@@ -11,8 +11,8 @@ import numpy as np
 import pytest
 
 from lab.api import open_run
-from lab.backends.dispatch import sidecar_cores
 from lab.backends.parallel import as_finished
+from lab.backends.sidecar_limit import sidecar_cores
 from lab.backends.simulator import digest, jobs, make
 from lab.core.series import HELP, NOT_SIMULATED
 from lab.experiments.load import load_experiment

@@ -20,7 +20,7 @@ def test_a_draft_is_its_base_under_a_new_name_with_its_comments_and_obeys_the_sc
     found, known = load_experiment(str(mine)), load_experiment(base)
     assert (found.name, known.name) == ("mine", base)
     assert mine.read_text().startswith(f"{MARK}{SCHEMA}\n")
-    assert EXPERIMENTS[base].read_text().startswith(f"{MARK}{SCHEMA.name}\n")
+    assert EXPERIMENTS[base].read_text().startswith(f"{MARK}../{SCHEMA.name}\n")
     jsonschema.Draft202012Validator(json.loads(SCHEMA.read_text())).validate(YAML(typ="safe").load(mine))
     assert found.model_dump(exclude={"name"}) == known.model_dump(exclude={"name"})
     comments = [line.split("# ", 1)[1] for line in EXPERIMENTS[base].read_text().splitlines()[1:] if "# " in line]
@@ -35,6 +35,6 @@ def test_within_the_checkout_the_schema_is_named_from_where_the_file_is() -> Non
 def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: Path) -> None:
     lines = draft(tmp_path / "mine.yaml", "cascade", ["workload.pods=7", "seed=3", "faults=[]"]).splitlines()
     assert "  pods: 7" in lines
-    assert not re.search("#.*7,000", draft(tmp_path / "mine.yaml", "ordered-flood", ["workload.flood_lines_per_s=14000"]))
+    assert not re.search("#.*7,000", draft(tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]))
     assert lines[lines.index("seed: 3") + 2].endswith("lab run baseline")  # the comment on the next line stays
     assert any(line.startswith("  watches: 700  ") and "# chosen" in line for line in lines)

@@ -5,7 +5,7 @@ import pytest
 from lab.core.errors import Refused
 from lab.experiments.load import EXPERIMENTS, Written, load_experiment
 
-CASCADE = EXPERIMENTS["ordered-flood"].read_text()
+CASCADE = EXPERIMENTS["log-burst"].read_text()
 
 
 def refusal(text: str, *changes: str) -> str:
@@ -18,8 +18,8 @@ def refusal(text: str, *changes: str) -> str:
     ("name", "other", "same"),
     [
         ("baseline", "cascade", {"steady_s", "outage_s", "recovery_s", "shape", "workload"}),
-        ("flapping", "ordered-flood", {"steady_s", "recovery_s", "shape", "workload", "expected"}),
-        ("partition", "ordered-flood", {"steady_s", "recovery_s", "shape", "workload", "expected"}),
+        ("flapping", "log-burst", {"steady_s", "recovery_s", "shape", "workload", "expected"}),
+        ("partition", "log-burst", {"steady_s", "recovery_s", "shape", "workload", "expected"}),
         ("gossip-cure", "gossip-poison", {"consul", "expected"}),
     ],
 )
@@ -77,7 +77,7 @@ def test_a_file_that_is_no_experiment_at_all_is_refused_in_one_sentence(text: st
 
 
 def test_fields_can_be_set_from_the_command_line() -> None:
-    changed = load_experiment("ordered-flood", ["workload.pods=3", "faults.0.heal_at_s=30", "title=Other words", "shape={cap_multiple: 3}"])
+    changed = load_experiment("log-burst", ["workload.pods=3", "faults.0.heal_at_s=30", "title=Other words", "shape={cap_multiple: 3}"])
     assert (changed.workload.pods, changed.faults[0].heal_at_s, changed.title, changed.shape.cap_multiple) == (3, 30, "Other words", 3)
 
 
@@ -91,7 +91,7 @@ def test_fields_can_be_set_from_the_command_line() -> None:
         ("cascade", "workload.logging", "it is not FIELD=VALUE; allowed: true or false"),
         ("cascade", "workload=[", "workload: [ is not YAML; allowed: the fields pods, agents_per_pod"),
         ("cascade", "workload={logging: false}", "faults.0.fault (pause-broker) needs workload.logging"),
-        ("ordered-flood", "faults.0.inject_at_s=45", "heal_at_s (40) must be greater than inject_at_s (45)"),
+        ("log-burst", "faults.0.inject_at_s=45", "heal_at_s (40) must be greater than inject_at_s (45)"),
         ("partition", "faults.2.inject_at_s=50", "must not be before the heal of the partition-broker before it (60)"),
         ("gossip-cure", "remedies.0.heal_at_s=999", "remedies.0.heal_at_s (999) must not be after the end of the recovery phase"),
         ("gossip-cure", "remedies.0.remedy=redeploy-agnts", "remedies.0.remedy is redeploy-agnts; allowed: redeploy-agents"),

@@ -1,0 +1,65 @@
+"""Traits that each field of an experiment declares: whether it is simulated, affects the calibration, or needs kind."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from pydantic import BaseModel
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Traits:
+    """The annotation that every field must have, as in `pods: Annotated[int, Traits(simulated=True, calibration=True)]`.
+
+    Args:
+        simulated: the simulator accepts any value. If False, it accepts only the default.
+        calibration: the steady CPU use of a node depends on the value, so each value has its own calibration. Fields whose values are
+            compared under the same CPU caps, such as the shipper or Consul's version, leave this False.
+        needs_kind: the reason why an existing cluster accepts only the default, or None if it accepts any value.
+    """
+
+    simulated: bool
+    calibration: bool = False
+    needs_kind: str | None = None
+
+
+SIMULATED = Traits(simulated=True)
+NOT_SIMULATED = Traits(simulated=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """A field of an experiment with its value. `path` is written as for `--set`."""
+
+    path: str
+    value: Any
+    is_default: bool
+    traits: Traits
+
+
+def settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
+    """Yield every field of an experiment, or of one of its groups. A list counts as one field.
+
+    Raises:
+        TypeError: a field has no `Traits`.
+    """
+    for name, field in type(model).model_fields.items():
+        value = getattr(model, name)
+        if isinstance(value, BaseModel):
+            yield from settings(value, f"{prefix}{name}.")
+            continue
+        traits = next((item for item in field.metadata if isinstance(item, Traits)), None)
+        if traits is None:
+            raise TypeError(f"the field {prefix}{name} has no Traits annotation")
+        yield Setting(prefix + name, value, value == field.get_default(call_default_factory=True), traits)
+
+
+def calibration_values(model: BaseModel) -> dict[str, Any]:
+    """Return the values that affect the calibration, by their path within `model` (an experiment or its workload)."""
+    return {setting.path: setting.value for setting in settings(model) if setting.traits.calibration}
+
+
+def calibration_key(model: BaseModel) -> str:
+    """Return a text that is equal for experiments that can share a calibration. An experiment and its workload have the same key."""
+    values = {path.removeprefix("workload."): value for path, value in calibration_values(model).items()}
+    return " ".join(f"{path}={value:.12g}" if isinstance(value, float) else f"{path}={value}" for path, value in values.items())

@@ -1,0 +1,78 @@
+"""Overrides move the values that depend on them, and the experiment knows which values the user chose."""
+
+from pathlib import Path
+
+import pytest
+
+from lab.core.errors import Refused
+from lab.experiments.dump import draft, write_new
+from lab.experiments.experiment import Experiment
+from lab.experiments.load import load_experiment
+
+
+@pytest.mark.parametrize(
+    ("name", "overrides", "heals_at_s"),
+    [
+        ("cascade", ["outage_s=150"], [150]),
+        ("cascade", ["outage_s=18"], [18]),
+        ("cascade", ["outage_s=2m", "outage_s=12.8"], [12.8]),
+        ("cascade", ["outage_s=150", "faults.0.heal_at_s=75"], [75]),
+        ("cascade", ["faults.0.heal_at_s=75", "outage_s=150"], [75]),
+        ("cascade", ["outage_s=100", "faults.0.heal_at_s=100", "outage_s=20"], [20]),
+        ("cascade", ["faults=[{fault: flap-broker, heal_at_s: 75}]", "outage_s=150"], [150]),
+        ("cascade", ["outage_s=45", "faults=[{fault: pause-broker}]", "outage_s=150"], [150]),
+        ("cascade", ["flood_s=0", "recovery_s=200"], [75]),
+        ("partition", ["outage_s=120"], [8, 60, 120]),
+        ("shared-runtime", ["outage_s=100"], [100, 100]),
+        ("gossip-cure", ["recovery_s=100"], [35, 145]),
+        ("gossip-cure", ["outage_s=55"], [35, 235]),
+    ],
+)
+def test_an_action_that_ends_with_a_phase_follows_it(name: str, overrides: list[str], heals_at_s: list[float]) -> None:
+    assert [action.heal_at_s for action in load_experiment(name, overrides).actions] == heals_at_s
+
+
+def test_a_limit_that_starts_when_the_outage_ends_follows_it() -> None:
+    (limit,) = load_experiment(
+        "cascade", ["limits=[{name: x, series: consul_read_ms, max: 9, from_s: 75, to_s: 200}]", "outage_s=90"]
+    ).limits
+    assert (limit.from_s, limit.to_s) == (90, 200)
+
+
+@pytest.mark.parametrize("override", ["workload.pods=30", "workload={pods: 30}"])
+def test_pod_churn_follows_the_number_of_pods(override: str) -> None:
+    assert load_experiment("shared-runtime", [override]).faults[1].pods_high == 30
+
+
+@pytest.mark.parametrize("override", ["outage_s=long", "outage_s=[1]", "workload=3", "workload.pods=many", "faults=3", "faults=[3]"])
+def test_an_invalid_value_is_one_error(override: str) -> None:
+    with pytest.raises(Refused) as caught:
+        load_experiment("shared-runtime", [override])
+    assert len(caught.value.cause.splitlines()) == 1
+
+
+def test_a_new_file_has_the_moved_values_and_only_its_differences_count_as_set(tmp_path: Path) -> None:
+    mine = tmp_path / "mine.yaml"
+    write_new(mine, draft(mine, "cascade", ["outage_s=150"]))
+    experiment = load_experiment(str(mine), ["shape.pinned=true"])
+    assert experiment.faults[0].heal_at_s == 150
+    assert experiment.user_set == {"name", "outage_s", "faults.0.heal_at_s", "shape.pinned"}
+
+
+def test_only_overrides_of_a_builtin_count_as_set() -> None:
+    assert load_experiment("gossip-cure").user_set == load_experiment("ordered-flood").user_set == set()
+    assert load_experiment("cascade", ["shape.cap_multiple=1.25"]).user_set == {"shape.cap_multiple"}
+    assert {"shape.pinned", "shape.cap_period_s"} <= load_experiment("cascade", ["shape={pinned: true}"]).user_set
+
+
+def test_the_set_paths_survive_a_copy_but_are_not_stored() -> None:
+    experiment = load_experiment("cascade", ["workload.pods=30"])
+    stored = Experiment.model_validate_json(experiment.model_dump_json())
+    assert experiment.model_copy(update={"seed": 1}).user_set == {"workload.pods"}
+    assert stored.user_set == set()
+    assert stored == experiment
+
+
+def test_ordered_flood_is_log_burst_under_its_former_name(tmp_path: Path) -> None:
+    assert load_experiment("ordered-flood") == load_experiment("log-burst", ["name=ordered-flood"])
+    assert draft(tmp_path / "mine.yaml", "ordered-flood", []) == draft(tmp_path / "mine.yaml", "log-burst", [])

@@ -1,0 +1,45 @@
+"""Every field declares its traits, and the back ends and the calibration follow them."""
+
+import pytest
+
+from lab.backends.dispatch import refuse_unsupported
+from lab.core.errors import Refused
+from lab.experiments.experiment import Workload
+from lab.experiments.fields import fields
+from lab.experiments.load import load_experiment
+from lab.experiments.traits import calibration_key, settings
+
+
+def test_every_field_declares_its_traits() -> None:
+    assert [setting.path for setting in settings(load_experiment("cascade"))] == [field.path for field in fields()]
+
+
+def test_a_field_without_traits_is_an_error() -> None:
+    class Extended(Workload):
+        line_bytes: int = 100
+
+    with pytest.raises(TypeError, match="line_bytes has no Traits"):
+        calibration_key(Extended())
+
+
+@pytest.mark.parametrize(
+    ("change", "shared"),
+    [
+        *((f"workload.{name}=3", False) for name in ("pods", "agents_per_pod", "gossip_slowdown", "requests_per_s", "lines_per_request")),
+        ("workload.logging=false", False),
+        ("workload.gossip_slowdown=1.0", True),
+        ("workload.shipper=rsyslog", True),
+        ("consul.version=1.2.3", True),
+        ("shape.cap_multiple=2", True),
+    ],
+)
+def test_only_the_steady_load_changes_the_calibration_key(change: str, shared: bool) -> None:
+    changed = load_experiment("baseline", [change])
+    assert (calibration_key(changed) == calibration_key(load_experiment("baseline"))) == shared
+    assert calibration_key(changed) == calibration_key(changed.workload)
+
+
+@pytest.mark.parametrize("change", ["consul.version=1.2.3", "workload.shipper=rsyslog", "vault.storage=raft", "neighbour.pods=2"])
+def test_the_simulator_refuses_fields_that_it_does_not_model(change: str) -> None:
+    with pytest.raises(Refused, match=f"simulate {change.partition('=')[0]}"):
+        refuse_unsupported(load_experiment("cascade", [change]), "sim")
