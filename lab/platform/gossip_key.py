@@ -1,4 +1,4 @@
-"""Encryption keys for gossip: created once per lab, stored in files that only their owner can read, and never shown.
+"""Creates gossip encryption keys once per lab, in files that only their owner can read.
 
 A key is a `SecretStr`, which prints as asterisks.
 """
@@ -15,31 +15,31 @@ from lab.core.files import write_whole
 
 FOLDER = paths.STATE / "secrets"
 KEY_BYTES = 16
-"""AES-128, like `consul keygen` of 1.2.2; every version accepts it."""
+"""This is AES-128, as from `consul keygen` 1.2.2. Every version accepts it."""
 
 
 def gossip_key(number: int) -> SecretStr:
-    """The lab's key with this number, in base64; created on first use.
+    """Return the lab's key with this number in base64, and create it on first use.
 
     Raises:
         Refused: it cannot be stored, or the file does not have a key.
     """
-    place = FOLDER / f"gossip-{number}.key"
+    file = FOLDER / f"gossip-{number}.key"
     try:
-        if not place.exists():
+        if not file.exists():
             FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
-            write_whole(place, base64.b64encode(secrets.token_bytes(KEY_BYTES)), mode=0o600)
-        text = place.read_text(encoding="ascii")
-        whole = len(base64.b64decode(text, validate=True)) == KEY_BYTES
+            write_whole(file, base64.b64encode(secrets.token_bytes(KEY_BYTES)), mode=0o600)
+        text = file.read_text(encoding="ascii")
+        valid = len(base64.b64decode(text, validate=True)) == KEY_BYTES
     except (OSError, ValueError) as error:
-        raise Refused(f"use the gossip key {place}", type(error).__name__, f"rm {place}") from None  # do not show the file's content
-    if not whole:
-        raise Refused(f"use the gossip key {place}", f"it does not have {KEY_BYTES} bytes", f"rm {place}")
+        raise Refused(f"use the gossip key {file}", type(error).__name__, f"rm {file}") from None  # do not show the file's content
+    if not valid:
+        raise Refused(f"use the gossip key {file}", f"it does not have {KEY_BYTES} bytes", f"rm {file}")
     return SecretStr(text)
 
 
 def gossip_file(key: SecretStr | None, *, verify: bool) -> SecretStr:
-    """The gossip configuration of servers and agents.
+    """Return the gossip configuration file of servers and agents.
 
     Args:
         key: None for unencrypted gossip.

@@ -1,4 +1,4 @@
-"""What runs on a neighbour: a small cluster without faults beside the lab's cluster.
+"""Deploys the pods of a neighbour, a small second cluster that gets no faults.
 
 In the incident the agents of all clusters were in one gossip pool, so its agents can join the pool of the first cluster. It belongs to a
 single run: if that run is killed, the next `lab run`, `up`, `heal` or `down` removes it.
@@ -20,55 +20,55 @@ from lab.platform.cluster import APPLY_ALLOWED_S, PlatformCluster
 from lab.platform.overlays import env_patch, spec_patch
 from lab.platform.settle import until
 
-FIRST_SERVERS, OWN_SERVERS = 3, 1
-"""Consul servers of the first cluster (manifests/core/consul.yaml), and of a pool of its own (manifests/neighbour/own-pool)."""
-OWN_SERVER = 20
-"""Place of the server's address in the range of service addresses, as that of the first cluster's first server."""
+MAIN_SERVERS, OWN_SERVERS = 3, 1
+"""The main cluster has three Consul servers (manifests/core/consul.yaml), and a separate pool has one (manifests/neighbour/own-pool)."""
+SERVER_ADDRESS_INDEX = 20
+"""The server's address has this index in the service range, like the first server of the main cluster."""
 POOLS = {"shared": "the shared pool", "own": "their own pool"}
 READY_ALLOWED_S = 240.0
-"""Chosen: its app node unpacks its images while the first cluster is busy."""
+"""The neighbour's app node unpacks its images while the main cluster is busy."""
 
 
 def apply(cluster: PlatformCluster, wanted: Neighbour, consul: str, services: str) -> None:
-    """Apply its objects, with the wanted number of pods and the wanted pool; `services` is the range of its service addresses.
+    """Apply the neighbour's manifests. `services` is the range of its service addresses.
 
     Raises:
         LabError: kubectl failed; the message has its output.
     """
-    place = paths.STATE / cluster.name
-    place.mkdir(parents=True, exist_ok=True)
-    text = json.dumps(kustomization(wanted, consul, services, paths.project() / "manifests", place), indent=1)
-    (place / "kustomization.yaml").write_text(text, encoding="utf-8")  # JSON is YAML
+    folder = paths.STATE / cluster.name
+    folder.mkdir(parents=True, exist_ok=True)
+    text = json.dumps(kustomization(wanted, consul, services, paths.project() / "manifests", folder), indent=1)
+    (folder / "kustomization.yaml").write_text(text, encoding="utf-8")  # JSON is YAML
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(cluster.kubeconfig)]
     # Nothing there uses DNS, so save the CPU.
     shell.run([*kubectl, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0"], timeout_s=APPLY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(place)], timeout_s=APPLY_ALLOWED_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(folder)], timeout_s=APPLY_ALLOWED_S)
 
 
-def kustomization(wanted: Neighbour, consul: str, services: str, manifests: Path, place: Path) -> dict[str, Any]:
-    """The kustomization for its objects.
+def kustomization(wanted: Neighbour, consul: str, services: str, manifests: Path, folder: Path) -> dict[str, Any]:
+    """Return the kustomization of the neighbour's manifests.
 
     Args:
         wanted: number of pods, and their pool.
         consul: version of its agents.
         services: range of its service addresses.
         manifests: folder of the lab's manifests.
-        place: where it will be written; kustomize allows only relative paths.
+        folder: where it will be written; kustomize allows only relative paths.
     """
-    base = Path(os.path.relpath(manifests.resolve() / "neighbour", place.resolve()))
+    base = Path(os.path.relpath(manifests.resolve() / "neighbour", folder.resolve()))
     return {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",
         "resources": [str(base)],
         "components": [str(base / "own-pool")] if wanted.pool == "own" else [],
-        "patches": _own_address(str(IPv4Network(services)[OWN_SERVER])) if wanted.pool == "own" else [],
+        "patches": _own_address(str(IPv4Network(services)[SERVER_ADDRESS_INDEX])) if wanted.pool == "own" else [],
         "images": [{"name": "cascade-lab/consul", "newTag": consul}],
         "replicas": [{"name": "neighbour-app", "count": wanted.pods}],
     }
 
 
 def _own_address(address: str) -> list[dict[str, Any]]:
-    """Give the server of a pool of its own a fixed address, and its agents that address to join."""
+    """Return patches that give the separate pool's server a fixed address, and make the agents join it."""
     server = spec_patch("v1", "Service", "neighbour-consul", {"clusterIP": address})
     return [server, env_patch("Deployment", "neighbour-app", "consul", {"JOIN": f"{address}:8301"})]
 
@@ -88,11 +88,11 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
     """
     members = wanted.pods * wanted.clusters if wanted.pool == "shared" else wanted.pods + OWN_SERVERS
 
-    def look() -> str:
+    def check() -> str:
         seen = _alive(own)
         near, there = sum(map(is_neighbour, seen)), sum(map(is_neighbour, _alive(first)))
         others = len(seen) - near
-        together = there == members and others >= FIRST_SERVERS
+        together = there == members and others >= MAIN_SERVERS
         apart = there == others == 0
         if near != members or not (together if wanted.pool == "shared" else apart):
             return (
@@ -100,7 +100,7 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
             )
         return "" if own.leader() else "its agents know no leader"
 
-    until(progress, clock, f"{members} agents of the neighbour in {POOLS[wanted.pool]}", look, READY_ALLOWED_S)
+    until(progress, clock, f"{members} agents of the neighbour in {POOLS[wanted.pool]}", check, READY_ALLOWED_S)
 
 
 def _alive(pool: Consul) -> set[str]:

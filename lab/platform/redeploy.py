@@ -1,4 +1,4 @@
-"""The fix of the incident: replace every agent by one with a new gossip key while the old ones are still running.
+"""Applies the fix of the incident: every agent is replaced by one with a new gossip key while the old ones are still running.
 
 All servers get the key first and restart in place, so that Consul keeps its data. Then Kubernetes replaces the workload's pods, a share at
 a time. An old agent cannot talk to the servers any more, and within seconds they remove it and its services from the catalog. Without
@@ -19,22 +19,23 @@ from lab.platform import overlays
 from lab.platform.gossip_key import gossip_file, gossip_key
 
 MARK = "cascade-lab/redeployed"
-"""Annotation of the replaced pods, and of the servers that must read their files again."""
+"""This annotation marks the replaced pods, and the servers that must read their files again."""
 APP = f"{DEPLOYMENTS}/app"
 SERVER = "consul"
-"""Program of the Consul servers; no agent runs on their node."""
+"""This process name identifies the Consul servers, because no agent runs on their node."""
 FILE_ALLOWED_S = 30.0
-"""Chosen: a kubelet updates a pod's files within 2 s after a change to the pod, otherwise once a minute."""
-NUDGE_EVERY_S = 5.0
-"""How often the pods are annotated again: a kubelet that gets the pod's change before the Secret's writes the old file. Chosen: longer than
-one update takes."""
-LOOK_EVERY_S = 0.3
+"""A kubelet updates a pod's files within 2 s of a change to the pod, and otherwise once a minute."""
+ANNOTATE_EVERY_S = 5.0
+"""The pods are annotated repeatedly, because a kubelet that sees the pod's change before the Secret's writes the old file. The interval
+is longer than one update takes.
+"""
+POLL_S = 0.3
 
 Key = Literal["new", "unchanged"]
 
 
 class RollingRedeployment:
-    """See `lab.core.cluster.Redeployment`.
+    """Replaces the pods with a rolling update. Implements `lab.core.cluster.Redeployment`.
 
     Args:
         cluster: whose agents are replaced.
@@ -52,9 +53,9 @@ class RollingRedeployment:
             deployment = kube.get(APP)
             if _annotations(deployment["spec"]["template"]).get(MARK) == mark:
                 return
-            encryption = _remember(kube, mark)
+            encryption = _mark_changed(kube, mark)
             if key == "new":
-                self._hand_out(kube, encryption, mark, verify=verify and encryption != "on-without-verify")
+                self._distribute_key(kube, encryption, mark, verify=verify and encryption != "on-without-verify")
             if not cluster.nodes.signal([cluster.core], SERVER, signal.SIGTERM):
                 raise LabError("restart the Consul servers", "no server process found", "lab status")
             rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": f"{round(share * 100)}%", "maxSurge": 0}}
@@ -62,27 +63,27 @@ class RollingRedeployment:
             kube.merge(APP, {"spec": {"paused": False, "strategy": rolling, "template": marked}})
 
     def is_under_way(self) -> bool:
-        """Is Kubernetes still replacing pods?"""
+        """Return whether Kubernetes is still replacing pods."""
         with contextlib.closing(self._open_kube()) as kube:
             return under_way(kube.get(APP))
 
     def stop(self) -> None:
-        """Stop it; replaced pods stay. Idempotent."""
+        """Pause the rollout. Replaced pods stay. Idempotent."""
         with contextlib.closing(self._open_kube()) as kube:
             if under_way(kube.get(APP)):
                 kube.merge(APP, {"spec": {"paused": True}})
 
     def replaced(self) -> int:
-        """Number of pods replaced so far.
+        """Return the number of pods replaced so far.
 
-        Counts the pods, because the deployment's status lags by seconds on a busy cluster.
+        The pods are counted, because the deployment's status lags by seconds on a busy cluster.
         """
         with contextlib.closing(self._open_kube()) as kube:
             mark = _annotations(kube.get(APP)["spec"]["template"]).get(MARK)
             pods = kube.pods(labelled("app")) if mark else []
         return sum(_annotations(pod).get(MARK) == mark and "deletionTimestamp" not in pod["metadata"] for pod in pods)
 
-    def _hand_out(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
+    def _distribute_key(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
         """Put the key into the Secret, and wait until the servers' files have it."""
         text = gossip_file(gossip_key(1 if encryption == "same-key-everywhere" else 2), verify=verify)
         kube.fill_secret(overlays.SECRET, {overlays.SECRET_FILE: text})
@@ -92,21 +93,21 @@ class RollingRedeployment:
             f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.SECRET}/{overlays.SECRET_FILE}"
             for pod in servers
         ]
-        began_s, nudges = self._cluster.clock.now_s(), 0
-        while (new := self._holding(files, wanted)) < len(files):
+        began_s, attempts = self._cluster.clock.now_s(), 0
+        while (new := self._count_updated(files, wanted)) < len(files):
             waited_s = self._cluster.clock.now_s() - began_s
             if waited_s >= FILE_ALLOWED_S:
                 raise Aborted(
                     "give the Consul servers their new key", f"{new} of {len(files)} have it after {FILE_ALLOWED_S:g} s", "lab status"
                 )
-            if waited_s >= nudges * NUDGE_EVERY_S:
-                nudges += 1
+            if waited_s >= attempts * ANNOTATE_EVERY_S:
+                attempts += 1
                 for pod in servers:
-                    kube.merge(f"{PODS}/{pod['metadata']['name']}", {"metadata": {"annotations": {MARK: f"{mark}.{nudges}"}}})
-            self._cluster.clock.sleep(LOOK_EVERY_S)
+                    kube.merge(f"{PODS}/{pod['metadata']['name']}", {"metadata": {"annotations": {MARK: f"{mark}.{attempts}"}}})
+            self._cluster.clock.sleep(POLL_S)
 
-    def _holding(self, files: Sequence[str], digest: str) -> int:
-        """How many of these files in the core node have this SHA-256; 0 while it is too busy to answer."""
+    def _count_updated(self, files: Sequence[str], digest: str) -> int:
+        """Count the files in the core node that have this SHA-256. The count is 0 while the node is too busy to answer."""
         try:
             seen = self._cluster.nodes.run(self._cluster.core, ["sha256sum", *files]).output
         except Unavailable:
@@ -114,12 +115,12 @@ class RollingRedeployment:
         return sum(line.startswith(digest) for line in seen.splitlines())
 
 
-def _remember(kube: Kube, mark: str) -> str:
-    """Mark the cluster as changed, so that the next run applies its arm again; returns the arm's encryption."""
-    words = overlays.applied(kube)
-    arm: dict[str, Any] = json.loads(words) if words else {}
-    overlays.note(kube, json.dumps({**arm, "redeployed": mark}))
-    return str(arm.get("encryption", "off"))
+def _mark_changed(kube: Kube, mark: str) -> str:
+    """Mark the cluster as changed, so that the next run applies its overlay again, and return the overlay's encryption."""
+    annotation = overlays.applied(kube)
+    overlay: dict[str, Any] = json.loads(annotation) if annotation else {}
+    overlays.note(kube, json.dumps({**overlay, "redeployed": mark}))
+    return str(overlay.get("encryption", "off"))
 
 
 def settle(kube: Kube) -> None:
@@ -129,7 +130,7 @@ def settle(kube: Kube) -> None:
 
 
 def under_way(deployment: Object) -> bool:
-    """Is a redeployment neither complete nor stopped?"""
+    """Return whether a redeployment is neither complete nor paused."""
     spec, status = deployment["spec"], deployment.get("status", {})
     if MARK not in _annotations(spec["template"]) or spec.get("paused"):
         return False
@@ -142,5 +143,5 @@ def _observed(deployment: Object) -> bool:
     return int(deployment.get("status", {}).get("observedGeneration", 0)) >= int(deployment["metadata"]["generation"])
 
 
-def _annotations(thing: Object) -> dict[str, str]:
-    return dict(thing.get("metadata", {}).get("annotations") or {})
+def _annotations(item: Object) -> dict[str, str]:
+    return dict(item.get("metadata", {}).get("annotations") or {})

@@ -23,30 +23,32 @@ from lab.platform.redeploy import settle
 from lab.platform.settle import until
 
 SETTLE_ALLOWED_S = 480.0
-"""Chosen: 50 pods on new nodes take up to 160 s on 2 cores."""
+"""Starting 50 pods on new nodes takes up to 160 s on 2 cores."""
 DELETE_TRIES = 3
-"""Chosen: on a busy host, deleting 35 pods takes longer than the time limit of one request."""
+"""On a busy host, deleting 35 pods takes longer than the time-out of one request."""
 AGENTS_AT_ONCE = 25
-"""Number of agents that start at the same time, for pods with several agents. A joining agent needs a hundred times the CPU of an idle one;
-with larger steps, healthy agents are marked as failed."""
+"""Pods with several agents start in steps of this many agents. A joining agent needs a hundred times the CPU of an idle one, so larger
+steps get healthy agents marked as failed.
+"""
 IDLE_SHARE, IDLE_WINDOW_S = 1 / 3, 2.0
-"""Share of the host's CPU that must be idle before more agents start and before a run. Chosen: a calm pool leaves half of 2 cores idle, an
-overloaded one nothing."""
-REST_ALLOWED_S = 75.0
-"""Chosen: a pod's ten agents start within 15 s, and are members and idle within 27 s; an overloaded pool does not recover."""
+"""This share of the host's CPU must be idle before more agents start and before a run. A settled pool leaves half of 2 cores idle, and
+an overloaded one leaves nothing.
+"""
+IDLE_POOL_ALLOWED_S = 75.0
+"""A pod's ten agents start within 15 s and are idle members within 27 s. An overloaded pool does not recover."""
 CORE_ALLOWED_S = 120.0
-"""Chosen: Kafka, Consul and Vault restart within 10 s, on a busy host within 30 s."""
+"""Kafka, Consul and Vault restart within 10 s, or within 30 s on a busy host."""
 BALANCED_ALLOWED_S = 240.0
-"""Chosen: the balancer has all pods within 28 s. If it asks a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
+"""The balancer has all pods within 28 s. If it queries a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
 SERVERS = 3
 GONE = ("failed", "left")
 CORE_PODS = {"vault": INSTANCES[DEFAULT_STORAGE], "balancer": 1, "consul": SERVERS, "kafka": 1}
-"""Number of pods of each service that restarts before a run, in the order of their deletion. Vault goes before Consul, so that no old
-instance takes the new lock."""
+"""These services restart before a run, with this many pods, in this order. Vault is deleted before Consul, so that no old instance takes
+the new lock.
+"""
 CORE_KINDS = {"vault": "statefulsets", "balancer": "deployments", "consul": "statefulsets", "kafka": "statefulsets"}
-"""The API kind of each."""
 COLLECTOR = "collector"
-"""Label of the log collectors (manifests/factors/rsyslog-daemonset), which restart too, so that their counters begin at 0."""
+"""This label marks the nodes' log collectors. They restart too, so that their counters begin at 0."""
 COLLECTORS = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR}"
 
 
@@ -58,87 +60,88 @@ class PlatformNotReady(TimedOut):
     """The restarted Kafka, Consul, Vault or balancer does not become ready; restarting again is faster than waiting."""
 
 
-def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Overlay) -> None:
-    """Restart Kafka, Consul and Vault and bring up `pods` workload pods as the arm says, without CPU caps.
+def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
+    """Restart Kafka, Consul and Vault with the overlay, and start `pods` workload pods without CPU caps.
 
     Raises:
         PlatformNotReady: the services must restart again, and the cluster be recreated if it is damaged.
         Aborted: the time is up; the message has the last state.
     """
-    change = not overlays.is_applied(kube, arm)
+    change = not overlays.is_applied(kube, overlay)
     pristine = cluster.pristine_pods()
     if change or pristine is None or pristine > pods:  # removing pods would leave departed members in the pool
-        _sweep(cluster, kube, progress, arm, change=change)
+        _restart_all(cluster, kube, progress, overlay, change=change)
     try:
-        _fill(cluster, kube, progress, pods, arm)
+        _start_pods(cluster, kube, progress, pods, overlay)
     except StaleGossipMembers:  # a busy host evicted pods before the run
-        _sweep(cluster, kube, progress, arm, change=False)
-        _fill(cluster, kube, progress, pods, arm)
+        _restart_all(cluster, kube, progress, overlay, change=False)
+        _start_pods(cluster, kube, progress, pods, overlay)
 
 
 def clear(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
     """Remove all workload pods and wait until they are gone. Idempotent."""
     discard(cluster, kube)
-    until(progress, cluster.clock, "the old pods to end", lambda: _left(kube.pods(labelled("app"))), SETTLE_ALLOWED_S)
+    until(progress, cluster.clock, "the old pods to end", lambda: _remaining(kube.pods(labelled("app"))), SETTLE_ALLOWED_S)
 
 
 def discard(cluster: PlatformCluster, kube: Kube) -> None:
     """Delete all workload pods without waiting."""
-    cluster.mark_dirty()  # `_fill` starts from no pods
+    cluster.mark_dirty()  # `_start_pods` starts from no pods
     kube.scale("app", 0)
     _delete(kube, "app")
 
 
-def _fill(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Overlay) -> None:
+def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
     until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_ALLOWED_S)
-    there = cluster.pristine_pods() or 0
+    existing = cluster.pristine_pods() or 0
     cluster.mark_dirty()
     # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
-    for some in [*_steps(there, pods, arm.agents_per_pod), pods] if arm.agents_per_pod > 1 else ():
-        kube.scale("app", some)
-        until(progress, cluster.clock, f"{some} of {pods} workload pods", partial(_missing_pods, kube, some), SETTLE_ALLOWED_S)
-        _await_rest(cluster, kube, progress, some * arm.agents_per_pod)
+    for count in [*_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
+        kube.scale("app", count)
+        until(progress, cluster.clock, f"{count} of {pods} workload pods", partial(_missing_pods, kube, count), SETTLE_ALLOWED_S)
+        _await_idle_pool(cluster, kube, progress, count * overlay.agents_per_pod)
     kube.scale("app", pods)
-    await_steady(cluster, kube, progress, pods, arm)
-    if arm.agents_per_pod > 1:
-        _await_rest(cluster, kube, progress, pods * arm.agents_per_pod)
-    _soon(cluster, progress, f"{pods} pods behind the load balancer", lambda: _unbalanced(cluster, pods), BALANCED_ALLOWED_S)
+    await_steady(cluster, kube, progress, pods, overlay)
+    if overlay.agents_per_pod > 1:
+        _await_idle_pool(cluster, kube, progress, pods * overlay.agents_per_pod)
+    _await_service(cluster, progress, f"{pods} pods behind the load balancer", lambda: _missing_backends(cluster, pods), BALANCED_ALLOWED_S)
 
 
-def _await_rest(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
+def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
     """Wait until this many agents are members and the host has idle CPU: measurements of an overloaded pool would be worthless.
 
     Raises:
         Aborted: the pool stays busy; its pods are deleted, to free the CPU.
     """
 
-    def look() -> str:
+    def check() -> str:
         if missing := _missing_agents(cluster, agents):
             return missing
         idle = cluster.idle_share(IDLE_WINDOW_S)
         return "" if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
 
     try:
-        until(progress, cluster.clock, f"{agents} agents to settle", look, REST_ALLOWED_S)
+        until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_ALLOWED_S)
     except Aborted as error:
         with contextlib.suppress(LabError):  # the API server may not answer now; the error below matters more
             discard(cluster, kube)
         raise Aborted(
             f"bring up {agents} agents on this machine",
-            f"{REST_ALLOWED_S:.0f} s after their pods were ready: {error.cause}",
-            "stop other work on this machine, or use fewer agents: --set workload.agents_per_pod=N, or slower gossip: --set workload.gossip_slowdown=N; if `top` shows much steal time (st), wait: the hypervisor is busy",
+            f"{IDLE_POOL_ALLOWED_S:.0f} s after their pods were ready: {error.cause}",
+            "stop other work on this machine, or use fewer agents: --set workload.agents_per_pod=N, or slower gossip: "
+            "--set workload.gossip_slowdown=N; if `top` shows much steal time (st), wait: the hypervisor is busy",
         ) from error
 
 
-def _steps(there: int, pods: int, agents_per_pod: int) -> Sequence[int]:
-    """The intermediate numbers of pods on the way from `there` to `pods`, without both."""
+def _steps(existing: int, pods: int, agents_per_pod: int) -> Sequence[int]:
+    """Return the intermediate numbers of pods between `existing` and `pods`, excluding both."""
     more = max(1, AGENTS_AT_ONCE // agents_per_pod)
-    return range(there + more, pods, more)
+    return range(existing + more, pods, more)
 
 
-def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, arm: Overlay) -> None:
-    """Wait for Kafka (if the arm has it), a Consul leader, an unsealed Vault, `pods` running pods, one pool of exactly their agents and the
-    servers, and the load balancer.
+def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
+    """Wait for Kafka, a Consul leader, an unsealed Vault, `pods` running pods, the load balancer, and one gossip pool that has exactly
+    the pods' agents and the servers.
 
     Vault is unsealed as soon as Consul has a leader, while the pods start.
 
@@ -146,33 +149,31 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         StaleGossipMembers: the pool remembers other members.
         Aborted: the time is up.
     """
-    if arm.logging:
+    if overlay.logging:
         until(progress, cluster.clock, "Kafka", lambda: "" if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
     until(progress, cluster.clock, "a Consul leader", lambda: "" if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S)
-    cluster.open_vault(progress, arm.vault)
+    cluster.open_vault(progress, overlay.vault)
     until(progress, cluster.clock, f"{pods} workload pods", lambda: _missing_pods(kube, pods), SETTLE_ALLOWED_S)
-    remembered: list[str] = []
+    stale: list[str] = []
 
-    def look() -> str:
-        missing, remembered[:] = _strangers(cluster, kube, arm.agents_per_pod)
-        return "" if remembered else missing
+    def check() -> str:
+        missing, stale[:] = _membership_differences(cluster, kube, overlay.agents_per_pod)
+        return "" if stale else missing
 
-    title = f"one pool of {pods * arm.agents_per_pod + SERVERS} members"
-    until(progress, cluster.clock, title, look, SETTLE_ALLOWED_S)
-    if remembered:
-        raise StaleGossipMembers(
-            f"form {title}", f"it remembers {', '.join(remembered)}", "run again; if that fails too: lab down && lab up"
-        )
-    until(progress, cluster.clock, "the load balancer", lambda: _unbalanced(cluster, 0), SETTLE_ALLOWED_S)
+    title = f"one pool of {pods * overlay.agents_per_pod + SERVERS} members"
+    until(progress, cluster.clock, title, check, SETTLE_ALLOWED_S)
+    if stale:
+        raise StaleGossipMembers(f"form {title}", f"it remembers {', '.join(stale)}", "run again; if that fails too: lab down && lab up")
+    until(progress, cluster.clock, "the load balancer", lambda: _missing_backends(cluster, 0), SETTLE_ALLOWED_S)
 
 
 def unready_nodes(kube: Kube) -> str:
-    """Names of the nodes that are not Ready, or ""."""
+    """Return the names of the nodes that are not Ready, separated by commas."""
     return ", ".join(node["metadata"]["name"] for node in kube.nodes() if not is_ready(node))
 
 
-def _strangers(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tuple[str, list[str]]:
-    """How the pool differs from the agents of the running pods and the servers, or "", and its members that no longer exist.
+def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tuple[str, list[str]]:
+    """Describe how the pool differs from the expected members, and list its members that no longer exist.
 
     In a pod with several agents, an agent that died during the start counts as gone once its replacement is a member; until then there may
     be too many members. An agent marked as failed without a replacement may still be alive.
@@ -185,8 +186,8 @@ def _strangers(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tup
     newest: dict[tuple[str, int], int] = {}
     for who in map(member, members):
         newest[who.pod, who.slot] = max(who.life, newest.get((who.pod, who.slot), 0))
-    followed = {name for name in members if (who := member(name)).life < newest[who.pod, who.slot]}
-    foreign = {name for name, state in members.items() if pod_of(name) not in wanted or (state != "alive" and name in followed)}
+    replaced = {name for name in members if (who := member(name)).life < newest[who.pod, who.slot]}
+    foreign = {name for name, state in members.items() if pod_of(name) not in wanted or (state != "alive" and name in replaced)}
     surplus = sum(max(0, alive[pod] - agents) for pod, agents in wanted.items())
     if not absent and not foreign and not surplus:
         return "", []
@@ -194,66 +195,68 @@ def _strangers(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tup
     return text, sorted(name for name in foreign if members[name] in GONE)
 
 
-def _sweep(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Overlay, *, change: bool) -> None:
-    """Replace all pods; with `change`, apply the arm first."""
+def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay, *, change: bool) -> None:
+    """Replace all pods. With `change`, apply the overlay first."""
     clear(cluster, kube, progress)
     cluster.forget_tallies()
-    wanted = _core(cluster, arm)
+    wanted = _core_services(cluster, overlay)
     old = {uid_of(pod) for name in wanted for pod in kube.pods(labelled(name))}
     if change:
-        _change(cluster, kube, progress, arm)
+        _apply_overlay(cluster, kube, progress, overlay)
     else:
         for name in wanted:
             _delete(kube, name)
-    _soon(cluster, progress, "Kafka, Consul, Vault and the balancer to restart", lambda: _core_missing(kube, old, wanted), CORE_ALLOWED_S)
+    _await_service(
+        cluster, progress, "Kafka, Consul, Vault and the balancer to restart", lambda: _core_missing(kube, old, wanted), CORE_ALLOWED_S
+    )
 
 
-def _soon(cluster: PlatformCluster, progress: Progress, title: str, look: Callable[[], str], allowed_s: float) -> None:
+def _await_service(cluster: PlatformCluster, progress: Progress, title: str, check: Callable[[], str], allowed_s: float) -> None:
     """Wait for something that healthy services provide quickly.
 
     Raises:
         PlatformNotReady: the time is up.
     """
     try:
-        until(progress, cluster.clock, title, look, allowed_s)
+        until(progress, cluster.clock, title, check, allowed_s)
     except Aborted as error:
         raise PlatformNotReady(*error.args) from error
 
 
-def _core(cluster: PlatformCluster, arm: Overlay) -> dict[str, int]:
-    """Number of pods of each service that restarts before a run of this arm, in the order of their deletion."""
-    core = {**CORE_PODS, "vault": INSTANCES[arm.vault]}
-    if not arm.logging:
+def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]:
+    """Return the number of pods of each service that restarts before a run, in the order of deletion."""
+    core = {**CORE_PODS, "vault": INSTANCES[overlay.vault]}
+    if not overlay.logging:
         del core["kafka"]
-    return {COLLECTOR: len(cluster.app_nodes), **core} if arm.collects else core
+    return {COLLECTOR: len(cluster.app_nodes), **core} if overlay.collects else core
 
 
 @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
 def _delete(kube: Kube, name: str) -> None:
-    """Delete a pod, with retries for a busy API server."""
+    """Delete the pods of a service, with retries for a busy API server."""
     kube.delete_pods(labelled(name))
 
 
-def _change(cluster: PlatformCluster, kube: Kube, progress: Progress, arm: Overlay) -> None:
-    """Apply another arm to the cluster.
+def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay) -> None:
+    """Apply another overlay to the cluster.
 
     All pods are deleted first, and their controllers must have noticed it. Otherwise a stateful set would replace them one by one, or
     create some from the old template.
     """
 
     def left() -> str:
-        pods = _left([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(labelled(name))])
+        pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(labelled(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_counting())
 
-    overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its arm again
-    kube.delete(COLLECTORS)  # applying an arm does not delete objects
+    overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
+    kube.delete(COLLECTORS)  # applying an overlay does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
         _delete(kube, name)
     until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
-    with progress.step(f"Applying the arm {arm.annotation or 'with the default manifests'}"):
+    with progress.step(f"Applying the overlay {overlay.annotation or 'with the default manifests'}"):
         settle(kube)
-        overlays.apply(arm, kube, cluster.apply)
+        overlays.apply(overlay, kube, cluster.apply)
 
 
 def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
@@ -266,7 +269,7 @@ def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
 
 
 def held_up(pods: Sequence[Object]) -> str:
-    """Kubernetes' reasons why containers of these pods are not running, such as CrashLoopBackOff."""
+    """Return the reasons why containers of these pods are waiting, such as CrashLoopBackOff, in brackets."""
     states = [container["state"] for pod in pods for container in pod["status"].get("containerStatuses", [])]
     reasons = {state["waiting"].get("reason", "waiting") for state in states if "waiting" in state}
     return f" ({', '.join(sorted(reasons))})" if reasons else ""
@@ -283,28 +286,28 @@ def _missing_agents(cluster: PlatformCluster, agents: int) -> str:
     return "" if alive >= agents else f"{alive} of {agents} are members"
 
 
-def _unbalanced(cluster: PlatformCluster, pods: int) -> str:
-    """How many pods the balancer lacks, or "". Consul's health check passes within 10 s after a pod's start, and the balancer follows 1 to
-    3 s later.
+def _missing_backends(cluster: PlatformCluster, pods: int) -> str:
+    """Describe how many pods the balancer lacks. Consul's health check passes within 10 s of a pod's start, and the balancer follows 1
+    to 3 s later.
     """
     live = sum(cluster.balancer().backends().values())
     return "" if live >= pods else f"{live} of {pods} backends are healthy"
 
 
-def _left(pods: Sequence[Object]) -> str:
+def _remaining(pods: Sequence[Object]) -> str:
     return f"{len(pods)} left" if pods else ""
 
 
 def uid_of(pod: Object) -> str:
-    """The pod's unique id."""
+    """Return the pod's uid."""
     return str(pod["metadata"]["uid"])
 
 
 def pod_ready(pod: Object) -> bool:
-    """Is the pod Ready and not being deleted?"""
+    """Return whether the pod is Ready and not being deleted."""
     return "deletionTimestamp" not in pod["metadata"] and is_ready(pod)
 
 
 def is_ready(item: Object) -> bool:
-    """Does the pod or node have the condition Ready?"""
+    """Return whether the pod or node has the condition Ready."""
     return any((entry["type"], entry["status"]) == ("Ready", "True") for entry in item.get("status", {}).get("conditions", []))

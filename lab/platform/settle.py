@@ -7,17 +7,17 @@ from lab.core.errors import LabError, Refused, TimedOut
 from lab.core.progress import Progress
 
 POLL_S = 0.5
-"""Chosen: time between two checks; each costs the API server one cheap read."""
+"""Each check costs the API server one cheap read, so two a second are harmless."""
 
 
-def until(progress: Progress, clock: Clock, title: str, look: Callable[[], str], allowed_s: float, poll_s: float = POLL_S) -> None:
+def until(progress: Progress, clock: Clock, title: str, check: Callable[[], str], allowed_s: float, poll_s: float = POLL_S) -> None:
     """Wait until nothing is missing.
 
     Args:
         progress: shows what is missing.
         clock: for the time between two checks.
         title: what to wait for, such as "25 workload pods".
-        look: returns what is still missing, or "". An `Unavailable` service counts as missing; `Refused` is raised at once.
+        check: returns what is still missing, or "". An `Unavailable` service counts as missing; `Refused` is raised at once.
         allowed_s: time limit in seconds.
         poll_s: time between two checks in seconds.
 
@@ -25,18 +25,18 @@ def until(progress: Progress, clock: Clock, title: str, look: Callable[[], str],
         TimedOut: the time is up; the message has the last state.
     """
     with progress.step(f"Waiting for {title}", allowed_s) as step:
-        give_up_s = clock.now_s() + allowed_s
-        while missing := _ask(look):
+        deadline_s = clock.now_s() + allowed_s
+        while missing := _missing(check):
             step.say(missing)
-            if clock.now_s() >= give_up_s:
+            if clock.now_s() >= deadline_s:
                 raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, "lab status; to start over: lab down && lab up")
             clock.sleep(poll_s)
         step.say("")
 
 
-def _ask(look: Callable[[], str]) -> str:
+def _missing(check: Callable[[], str]) -> str:
     try:
-        return look()
+        return check()
     except Refused:
         raise
     except LabError as error:

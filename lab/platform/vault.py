@@ -1,6 +1,6 @@
 """Operates Vault: initialises it once per storage, unseals every instance, and creates a role for deploys.
 
-Called by `lab up` and before each run, never during one: a Vault that seals itself stays sealed, as in the incident. The keys are in one
+This happens in `lab up` and before each run, never during one: a Vault that seals itself stays sealed, as in the incident. The keys are in one
 file of mode 0600, which `lab down` removes.
 """
 
@@ -16,35 +16,35 @@ from lab.experiments.vault import ACTIVE, INSTANCES, Storage
 from lab.platform.settle import until
 
 ALLOWED_S = 300.0
-"""Chosen: after a restart, a new instance waits 15 to 45 s for the lock of the old one."""
-PATIENCE_S = 30.0
-"""Chosen: time limit for one request. An initialisation cannot be repeated if its answer is lost."""
+"""After a restart, a new instance waits 15 to 45 s for the lock of the old one."""
+REQUEST_TIMEOUT_S = 30.0
+"""The time-out is long because an initialisation cannot be repeated if its answer is lost."""
 
 
 def instances(storage: Storage) -> list[Vault]:
     """Clients of all instances for this storage, with time-outs for operator requests."""
-    return [Vault(number, timeout_s=PATIENCE_S) for number in range(INSTANCES[storage])]
+    return [Vault(number, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCES[storage])]
 
 
-def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], kept: Path) -> None:
+def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file: Path) -> None:
     """Initialise and unseal Vault, wait until one instance is active, and create the deployer's role. Idempotent.
 
     Args:
         progress: shows what is missing.
         clock: for the time between two checks.
         vaults: the instances.
-        kept: file with the keys.
+        keys_file: file with the keys.
 
     Raises:
         Refused: Vault has keys that are not in the file.
         Aborted: the time is up; the message has the last state.
     """
-    until(progress, clock, "Vault", lambda: _missing(vaults, kept), ALLOWED_S)
+    until(progress, clock, "Vault", lambda: _advance(vaults, keys_file), ALLOWED_S)
 
 
-def _missing(vaults: Sequence[Vault], place: Path) -> str:
-    """Do the next step; returns what is still missing, or ""."""
-    keys = _keys(vaults, place)
+def _advance(vaults: Sequence[Vault], keys_file: Path) -> str:
+    """Take the next step, and return what is still missing."""
+    keys = _keys(vaults, keys_file)
     sealed: list[str] = []
     active: Vault | None = None
     for vault in vaults:
@@ -59,20 +59,20 @@ def _missing(vaults: Sequence[Vault], place: Path) -> str:
     if active is None:
         return "no active instance yet"
     if keys.deployer is None:
-        keys.model_copy(update={"deployer": active.make_deployer(keys.root_token)}).keep(place)
+        keys.model_copy(update={"deployer": active.make_deployer(keys.root_token)}).keep(keys_file)
     return ""
 
 
-def _keys(vaults: Sequence[Vault], place: Path) -> VaultKeys:
-    """The keys of this Vault. Initialises a new Vault, which overwrites the keys of an earlier one.
+def _keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:
+    """Return the keys of this Vault. A new Vault is initialised, which overwrites the keys of an earlier one.
 
-    Asks all instances: one that lost its own storage is not initialised, but must join the others instead of becoming a new Vault.
+    All instances are asked: one that lost its own storage is not initialised, but must join the others instead of becoming a new Vault.
     """
     if not any(vault.initialized() for vault in vaults):
-        made = vaults[0].init()
-        made.keep(place)
-        return made
-    keys = VaultKeys.recall(place)
+        keys = vaults[0].init()
+        keys.keep(keys_file)
+        return keys
+    keys = VaultKeys.recall(keys_file)
     if keys is None:
-        raise Refused("unseal Vault", f"it is initialised, but its keys are not in {place}", "lab down && lab up")
+        raise Refused("unseal Vault", f"it is initialised, but its keys are not in {keys_file}", "lab down && lab up")
     return keys

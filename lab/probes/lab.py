@@ -1,4 +1,4 @@
-"""Measure the lab's own CPU use, as it shares the cores with what it measures."""
+"""Measures the lab's own CPU use, because the lab shares the cores with what it measures."""
 
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -10,21 +10,19 @@ from lab.core.protocols import Reading
 from lab.probes.ask import FIRST_READING, reason
 
 Family = Callable[[], Mapping[int, tuple[str, float]]]
-"""Returns the lab's current processes: pid to command line and CPU seconds used, without those of its children."""
+"""This function returns the lab's processes: it maps each pid to the command line and the CPU seconds used, excluding children."""
 LOAD = re.compile(r"\bloadtests/\w+[.]py\b")
-"""In the command lines of Locust, which plays the users, and of the watchers, which play other clients of Consul."""
+"""This matches the command lines of Locust and of the program that keeps blocking queries open."""
 ENGINE = re.compile(r"\S*\b(dockerd|containerd|docker-proxy)\s")
-"""Programs of a container engine, which are this process's children if it has started one."""
+"""This matches the programs of a container engine, which are children of the lab if it started the engine."""
 
 
 @dataclass(slots=True)
 class LabCpu:
-    """Cores used by the runner, its children and the node agent, and separately by the load (`LOAD`).
+    """Measures the cores used by the runner, its children and the node agent, and separately by the load generators.
 
-    Args:
-        family: runner, watchdog, all their children, and the node agent.
-        interval_s: chosen: CPU time has steps of 10 ms, so over 10 s the error is 0.1 % of a core; a look at the load's many threads takes some 20 ms.
-        timeout_s: only reads files.
+    CPU time has steps of 10 ms, so over an interval of 10 s the error is 0.1 % of a core. Reading the load's many threads takes about 20
+    ms.
     """
 
     family: Family
@@ -33,10 +31,12 @@ class LabCpu:
     timeout_s: float = 2.0
     name: str = "lab_cpu"
     _last: tuple[float, Mapping[int, float]] | None = field(default=None)
-    """Time of the last reading, and the CPU seconds of every process seen so far, so that one missed once does not count from zero again."""
+    """This holds the time of the last reading and the CPU seconds of every process seen so far, so that one missed once does not restart
+    at zero.
+    """
 
     def sample(self) -> Sequence[Reading]:
-        """`lab_cpu_cores`, `locust_cpu_cores`."""
+        """Return `lab_cpu_cores` and `locust_cpu_cores`."""
         try:
             family = self.family()
         except Unavailable as error:
@@ -58,6 +58,6 @@ def _unknown(why: str) -> list[Reading]:
 
 
 def _cores(last: tuple[float, Mapping[int, float]], now: tuple[float, Mapping[int, float]], pids: Collection[int]) -> float:
-    """Cores used between two readings. A process that started in between counts from zero; one that ended is not counted."""
+    """Return the cores used between two readings. A new process counts from zero, and one that ended is not counted."""
     used_s = sum(max(0.0, now[1][pid] - last[1].get(pid, 0.0)) for pid in pids if pid in now[1])
     return round(used_s / (now[0] - last[0]), 4)

@@ -6,13 +6,13 @@ from collections import deque
 from lab.history.history import Event
 
 WINDOW_S = 10.0
-"""Chosen: how long the steady state must hold; covers five samples of each node's lease."""
+"""The steady state must hold this long, which covers five samples of each node's lease."""
 
 WAIT_S = 45.0
-"""Chosen: extra time for the load to settle if there is no steady state at the end of its phase; after that the run stops."""
+"""The load gets this much extra time to settle after the steady phase. Then the run stops."""
 
-_KEPT = 600
-_ANSWERS = ("consul_read_ms", "servers")
+_READINGS_MAX = 600
+_CONSUL_READS = ("consul_read_ms", "servers")
 
 
 class Gate:
@@ -22,8 +22,8 @@ class Gate:
         self._wanted = {("nodes_not_ready", "cluster"): 0, ("pods_running", "lab"): pods}
         self._window_s = window_s
         self._lock = threading.Lock()
-        keys = (*self._wanted, _ANSWERS)
-        self._readings: dict[tuple[str, str], deque[tuple[float, float | None]]] = {key: deque(maxlen=_KEPT) for key in keys}
+        keys = (*self._wanted, _CONSUL_READS)
+        self._readings: dict[tuple[str, str], deque[tuple[float, float | None]]] = {key: deque(maxlen=_READINGS_MAX) for key in keys}
 
     def see(self, event: Event) -> None:
         """Note a sample."""
@@ -44,4 +44,4 @@ class Gate:
                 wrong.append(f"{series}[{target}] was not measured")
             elif off := [value for value in values if value != wanted]:
                 wrong.append(f"{series}[{target}] was {off[-1]:g}, must be {wanted:g}")
-        return wrong if recent(_ANSWERS) else [*wrong, "the Consul servers did not answer a read"]
+        return wrong if recent(_CONSUL_READS) else [*wrong, "the Consul servers did not answer a read"]

@@ -15,7 +15,7 @@ PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", 
 
 
 def of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
-    """Version of each program by name, for a run of `experiment` with this container runtime."""
+    """Return the version of each program in a run of `experiment` with this container runtime."""
     consul = experiment.consul.version
     return {
         "python": platform.python_version(),

@@ -1,6 +1,6 @@
-"""A process that removes the cluster of a pytest session after the session has ended for any reason.
+"""Removes the cluster of a pytest session after the session has ended for any reason.
 
-It reads its standard input, which the kernel closes when the session ends.
+This process reads its standard input, which the kernel closes when the session ends.
 """
 
 import signal
@@ -17,8 +17,8 @@ from lab.live.console import terminal
 
 LEAVE_ENGINE = "--leave-engine"
 HEAL_ALLOWED_S = 120.0
-"""Time to wait for the watchdog. Chosen: it heals within seconds, and without nodes there is nothing to heal."""
-LOOK_EVERY_S = 1.0
+"""The watchdog heals within seconds, and without nodes there is nothing left to heal."""
+POLL_S = 1.0
 
 
 def remove(clock: Clock, *, engine_too: bool) -> None:
@@ -34,7 +34,7 @@ def remove(clock: Clock, *, engine_too: bool) -> None:
     """
     until_s = clock.now_s() + HEAL_ALLOWED_S
     while Ledger(paths.LEDGER).open_entries() and clock.now_s() < until_s:
-        clock.sleep(LOOK_EVERY_S)
+        clock.sleep(POLL_S)
     take_lab_down(terminal(), engine_too=engine_too)
 
 
@@ -42,7 +42,7 @@ def main() -> int:
     """Wait, remove the cluster, and return 0 if it is gone."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
-    command_log.begin(["remover", *sys.argv[1:]])
+    command_log.begin(["reaper", *sys.argv[1:]])
     sys.stdin.buffer.read()
     code = 0
     try:
