@@ -18,7 +18,7 @@ from lab.report.run.sentence import also, what_happened
 
 
 class Judged(NamedTuple):
-    """A stored run with its verdict."""
+    """A judged run is a stored run together with its verdict."""
 
     folder: Path
     history: History
@@ -58,13 +58,13 @@ def judge_and_report(folder: Path) -> Judged:
 
 
 def print_summary(run: Judged, console: LabConsole) -> None:
-    """Print its `summary`."""
+    """Print the summary of a run on the terminal."""
     for line in summary(run):
         console.line(line)
 
 
 def summary(run: Judged) -> Iterator[str]:
-    """What a person sees of a run on the terminal: the result with all links, and where to read more."""
+    """Yield the terminal's summary of a run: the result with all links, and where to read more."""
     yield from lines(run.history, run.verdict)
     page = run.folder / "report.html"
     yield f"report: {page}" if page.is_file() else f"report: lab report {quote(str(run.folder))}"
@@ -72,7 +72,7 @@ def summary(run: Judged) -> Iterator[str]:
 
 
 def lines(history: History, verdict: Verdict) -> Iterator[str]:
-    """The lines of the summary."""
+    """Yield the result of a run, without the pointers to other commands."""
     yield what_happened(history, verdict)
     yield from also(verdict)
     yield from chain(verdict)
@@ -87,7 +87,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
 
 
 def chain(verdict: Verdict) -> Iterator[str]:
-    """One line for each link."""
+    """Yield one line for each link."""
     for link in verdict.links:
         when = f"fired at {link.fired_at_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
         yield f"  link {link.link:<3}{link.title:<34}{when}"

@@ -12,8 +12,9 @@ from lab.core.errors import LabError
 
 
 def git() -> dict[str, object]:
-    """The commit, and whether the checkout has changes. For an installed package, the installer's record, which is empty unless it was
-    installed from git.
+    """Return the commit, and whether the checkout has changes.
+
+    An installed package has a commit only if it was installed from git.
     """
     if paths.INSTALLED.is_dir():
         noted = json.loads(distribution("cascade-lab").read_text("direct_url.json") or "{}").get("vcs_info")
@@ -28,7 +29,7 @@ def git() -> dict[str, object]:
 
 @cache
 def code() -> str:
-    """Digest of the code that determines a simulated history: the lab's sources and the versions of NumPy and Numba."""
+    """Return a digest of all that determines a simulated history: the lab's sources and the versions of NumPy and Numba."""
     digest = hashlib.sha256(f"numpy {version('numpy')} numba {version('numba')}".encode())
     root = Path(__file__).parents[1]
     for source in sorted(root.rglob("*.py")):

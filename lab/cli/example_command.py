@@ -1,4 +1,4 @@
-"""`lab example`: a recorded run of the cascade, to read before running one."""
+"""Defines `lab example`, which unpacks a recorded run of the cascade."""
 
 from pathlib import Path
 from shlex import quote
@@ -12,7 +12,7 @@ from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
 
 RECORDED = Path(__file__).parents[1] / "example"
-"""Output of `lab run cascade`, without the files that are made from its history."""
+"""This folder has the output of `lab run cascade`, without the files that are made from the history."""
 EXAMPLE = Path("runs/example")
 
 

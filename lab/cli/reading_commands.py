@@ -1,4 +1,4 @@
-"""`lab why`, `diff`, `export` and `serve`: commands that only read stored runs."""
+"""Defines `lab why`, `diff`, `export` and `serve`, which only read runs."""
 
 import os
 from datetime import UTC, datetime
@@ -21,16 +21,16 @@ from lab.report.diff.sides import side
 from lab.report.exports.stored import Stored
 from lab.report.exports.table import FORMATS, Format
 from lab.report.folder import read
-from lab.report.run import why as provenance
+from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
 from lab.report.serve.routes import Site
-from lab.report.serve.run_index import RunIndex, shown
+from lab.report.serve.run_index import RunIndex, display_name
 
 RUNS = Path("runs")
 PORT = 8321
-"""Chosen: an unassigned port that the lab's cluster does not use."""
+"""This port is unassigned, and the lab's cluster does not use it."""
 NICENESS = 10
-"""Low priority. Chosen: pages must not delay probes, nodes and load."""
+"""The server runs at a low priority, so that it does not delay probes, nodes and load."""
 RUN = "runs/20260101T120000Z-cascade"
 EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, pod or member; default: all links that fired"
 
@@ -44,15 +44,15 @@ def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVE
     history, verdict = read(run)
     say = terminal().line
     if event is not None:
-        answers = [provenance.why(history, verdict, event)]
+        answers = [causes.why(history, verdict, event)]
     else:
-        answers = [provenance.of_link(history, verdict, result.link) for result in verdict.links if result.status == "fired"]
+        answers = [causes.of_link(history, verdict, result.link) for result in verdict.links if result.status == "fired"]
     if is_simulated(history):
         say("simulated: figures from a model")
     for answer in answers:
-        for text in provenance.lines(answer):
+        for text in causes.lines(answer):
             say(text)
-    say(provenance.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
+    say(causes.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
 
 
 @command(
@@ -69,7 +69,7 @@ def diff(
 
     Prints a table, and writes a page with both runs in the same charts, aligned at the time when Kafka returned.
     """
-    sides = [side(letter, shown(run.resolve().name), *read(run)) for letter, run in zip("AB", (first, second), strict=True)]
+    sides = [side(letter, display_name(run.resolve().name), *read(run)) for letter, run in zip("AB", (first, second), strict=True)]
     target = page or second / f"diff-{first.resolve().name}.html"
     write_output(target, comparison.render(*sides))
     for text in comparison.lines(*sides):
@@ -91,7 +91,7 @@ def export(
     history, verdict = read(run)
     path = run / HISTORY_FILE
     made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
-    files = FORMATS[form](Stored(shown(run.resolve().name), history, verdict, made))
+    files = FORMATS[form](Stored(display_name(run.resolve().name), history, verdict, made))
     folder = out or run / form
     for name, content in files.items():
         write_output(folder / name, content)

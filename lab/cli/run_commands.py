@@ -1,4 +1,4 @@
-"""`lab run`, `judge` and `report`."""
+"""Defines `lab run`, `lab judge` and `lab report`."""
 
 import json
 import shlex
@@ -30,7 +30,7 @@ RunFolder = Annotated[
     ),
 ]
 NOT_EXPECTED, UNKNOWN = 1, 3
-"""Exit codes."""
+"""These are exit codes."""
 Arms = Annotated[
     list[str] | None,
     typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),

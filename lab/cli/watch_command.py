@@ -1,4 +1,4 @@
-"""`lab watch`: the live view of an active or a stored run."""
+"""Defines `lab watch`, the terminal view of an active or a stored run."""
 
 import os
 from pathlib import Path
@@ -15,11 +15,11 @@ from lab.core.stored import find_stored, folders_with
 from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
-from lab.report.serve.run_index import opening_of
+from lab.report.serve.run_index import read_header
 from lab.runner.lock import running
 
 NICENESS = 10
-"""Low priority. Chosen: the view must not delay probes, nodes and load."""
+"""The view runs at a low priority, so that it does not delay probes, nodes and load."""
 
 
 @command(
@@ -46,35 +46,35 @@ def watch(
     and stopped at any time. In a pipe it prints plain lines.
     Keys: p pauses the view (not the run), ? explains the symbols, q quits. In the terminal of `lab run`, a aborts the run.
     """
-    folder = run or _newest()
+    folder = run or _default_run()
     console = terminal()
     if at is not None:
-        watching.still(folder, console.rich, at)
+        watching.print_state(folder, console.rich, at)
         return
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     try:
         if speed is not None:
-            said = watching.replay(folder, console.rich, SystemClock(), speed)
+            message = watching.replay(folder, console.rich, SystemClock(), speed)
         else:
-            said = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in _active())
+            message = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in _active())
     except KeyboardInterrupt:
-        said = f"no longer watching {folder}"
-    console.line(said)
+        message = f"no longer watching {folder}"
+    console.line(message)
 
 
 def _active() -> list[Path]:
-    """The folders of the active runs, on this machine's cluster and on others."""
+    """Return the folders of the active runs, on this machine's cluster and on others."""
     return list(filter(None, map(running, (paths.LOCK, *paths.contexts().glob(f"*/{paths.LOCK.name}")))))
 
 
-def _newest() -> Path:
-    """The active run, otherwise the latest in this folder."""
+def _default_run() -> Path:
+    """Return the active run, otherwise the latest in this folder."""
     now = next(iter(_active()), None)
     if now is not None and find_stored(now / HISTORY_FILE):
         return now
     for folder in reversed(list(folders_with(HISTORY_FILE, completion.RUNS))):
         try:
-            opening_of(folder)
+            read_header(folder)
         except Refused as error:
             terminal().line(f"{folder} is left out: {error.cause}")
         else:

@@ -1,1 +1,1 @@
-"""The history of a run: its events, written, read again, and followed to their causes."""
+"""Writes and reads the events of a run, and follows them to their causes."""

@@ -19,7 +19,7 @@ class Causes:
     """Remembers the newest event of each object. Not thread-safe; the recorder holds a lock."""
 
     def __init__(self) -> None:
-        self._stimulus: int | None = None
+        self._last_action: int | None = None
         self._phase: int | None = None
         self._node: dict[str, tuple[int, bool]] = {}
         self._pod: dict[str, tuple[int, str, bool]] = {}
@@ -27,8 +27,8 @@ class Causes:
         self._ended: deque[int] = deque(maxlen=1000)
 
     def of(self, kind: str, fields: Mapping[str, Any]) -> int | None:
-        """The `seq` of the event that most likely caused the one about to be written."""
-        newest = self._phase if self._stimulus is None else self._stimulus
+        """Return the `seq` of the event that most likely caused the one about to be written."""
+        newest = self._phase if self._last_action is None else self._last_action
         match kind:
             case "node":
                 return self._of_node(fields, newest)
@@ -49,9 +49,9 @@ class Causes:
             self._phase = seq
         elif kind == "phase":
             self._phase = seq
-            self._stimulus = None if fields.get("phase") == "steady" else self._stimulus
+            self._last_action = None if fields.get("phase") == "steady" else self._last_action
         elif kind in _DONE_BY_THE_RUN:
-            self._stimulus = seq
+            self._last_action = seq
         elif kind == "node":
             self._node[fields["node"]] = (seq, fields["ready"] == "True")
         elif kind == "pod":
@@ -71,32 +71,32 @@ class Causes:
         if change == "created" and before is None:
             return self._ended.popleft() if self._ended else newest
         if change in _ENDED:
-            return before if change == "deleted" and before is not None else self._trouble_of(fields.get("node"), newest)
+            return before if change == "deleted" and before is not None else self._node_problem(fields.get("node"), newest)
         return newest if before is None else before
 
     def _of_member(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
         pod = self._pod.get(pod_of(fields["member"]))
         if fields["state"] == "alive" or pod is None:
             return pod[0] if pod else self._member.get(fields["member"], newest)
-        return self._of_living_pod(pod, newest)
+        return self._of_existing_pod(pod, newest)
 
     def _of_object(self, name: str, newest: int | None) -> int | None:
         name = name.rpartition("/")[2]
         if name in self._pod:
-            return self._of_living_pod(self._pod[name], newest)
+            return self._of_existing_pod(self._pod[name], newest)
         if name not in self._node:
             return newest
         seq, ready = self._node[name]
         return max(seq, newest) if ready and newest is not None else seq
 
-    def _of_living_pod(self, pod: tuple[int, str, bool], newest: int | None) -> int:
-        """The latest of: the pod's own event, the trouble of its node, and, if both are healthy, the latest step of the run."""
+    def _of_existing_pod(self, pod: tuple[int, str, bool], newest: int | None) -> int:
+        """Return the latest of the pod's own event, its node's problem and, if both are healthy, the run's latest step."""
         seq, node, ended = pod
-        trouble = self._trouble_of(node, None)
+        trouble = self._node_problem(node, None)
         if trouble is not None:
             return max(seq, trouble)
         return seq if ended or newest is None else max(seq, newest)
 
-    def _trouble_of(self, node: str | None, otherwise: int | None) -> int | None:
+    def _node_problem(self, node: str | None, otherwise: int | None) -> int | None:
         seq, ready = self._node.get(node or "", (None, True))
         return otherwise if ready else seq

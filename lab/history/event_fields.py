@@ -5,11 +5,11 @@ from math import isfinite
 from typing import Any
 
 CLOCK_S_MAX = 1e6
-"""Largest time on the run clock, in seconds. Chosen: 11 days; a larger number is a date or an error."""
+"""The run clock ends at 11 days. A larger number is a date or an error."""
 COUNT_MAX = 10**18
-"""Chosen: more bytes than a disk has."""
+"""No count exceeds this, which is more bytes than a disk has."""
 
-TEXTS: Mapping[str, tuple[str, ...]] = {
+TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "phase": ("phase", "state"),
     "step": ("step",),
     "fault": ("fault", "target", "change"),
@@ -21,21 +21,21 @@ TEXTS: Mapping[str, tuple[str, ...]] = {
     "locust": ("change",),
     "end": ("status",),
 }
-"""Required text fields."""
+"""Each kind of event requires these text fields."""
 COUNTS: Mapping[str, tuple[str, ...]] = {
     "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
-"""Optional fields that must be numbers of at least 0."""
+"""These optional fields must be numbers of at least 0."""
 
 
-def complaint(kind: object, at_s: object, fields: dict[str, Any]) -> str:
-    """Describe the error in an event; "" if it is valid. A sample's value that is not a finite number becomes a missing value."""
+def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str | None:
+    """Describe what is wrong with an event, or return None. A sample's value that is not finite becomes a missing value."""
     if not (type(at_s) is float or type(at_s) is int) or not 0 <= at_s <= CLOCK_S_MAX:
         return f"at_s must be a number from 0 to {CLOCK_S_MAX:,.0f}"
     if type(kind) is not str:
         return "kind must be text"
-    for name in TEXTS.get(kind, ()):
+    for name in TEXT_FIELDS.get(kind, ()):
         if type(fields.get(name)) is not str:
             return f"{kind} events need {name}, as text"
     if kind == "sample":
@@ -48,7 +48,7 @@ def complaint(kind: object, at_s: object, fields: dict[str, Any]) -> str:
     for name in COUNTS.get(kind, ()):
         if (value := fields.get(name)) is not None and not (_is_number(value) and value >= 0):
             return f"{name} must be a number of at least 0"
-    return _nested(kind, fields)
+    return _nested_error(kind, fields)
 
 
 def _is_number(value: object) -> bool:
@@ -62,7 +62,7 @@ def _is_request(row: object) -> bool:
     return False
 
 
-def _nested(kind: str, fields: Mapping[str, Any]) -> str:
+def _nested_error(kind: str, fields: Mapping[str, Any]) -> str | None:
     """Check the nested settings that the lab uses."""
     settings = (fields.get("settings") or {}) if kind == "phase" else {}
     caps = settings.get("caps", {"app_cap_cores": 0}) if isinstance(settings, dict) else None
@@ -73,4 +73,4 @@ def _nested(kind: str, fields: Mapping[str, Any]) -> str:
         return "the experiment of a run must be an object whose times are numbers"
     if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
-    return ""
+    return None

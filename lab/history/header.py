@@ -1,4 +1,4 @@
-"""The parts of a history's first event that checkers and reports use."""
+"""Validates the parts of a history's first event that checkers and reports use."""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -11,11 +11,11 @@ from lab.experiments.experiment import NAME, Expected, Experiment, Shape, Worklo
 from lab.experiments.limits import Limit
 
 FORMAT = 1
-"""Format of the histories that this lab writes and reads, as in their first event. Histories without one have format 1."""
+"""The lab writes and reads this format. A history whose first event names no format has format 1."""
 
 
 class _Lenient(BaseModel):
-    """Fills in defaults for settings that older runs do not have, and keeps unknown ones."""
+    """Fills in defaults for missing settings, and keeps unknown ones."""
 
     model_config = ConfigDict(extra="allow", frozen=True, allow_inf_nan=False)
 
@@ -62,7 +62,7 @@ def _is_date(text: str) -> str:
     return text
 
 
-class _Opening(_Lenient):
+class _Header(_Lenient):
     experiment: _Experiment
     settings: dict[str, Any] | None = None
     versions: dict[str, Any] | None = None
@@ -72,8 +72,8 @@ class _Opening(_Lenient):
     started_utc: Annotated[str, AfterValidator(_is_date)] | None = None
 
 
-def opened(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
-    """The fields of a first event, with defaults for missing ones; `name` is the name of the history for messages.
+def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
+    """Return the fields of a first event, with defaults for missing ones. `name` identifies the history in messages.
 
     Raises:
         Refused: it is from a newer version of the lab, or damaged.
@@ -82,7 +82,7 @@ def opened(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
     if form != FORMAT:
         raise Refused(f"read {name}", f"it has format {form}; this lab reads format {FORMAT}", "install a newer lab")
     try:
-        opening = _Opening.model_validate(dict(fields))
+        header = _Header.model_validate(dict(fields))
     except ValidationError as error:
         first = error.errors()[0]
         where = ".".join(map(str, first["loc"]))
@@ -93,6 +93,6 @@ def opened(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
             f"read {name}", f"{where} in its opening event: {problem}", "restore the file, or run the experiment again"
         ) from error
     own = fields["experiment"]
-    completed = opening.experiment.model_dump(mode="json", exclude={"neighbour", "limits"} - own.keys())
+    completed = header.experiment.model_dump(mode="json", exclude={"neighbour", "limits"} - own.keys())
     as_written = {field: own[field] for field in ("expected", "limits") if field in own}
     return {**fields, "experiment": {**completed, **as_written}}

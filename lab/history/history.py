@@ -1,4 +1,4 @@
-"""The history of a run: an append-only file with one event per line, as JSON.
+"""Writes and reads the history of a run, an append-only file with one JSON event per line.
 
 Events are written as they happen, so even a killed run has a history. Verdicts and reports are made only from it.
 """
@@ -20,19 +20,19 @@ from pydantic_core import from_json
 from lab.core.clock import Clock
 from lab.core.errors import Refused
 from lab.core.stored import find_stored, open_stored, stored_bytes
-from lab.history.event_fields import complaint
-from lab.history.header import FORMAT, opened
+from lab.history.event_fields import validation_error
+from lab.history.header import FORMAT, complete_header
 
 HISTORY_FILE = "history.jsonl"
 HISTORY_BYTES_MAX = 400_000_000
-"""Chosen: three times what the longest experiment writes (four hours); reading it takes some 2 GB of memory."""
-TOGETHER = 1000
-"""Number of lines parsed at once. Chosen: takes half the time of single lines."""
+"""The limit is three times what the longest experiment (four hours) writes. Reading that takes about 2 GB of memory."""
+BATCH_LINES = 1000
+"""This many lines are parsed at once, which takes half the time of parsing them one by one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One line of the history.
+    """An event is one line of the history.
 
     Args:
         seq: 0, 1, 2 ... in the order of writing.
@@ -53,13 +53,13 @@ class Event:
         return self.fields[name]
 
     def get(self, name: str, default: Any = None) -> Any:
-        """The field `name`, or `default`."""
+        """Return the field `name`, or `default`."""
         return self.fields.get(name, default)
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One sample of a probe: a value, or None and the reason. Samples that are computed from others have no target.
+    """A sample has a probe's value, or None and the reason. Samples that are computed from others have no target.
 
     A missing value is neither zero nor healthy.
     """
@@ -71,20 +71,20 @@ class Sample:
 
     @property
     def timed_out(self) -> bool:
-        """Did the request time out? Then its duration is at least the time-out."""
+        """Return whether the request timed out. Its duration is then at least the time-out."""
         return self.value is None and any(words in (self.reason or "").lower() for words in ("timed out", "timeout", "time-out"))
 
     @property
     def asked(self) -> bool:
-        """False if the probe skipped the request because earlier ones were still waiting, or because it may not ask."""
+        """Return False if the probe skipped the request, because earlier requests were still waiting or it lacks the permission."""
         return not (self.reason or "").startswith(("not asked", "this lab has no"))
 
 
 _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
-"""Created once, because that takes as long as encoding a line."""
+"""The encoder is created once, because that takes as long as encoding a line."""
 
 Observer = Callable[[Event], None]
-"""Called after each event is written, in order, from the writing thread. Must be fast and must not write events."""
+"""An observer is called after each event is written, in order, from the writing thread. It must be fast and must not write events."""
 
 
 class HistoryWriter:
@@ -102,7 +102,7 @@ class HistoryWriter:
         self._file: int | None = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o644)
 
     def now_s(self) -> float:
-        """The run clock: seconds since the history was opened."""
+        """Return the run clock, which counts seconds since the history was opened."""
         return self._clock.now_s() - self._start_s
 
     def append(self, kind: str, *, cause: int | None = None, sync: bool = False, at_s: float | None = None, **fields: Any) -> int:
@@ -113,8 +113,8 @@ class HistoryWriter:
         """
         with self._lock:
             event = Event(self._seq, round(self.now_s() if at_s is None else at_s, 4), kind, cause, fields)
-            opening = {} if event.seq else {"format": FORMAT}
-            line = {"seq": event.seq, "at_s": event.at_s, "kind": kind, "cause": cause, **opening, **fields}
+            header = {} if event.seq else {"format": FORMAT}
+            line = {"seq": event.seq, "at_s": event.at_s, "kind": kind, "cause": cause, **header, **fields}
             self._write((_encode(line) + "\n").encode(), sync=sync)
             self._seq += 1
             for observer in self._observers:
@@ -152,10 +152,10 @@ def event_of(line: str | bytes) -> Event:
     try:
         return _event(from_json(line, allow_inf_nan=False))
     except ValueError:
-        return _event(_tolerant(line))
+        return _event(_parse_leniently(line))
 
 
-def _tolerant(line: str | bytes) -> Any:
+def _parse_leniently(line: str | bytes) -> Any:
     """Parse with Python's JSON module, which unlike the fast parser accepts NaN and lone surrogates."""
     try:
         text = line if isinstance(line, str) else line.decode()
@@ -176,24 +176,24 @@ def _event(raw: Any) -> Event:
         raise ValueError("it is no JSON object") from error
     if type(event.seq) is not int or not (event.cause is None or type(event.cause) is int):
         raise ValueError("seq and cause must be whole numbers")
-    if wrong := complaint(event.kind, event.at_s, raw):
+    if wrong := validation_error(event.kind, event.at_s, raw):
         raise ValueError(wrong)
     return event
 
 
 def _events(path: Path) -> Iterator[Event]:
-    """The events of a file.
+    """Yield the events of a file.
 
     Raises:
         ValueError: a line other than the last one is not an event; the message names it.
     """
     with open_stored(path) as file:
         number = 0
-        while lines := list(islice(file, TOGETHER)):
+        while lines := list(islice(file, BATCH_LINES)):
             try:
-                yield from _together(lines)
+                yield from _parse_batch(lines)
             except ValueError:
-                yield from _one_by_one(lines, number, is_end=not file.peek(1))
+                yield from _parse_each(lines, number, is_end=not file.peek(1))
             number += len(lines)
 
 
@@ -220,14 +220,14 @@ def refuse_too_large(path: Path) -> None:
         raise Refused(f"read the history {path}", cause, "run the experiment again with shorter phases or fewer pods")
 
 
-def _together(lines: Sequence[bytes]) -> list[Event]:
+def _parse_batch(lines: Sequence[bytes]) -> list[Event]:
     objects = from_json(b"[" + b",".join(lines) + b"]", allow_inf_nan=False)
     if len(objects) != len(lines):
         raise ValueError("a line holds more than an event")
     return [_event(raw) for raw in objects]
 
 
-def _one_by_one(lines: Sequence[bytes], before: int, *, is_end: bool) -> Iterator[Event]:
+def _parse_each(lines: Sequence[bytes], before: int, *, is_end: bool) -> Iterator[Event]:
     """Parse lines one by one, to find an invalid or empty one. An incomplete last line is ignored."""
     for number, line in enumerate(lines, 1):
         if line.isspace():
@@ -241,7 +241,7 @@ def _one_by_one(lines: Sequence[bytes], before: int, *, is_end: bool) -> Iterato
 
 
 class History:
-    """A stored history. `name` is for messages."""
+    """A history holds the events of a run, indexed by kind and series. `name` identifies it in messages."""
 
     def __init__(self, events: list[Event], name: str = "this history") -> None:
         self.events = events
@@ -281,7 +281,7 @@ class History:
         return cls(events, f"the history {path}")
 
     def of(self, kind: str) -> Iterator[Event]:
-        """All events of one kind, in order."""
+        """Return all events of one kind, in order."""
         return iter(self._kinds.get(kind, ()))
 
     def add_samples(self, samples: Sequence[Event]) -> None:
@@ -290,26 +290,26 @@ class History:
         self._index(samples)
 
     def first(self, kind: str, **fields: Any) -> Event | None:
-        """The first event of `kind` with these field values."""
+        """Return the first event of `kind` with these field values."""
         return next((e for e in self.of(kind) if all(e.get(k) == v for k, v in fields.items())), None)
 
     def last(self, kind: str) -> Event | None:
-        """The last event of `kind`."""
+        """Return the last event of `kind`."""
         return next(reversed(self._kinds.get(kind, ())), None)
 
     def targets(self, series: str) -> list[str]:
-        """Targets of a series, sorted."""
+        """Return the targets of a series, sorted."""
         return sorted(self._series.get(series, {}))
 
     def samples(self, series: str, target: str | None = None) -> list[Sample]:
-        """Samples of one target, or of all targets merged in time order."""
+        """Return the samples of one target, or of all targets merged in order of time."""
         by_target = self._series.get(series, {})
         if target is not None:
             return by_target.get(target, [])
         return sorted((s for name in sorted(by_target) for s in by_target[name]), key=lambda s: s.at_s)
 
     def phase(self, name: str) -> tuple[float, float] | None:
-        """Start and end of a phase on the run clock; an unfinished phase ends with the history."""
+        """Return the start and the end of a phase on the run clock. An unfinished phase ends with the history."""
         begin = self.first("phase", phase=name, state="begin")
         if begin is None:
             return None
@@ -318,12 +318,12 @@ class History:
 
     @property
     def end_s(self) -> float:
-        """Time of the last event on the run clock."""
+        """Return the time of the last event on the run clock."""
         return self.events[-1].at_s if self.events else 0.0
 
     @cached_property
     def header(self) -> Event:
-        """The first event, of kind `run`.
+        """Return the first event, of kind `run`.
 
         Raises:
             Refused: it is missing or damaged, or from a newer version of the lab.
@@ -331,9 +331,9 @@ class History:
         event = self.first("run")
         if event is None:
             raise Refused(f"read {self._name}", "it has no opening event", "restore the file, or run the experiment again")
-        return replace(event, fields=opened(event.fields, self._name))
+        return replace(event, fields=complete_header(event.fields, self._name))
 
     @cached_property
     def events_missing(self) -> int:
-        """Number of missing events, from the gaps in `seq`."""
+        """Return the number of missing events, counted from the gaps in `seq`."""
         return sum(max(0, later.seq - earlier.seq - 1) for earlier, later in pairwise(self.events))

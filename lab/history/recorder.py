@@ -26,7 +26,7 @@ class Recorder:
         self._broken: OSError | None = None
 
     def now_s(self) -> float:
-        """The run clock."""
+        """Return the run clock."""
         return self._history.now_s()
 
     def record(self, kind: str, *, cause: int | None = None, sync: bool = False, at_s: float | None = None, **fields: Any) -> int:
@@ -41,12 +41,12 @@ class Recorder:
                 seq = self._history.append(kind, cause=likely, sync=sync, at_s=at_s, **fields)
             except OSError as error:
                 self._broken = self._broken or error
-                raise self._given_up(error) from error
+                raise self._write_error(error) from error
             self._causes.note(seq, kind, fields)
             return seq
 
     def emit(self, kind: str, fields: dict[str, Any]) -> None:
-        """`Emit` for watches. The main thread reports a failed write: see `check`."""
+        """Write an event for a watch. A failed write is not raised here; `check` raises it in the main thread."""
         if self._broken is None:
             try:
                 self.record(kind, **fields)
@@ -60,8 +60,8 @@ class Recorder:
             Aborted: the history cannot be written.
         """
         if self._broken is not None:
-            raise self._given_up(self._broken) from self._broken
+            raise self._write_error(self._broken) from self._broken
 
     @staticmethod
-    def _given_up(error: OSError) -> Aborted:
+    def _write_error(error: OSError) -> Aborted:
         return Aborted("write the history", f"{error.strerror or error}", "free disk space, then run again")

@@ -7,19 +7,19 @@ from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, Event, event_of, refuse_too_large
 
 
-class Follower:
-    """One history file, from its beginning. Not thread-safe. With `skip_damaged`, a line that is not an event is no error."""
+class HistoryTail:
+    """Reads one history file from its beginning. It is not thread-safe. With `skip_damaged`, invalid lines are ignored."""
 
     def __init__(self, path: Path, *, skip_damaged: bool = False) -> None:
         self._path = path
         self._skip_damaged = skip_damaged
         self._offset = 0
-        self._torn = b""
+        self._partial_line = b""
         self._read = 0
 
     @classmethod
-    def of(cls, run: Path) -> "Follower":
-        """The history of the run in that folder.
+    def of(cls, run: Path) -> "HistoryTail":
+        """Open the history of the run in this folder.
 
         Raises:
             Refused: it holds no history.
@@ -34,7 +34,7 @@ class Follower:
         return cls(path)
 
     def read(self) -> list[Event]:
-        """The events written since the last call. An incomplete line is left for the next call.
+        """Return the events written since the last call. An incomplete line is left for the next call.
 
         Raises:
             Refused: a complete line is not an event, or the file cannot be read.
@@ -43,7 +43,7 @@ class Follower:
             with open_stored(self._path) as file:
                 if self._offset:
                     file.seek(self._offset)
-                *lines, self._torn = (self._torn + file.read()).split(b"\n")
+                *lines, self._partial_line = (self._partial_line + file.read()).split(b"\n")
                 self._offset = file.tell()
         except (OSError, EOFError) as error:
             raise _unreadable(self._path, error) from error

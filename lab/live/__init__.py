@@ -1,1 +1,1 @@
-"""The live view: what a person sees while a run lasts, made from the events of its history alone. It asks the system nothing."""
+"""Shows a run while it lasts. The views use only the events of the history, and never query the cluster."""

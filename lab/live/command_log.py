@@ -15,25 +15,25 @@ from pathlib import Path
 from lab import __version__
 from lab.core.paths import cache
 
-KEPT = 50
-"""Number of files kept for each command. Chosen: several weeks of nightly runs."""
+FILES_KEPT = 50
+"""This many files are kept for each command, which covers several weeks of nightly runs."""
 BYTES_MAX = 500_000
-"""Maximum size of a file; older lines are moved to FILE.1, then deleted. Chosen: a hundred times the log of a run."""
+"""A file is rotated to FILE.1 at this size, which is a hundred times the log of a run."""
 
 log = logging.getLogger("lab.command")
-"""Logger for everything printed on the terminal."""
+"""This logger receives everything that is printed on the terminal."""
 
 
-class _OnceSaid(RotatingFileHandler):
+class _LazyFileHandler(RotatingFileHandler):
     """Creates its file with the first message, and starts it with the command line. So help and completion leave no files."""
 
-    def __init__(self, path: Path, asked: str) -> None:
-        self._asked = asked
+    def __init__(self, path: Path, preamble: str) -> None:
+        self._preamble = preamble
         super().__init__(path, maxBytes=BYTES_MAX, backupCount=1, encoding="utf-8", errors="backslashreplace", delay=True)
 
     def _open(self) -> TextIOWrapper:
         file = super()._open()
-        file.write(self._asked)
+        file.write(self._preamble)
         return file
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802  # as the base has it
@@ -41,27 +41,26 @@ class _OnceSaid(RotatingFileHandler):
 
 
 def folder() -> Path:
-    """Folder of the log files."""
+    """Return the folder of the log files."""
     return cache() / "logs" / "commands"
 
 
-def begin(words: Sequence[str]) -> Path | None:
+def begin(arguments: Sequence[str]) -> Path | None:
     """Start writing `log` to a file; returns its path, or None if it cannot be written.
 
     Args:
-        words: the command line without `lab`.
+        arguments: the command line without `lab`.
     """
-    command = next((word for word in words if re.fullmatch("[a-z][a-z-]*", word)), "lab")
+    command = next((word for word in arguments if re.fullmatch("[a-z][a-z-]*", word)), "lab")
     path = folder() / f"{command}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
-    asked = (
-        f"{shlex.join(['lab', *words])}\n{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}\n"
-    )
+    context = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
+    preamble = f"{shlex.join(['lab', *arguments])}\n{context}\n"
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         _drop_old(command)
     except OSError:
         return None
-    handler = _OnceSaid(path, asked)
+    handler = _LazyFileHandler(path, preamble)
     handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%H:%M:%S"))
     log.handlers = [handler]
     log.setLevel(logging.INFO)
@@ -72,7 +71,7 @@ def begin(words: Sequence[str]) -> Path | None:
 def end(code: int) -> None:
     """Log the exit code, unless the command printed nothing and succeeded."""
     for handler in list(log.handlers):
-        if code or (isinstance(handler, _OnceSaid) and handler.stream is not None):
+        if code or (isinstance(handler, _LazyFileHandler) and handler.stream is not None):
             log.info("exit code %s", code)
         log.removeHandler(handler)
         with suppress(OSError):  # a full disk
@@ -80,7 +79,7 @@ def end(code: int) -> None:
 
 
 def last_failed() -> Path | None:
-    """The latest log file of a command with an exit code other than 0."""
+    """Return the latest log file of a command with an exit code other than 0."""
     newest_first = sorted(folder().glob("*.log"), key=lambda path: path.stat().st_mtime, reverse=True)
     ends = ((path, re.search(r"exit code (\d+)$", path.read_text(encoding="utf-8").rstrip())) for path in newest_first)
     return next((path for path, end in ends if end and end[1] != "0"), None)
@@ -88,7 +87,7 @@ def last_failed() -> Path | None:
 
 def _drop_old(command: str) -> None:
     """Delete the oldest log files; their names are in order of time."""
-    for old in sorted(folder().glob(f"{command}-2*.log"))[: -KEPT + 1]:
+    for old in sorted(folder().glob(f"{command}-2*.log"))[: -FILES_KEPT + 1]:
         for path in (old, old.with_name(f"{old.name}.1")):
             with suppress(FileNotFoundError):
                 path.unlink()

@@ -20,7 +20,7 @@ from lab.live.command_log import log
 from lab.live.printable import printable
 
 PLAIN_REMINDER_S = 30.0
-"""Interval for progress lines without a terminal. Chosen: keeps a CI log alive but short."""
+"""Without a terminal, progress is printed at this interval, which keeps a CI log alive but short."""
 
 
 @dataclass
@@ -38,12 +38,15 @@ class _OpenStep:
 
     @property
     def times(self) -> str:
-        """The elapsed time, and the limit."""
+        """Return the elapsed time, and the limit."""
         return f"{self.clock.now_s() - self.started_s:.1f} s" + (f" of {self.allowed_s:.0f} s allowed" if self.allowed_s else "")
 
 
 class LabConsole:
-    """`Progress` with Rich. Errors go to standard error, everything else to standard output, and both to the command's log. Thread-safe."""
+    """Implements `Progress` with Rich, and is thread-safe.
+
+    Errors go to standard error and everything else to standard output. Both also go to the command's log.
+    """
 
     def __init__(self, clock: Clock, *, on_stderr: bool = False) -> None:
         self._clock = clock
@@ -56,7 +59,7 @@ class LabConsole:
 
     @contextmanager
     def step(self, title: str, allowed_s: float | None = None) -> Iterator[_OpenStep]:
-        """Show a step; see `lab.core.progress`."""
+        """Show a step while the block runs."""
         opened = _OpenStep(self._clock, title, allowed_s, self._clock.now_s())
         good = False
         try:
@@ -77,7 +80,7 @@ class LabConsole:
         self.rich.print(shown, markup=False)
 
     def error(self, error: LabError) -> None:
-        """What failed, why, and what to try; first its notes, as lines."""
+        """Print the error's notes, then what failed, why, and what to try."""
         for note in getattr(error, "__notes__", ()):
             self.line(note)
         log.error("error: %s", error)
@@ -85,7 +88,7 @@ class LabConsole:
 
     @contextmanager
     def _shown(self, opened: _OpenStep) -> Iterator[None]:
-        """On a terminal Rich reads the step whenever it redraws."""
+        """Keep the step on display. On a terminal, Rich reads the step whenever it redraws."""
         if not self.rich.is_interactive:
             threading.Thread(target=self._remind, args=(opened,), daemon=True).start()
             yield
@@ -113,7 +116,7 @@ class LabConsole:
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:
-    """The console of this process; `on_stderr` keeps everything off standard output."""
+    """Return a console for this process. `on_stderr` keeps everything off standard output."""
     return LabConsole(SystemClock(), on_stderr=on_stderr)
 
 

@@ -6,40 +6,41 @@ from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
 from lab.core.words import GAP, number, short_node
-from lab.live.model import Light, OpenFault, Picture
+from lab.live.model import LinkStatus, OpenFault, RunState
 from lab.live.strips import Glyphs, Measure, Piece, Scale, joined, node_strip, ruler, sparkline
 from lab.runner.injector import OVERDUE_S
 
 Line = list[Piece]
 
 WIDE = 64
-"""From this width on, figures are printed right of the rows; on a narrower terminal, in their labels. Chosen: 9 + 29 columns of text leave 26 for time."""
+"""From this width on, figures stand to the right of the rows, which leaves 26 columns for time. Below it they move into the labels."""
 LABEL, VALUE = 9, 28
-"""`28 alive, 40 failed, 22 left` fits."""
+"""The value column fits `28 alive, 40 failed, 22 left`."""
 NARROW_LABEL = 14
 CELL = 20
-"""Columns for one link: sign, number, name, second."""
-NODES_LEAST = 2
+"""One link takes this many columns for its symbol, number, name and time."""
+NODE_ROWS_MIN = 2
 MEASURES = {
     "p99": Measure(1.0, 10_000.0, logarithmic=True),
     "members": Measure(0.0, 1.0, least=True),
     "backlog": Measure(0.0, 100_000.0),
 }
-"""p99 in ms, from a fast answer to the probes' time-out. Backlog: chosen so that a steady pod stays at the lowest level, and 500 waiting lines
-reach the highest."""
+"""The p99 ranges from a fast answer to the probes' time-out, in ms. A steady pod's backlog stays at the lowest level, and 500 waiting
+lines reach the highest.
+"""
 LEGEND = (
     ("ready", "node Ready"),
     ("not_ready", "node not Ready: its kubelet said so"),
     ("unknown", "node not Ready: its kubelet is silent"),
-    ("lit", "link has fired, with its second on the run clock"),
-    ("dark", "link has not fired so far"),
+    ("fired", "link has fired, with its second on the run clock"),
+    ("quiet", "link has not fired so far"),
     ("ahead", "still to come"),
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Canvas:
-    """The space and the characters to draw with.
+    """A canvas describes the space and the characters to draw with.
 
     Args:
         width, height: columns and lines that may be used.
@@ -55,51 +56,51 @@ class Canvas:
     help: Sequence[tuple[str, str]] = ()
 
 
-def frame(picture: Picture, page: Canvas) -> list[Line]:
-    """The picture as lines that fit into the page."""
-    if page.help:
-        return _fitted(_help(page), page)
-    head, series, chain = _head(picture, page), _series(picture, page), _chain(picture, page)
-    status = [*_pods(picture, page), *_faults(picture, page)]
-    taken = len(head) + len(series) + len(chain) + len(status) + bool(page.keys)
-    nodes = _nodes(picture, page, max(page.height - taken, NODES_LEAST))
-    room = page.height - bool(page.keys)
+def frame(snapshot: RunState, canvas: Canvas) -> list[Line]:
+    """Return the state as lines that fit the canvas."""
+    if canvas.help:
+        return _fitted(_help(canvas), canvas)
+    head, series, chain = _head(snapshot, canvas), _series(snapshot, canvas), _chain(snapshot, canvas)
+    status = [*_pods(snapshot, canvas), *_faults(snapshot, canvas)]
+    taken = len(head) + len(series) + len(chain) + len(status) + bool(canvas.keys)
+    nodes = _nodes(snapshot, canvas, max(canvas.height - taken, NODE_ROWS_MIN))
+    room = canvas.height - bool(canvas.keys)
     while len(head) + len(nodes) + len(series) + len(status) + len(chain) > room and (series or nodes or status or chain):
         next(part for part in (series, nodes, status, chain) if part).pop()
-    return _fitted([*head, *nodes, *series, *status, *chain, *([[(page.keys, "dim")]] if page.keys else [])], page)
+    return _fitted([*head, *nodes, *series, *status, *chain, *([[(canvas.keys, "dim")]] if canvas.keys else [])], canvas)
 
 
 def seconds(value: float) -> str:
-    """`47 s`, `3 min 05 s`."""
+    """Format a duration as `47 s` or `3 min 05 s`."""
     whole = round(value)
     return f"{whole} s" if whole < 60 else f"{whole // 60} min {whole % 60:02} s"
 
 
-def figures(picture: Picture) -> dict[str, str]:
-    """The figure next to each sparkline, by row."""
-    steady = "" if picture.p99_steady_ms is None else f" (steady {number(picture.p99_steady_ms, 'ms')})"
-    backlog = picture.values.get(("log_backlog_bytes_max", "pod-max"))
+def figures(snapshot: RunState) -> dict[str, str]:
+    """Return the figure next to each sparkline, by row."""
+    steady = "" if snapshot.p99_steady_ms is None else f" (steady {number(snapshot.p99_steady_ms, 'ms')})"
+    backlog = snapshot.values.get(("log_backlog_bytes_max", "pod-max"))
     return {
-        "p99": "?" if picture.p99_ms is None else f"{number(picture.p99_ms, 'answer ms')}{steady}".replace(GAP, " "),
-        "members": _counts(picture, "pool", alive="members_alive", failed="members_failed", left="members_left"),
+        "p99": "?" if snapshot.p99_ms is None else f"{number(snapshot.p99_ms, 'answer ms')}{steady}".replace(GAP, " "),
+        "members": _counts(snapshot, "pool", alive="members_alive", failed="members_failed", left="members_left"),
         "backlog": "?" if backlog is None else f"{number(backlog, 'B')} in fullest pod".replace(GAP, " "),
     }
 
 
-def pods(picture: Picture) -> str:
-    """The number of pods in each state."""
+def pods(snapshot: RunState) -> str:
+    """Return the number of pods in each state."""
     states = {state: f"pods_{state}" for state in ("running", "pending", "terminating")}
-    return _counts(picture, "lab", **states, evicted="evictions_total")
+    return _counts(snapshot, "lab", **states, evicted="evictions_total")
 
 
-def _counts(picture: Picture, target: str, **series: str) -> str:
-    """The newest value of each series with its word; only the first is shown if it is 0."""
-    counts = [(picture.values.get((name, target)), word) for word, name in series.items()]
+def _counts(snapshot: RunState, target: str, **series: str) -> str:
+    """Format the latest value of each series with its label. A count of 0 is left out, except for the first series."""
+    counts = [(snapshot.values.get((name, target)), word) for word, name in series.items()]
     return ", ".join(f"{count:.0f} {word}" for count, word in counts if count or (count == 0 and word == counts[0][1])) or "?"
 
 
 def fault(active: OpenFault, at_s: float) -> str:
-    """An active fault, and when it will be healed."""
+    """Describe an active fault and when it will be healed."""
     if active.heal_at_s is None:
         return f"{active.name} {active.change}"
     left_s = active.heal_at_s - at_s
@@ -107,84 +108,84 @@ def fault(active: OpenFault, at_s: float) -> str:
     return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + OVERDUE_S:.0f} s)"
 
 
-def _head(picture: Picture, page: Canvas) -> list[Line]:
-    title = str(picture.experiment.get("name") or "waiting for the run") + (" (SIMULATED)" if picture.simulated else "")
-    planned_s = picture.planned_s(picture.phase)
-    where = picture.ended or f"{picture.phase} {seconds(picture.phase_s)}{'' if planned_s is None else f' of {seconds(planned_s)}'}"
-    left = "" if picture.left_s is None else f"{seconds(picture.left_s)} left"
-    dash = f" {page.glyphs.dash} "
-    style = "bold" if not picture.ended else "bold yellow"
-    if page.width >= WIDE:
-        return [[(title, style), (dash + dash.join(part for part in (where, left, f"at {picture.at_s:.0f} s") if part), "")]]
-    return [[(title, style), (f"{dash}at {picture.at_s:.0f} s", "")], [(dash.join(part for part in (where, left) if part), "")]]
+def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
+    title = str(snapshot.experiment.get("name") or "waiting for the run") + (" (SIMULATED)" if snapshot.simulated else "")
+    planned_s = snapshot.planned_s(snapshot.phase)
+    where = snapshot.ended or f"{snapshot.phase} {seconds(snapshot.phase_s)}{'' if planned_s is None else f' of {seconds(planned_s)}'}"
+    left = "" if snapshot.left_s is None else f"{seconds(snapshot.left_s)} left"
+    dash = f" {canvas.glyphs.dash} "
+    style = "bold" if not snapshot.ended else "bold yellow"
+    if canvas.width >= WIDE:
+        return [[(title, style), (dash + dash.join(part for part in (where, left, f"at {snapshot.at_s:.0f} s") if part), "")]]
+    return [[(title, style), (f"{dash}at {snapshot.at_s:.0f} s", "")], [(dash.join(part for part in (where, left) if part), "")]]
 
 
-def _scale(picture: Picture, page: Canvas) -> Scale:
-    columns = page.width - (LABEL + VALUE + 1 if page.width >= WIDE else NARROW_LABEL)
-    phases, end_s = picture.plan()
-    return Scale(phases[0][1] if phases else 0.0, max(end_s, picture.at_s), picture.at_s, max(columns, 1))
+def _scale(snapshot: RunState, canvas: Canvas) -> Scale:
+    columns = canvas.width - (LABEL + VALUE + 1 if canvas.width >= WIDE else NARROW_LABEL)
+    phases, end_s = snapshot.plan()
+    return Scale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
 
 
-def _row(label: str, strip: Sequence[Piece], value: str, page: Canvas) -> Line:
-    if page.width >= WIDE:
+def _row(label: str, strip: Sequence[Piece], value: str, canvas: Canvas) -> Line:
+    if canvas.width >= WIDE:
         return [(label[: LABEL - 1].ljust(LABEL), "dim"), *strip, (f" {value}", "")]
     return [(label[: NARROW_LABEL - 1].ljust(NARROW_LABEL), "dim"), *strip]
 
 
-def _nodes(picture: Picture, page: Canvas, room: int) -> list[Line]:
-    """One row per node. If there is not enough room: those that were not Ready for longest, and the number of the others."""
-    scale = _scale(picture, page)
-    names = sorted(picture.nodes, key=lambda name: ("control" not in name, len(name), name))
-    lines = [_row("", [(ruler(picture.plan()[0], scale, page.glyphs), "dim")], "", page)]
+def _nodes(snapshot: RunState, canvas: Canvas, room: int) -> list[Line]:
+    """Return one row per node. If they do not fit, show the nodes that were not Ready for longest, and count the others."""
+    scale = _scale(snapshot, canvas)
+    names = sorted(snapshot.nodes, key=lambda name: ("control" not in name, len(name), name))
+    lines = [_row("", [(ruler(snapshot.plan()[0], scale, canvas.glyphs), "dim")], "", canvas)]
     rest = ""
     if len(names) > room - 1:
         shown = max(room - 2, 0)
-        worst = sorted(names, key=lambda name: -_away_s(picture, name))[:shown]
+        worst = sorted(names, key=lambda name: -_not_ready_s(snapshot, name))[:shown]
         left_out = [name for name in names if name not in worst]
-        down = sum(picture.nodes[name][-1][1] != "True" for name in left_out)
+        down = sum(snapshot.nodes[name][-1][1] != "True" for name in left_out)
         rest = f"{len(left_out)} {'more ' if shown else ''}nodes, {down} not Ready"
         names = [name for name in names if name in worst]
     for name in names:
-        last_s, ready = picture.nodes[name][-1]
-        value = "" if ready == "True" else f"not Ready {seconds(picture.at_s - last_s)}"
-        lines.append(_row(short_node(name), node_strip(picture.nodes[name], scale, page.glyphs), value, page))
+        last_s, ready = snapshot.nodes[name][-1]
+        value = "" if ready == "True" else f"not Ready {seconds(snapshot.at_s - last_s)}"
+        lines.append(_row(short_node(name), node_strip(snapshot.nodes[name], scale, canvas.glyphs), value, canvas))
     if rest:
         lines.append([(rest, "dim")])
     return lines
 
 
-def _away_s(picture: Picture, name: str) -> float:
-    changes = picture.nodes[name]
-    ends = [*(at_s for at_s, _ in changes[1:]), picture.at_s]
+def _not_ready_s(snapshot: RunState, name: str) -> float:
+    changes = snapshot.nodes[name]
+    ends = [*(at_s for at_s, _ in changes[1:]), snapshot.at_s]
     return sum(end_s - at_s for (at_s, ready), end_s in zip(changes, ends, strict=True) if ready != "True")
 
 
-def _series(picture: Picture, page: Canvas) -> list[Line]:
-    scale, texts = _scale(picture, page), figures(picture)
+def _series(snapshot: RunState, canvas: Canvas) -> list[Line]:
+    scale, texts = _scale(snapshot, canvas), figures(snapshot)
     lines = []
-    for name, row in picture.rows.items():
-        strip = sparkline(row, scale, page.glyphs, MEASURES[name])
-        label = name if page.width >= WIDE else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _short(texts[name])}"
-        lines.append(_row(label, strip, texts[name], page))
+    for name, row in snapshot.rows.items():
+        strip = sparkline(row, scale, canvas.glyphs, MEASURES[name])
+        label = name if canvas.width >= WIDE else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _short(texts[name])}"
+        lines.append(_row(label, strip, texts[name], canvas))
     return lines
 
 
 def _short(figure: str) -> str:
-    """The figure and its unit only."""
+    """Shorten a figure to its number and unit."""
     return "".join(figure.split(" ")[:2]) if figure != "?" else figure
 
 
-def _pods(picture: Picture, page: Canvas) -> list[Line]:
-    """In one line, or in two on a narrow terminal."""
-    width = LABEL if page.width >= WIDE else 6
-    rows = textwrap.wrap(pods(picture), max(page.width - width, 1)) or [""]
+def _pods(snapshot: RunState, canvas: Canvas) -> list[Line]:
+    """Return the pod counts in one line, or in two on a narrow terminal."""
+    width = LABEL if canvas.width >= WIDE else 6
+    rows = textwrap.wrap(pods(snapshot), max(canvas.width - width, 1)) or [""]
     return [[(("pods" if number == 0 else "").ljust(width), "dim"), (row, "")] for number, row in enumerate(rows[:2])]
 
 
-def _faults(picture: Picture, page: Canvas) -> list[Line]:
-    texts = [(fault(entry, picture.at_s), "yellow") for entry in picture.faults.values()] or [("none open", "")]
-    width = LABEL if page.width >= WIDE else 6
-    if page.width >= WIDE:
+def _faults(snapshot: RunState, canvas: Canvas) -> list[Line]:
+    texts = [(fault(entry, snapshot.at_s), "yellow") for entry in snapshot.faults.values()] or [("none open", "")]
+    width = LABEL if canvas.width >= WIDE else 6
+    if canvas.width >= WIDE:
         return [[("faults".ljust(width) if number == 0 else " " * width, "dim"), entry] for number, entry in enumerate(texts)]
     lines: list[Line] = []
     for text, style in texts:
@@ -195,34 +196,34 @@ def _faults(picture: Picture, page: Canvas) -> list[Line]:
     return lines
 
 
-def _chain(picture: Picture, page: Canvas) -> list[Line]:
-    """The links that the run measures, as many per line as fit."""
-    if picture.lights is None:
+def _chain(snapshot: RunState, canvas: Canvas) -> list[Line]:
+    """Return the links that the run measures, as many per line as fit."""
+    if snapshot.links is None:
         return [[("chain".ljust(LABEL), "dim"), ("not judged yet", "dim")]]
-    per_line = max((page.width + 1) // CELL, 1)
-    cells = [_cell(light, picture, page.glyphs) for light in picture.lights if light.status != "unmeasured"]
+    per_line = max((canvas.width + 1) // CELL, 1)
+    cells = [_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
     return [joined([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)]
 
 
-def _cell(light: Light, picture: Picture, glyphs: Glyphs) -> Line:
-    name = LINKS[light.link].short
-    if light.fired_at_s is None:
-        style = "" if light.link in picture.experiment.get("expected", {}).get("links", ()) else "dim"
-        return [(f"{glyphs.dark} {light.link} {name}"[: CELL - 1].ljust(CELL), style)]
-    when = f" {light.fired_at_s:.0f}s"
-    text = f"{glyphs.lit} {light.link} {name}"[: CELL - 1 - len(when)] + when
-    return [(text.ljust(CELL), "bold red" if light.recovered_at_s is None else "yellow")]
+def _cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> Line:
+    name = LINKS[link_status.link].short
+    if link_status.fired_at_s is None:
+        style = "" if link_status.link in snapshot.experiment.get("expected", {}).get("links", ()) else "dim"
+        return [(f"{glyphs.quiet} {link_status.link} {name}"[: CELL - 1].ljust(CELL), style)]
+    when = f" {link_status.fired_at_s:.0f}s"
+    text = f"{glyphs.fired} {link_status.link} {name}"[: CELL - 1 - len(when)] + when
+    return [(text.ljust(CELL), "bold red" if link_status.recovered_at_s is None else "yellow")]
 
 
-def _help(page: Canvas) -> list[Line]:
-    signs = [(getattr(page.glyphs, name), meaning) for name, meaning in LEGEND]
-    signs.append((page.glyphs.levels[0] + page.glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"))
-    keys, legend = ([[(f"{sign:8}{meaning}", "")] for sign, meaning in rows] for rows in (page.help, signs))
-    return [[("keys", "bold")], *keys, [], [("signs", "bold")], *legend, *([[(page.keys, "dim")]] if page.keys else [])]
+def _help(canvas: Canvas) -> list[Line]:
+    signs = [(getattr(canvas.glyphs, name), meaning) for name, meaning in LEGEND]
+    signs.append((canvas.glyphs.levels[0] + canvas.glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"))
+    keys, legend = ([[(f"{sign:8}{meaning}", "")] for sign, meaning in rows] for rows in (canvas.help, signs))
+    return [[("keys", "bold")], *keys, [], [("signs", "bold")], *legend, *([[(canvas.keys, "dim")]] if canvas.keys else [])]
 
 
-def _fitted(lines: Sequence[Line], page: Canvas) -> list[Line]:
-    return [_cut(line, page.width) for line in lines[: page.height]]
+def _fitted(lines: Sequence[Line], canvas: Canvas) -> list[Line]:
+    return [_cut(line, canvas.width) for line in lines[: canvas.height]]
 
 
 def _cut(line: Line, width: int) -> Line:

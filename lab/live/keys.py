@@ -1,4 +1,4 @@
-"""Keys of the live view: pause, abort, help. The terminal's settings are always restored."""
+"""Handles the keys of the live view: pause, abort and help. The terminal's settings are always restored."""
 
 import os
 import sys
@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from select import select
 
-LOOK_EVERY_S = 0.5
-"""Chosen: how long the end of a run may wait for the thread that reads keys. A key itself is read at once."""
+POLL_INTERVAL_S = 0.5
+"""The end of a run waits at most this long for the thread that reads keys. A key itself is read at once."""
 
 
 class Keys:
-    """What the pressed keys mean; independent of the terminal.
+    """Interprets key presses, independently of the terminal.
 
     Args:
         abort: aborts the run; None when watching another process's run.
@@ -23,56 +23,56 @@ class Keys:
 
     def __init__(self, abort: Callable[[], None] | None = None, leave: Callable[[], None] | None = None) -> None:
         self._abort = abort
-        self._uninstall = leave
-        self._heard = False
-        self._asks = False
-        self._ending = False
-        self._explains = False
+        self._leave = leave
+        self._has_keyboard = False
+        self._confirming = False
+        self._aborting = False
+        self._help_shown = False
         self._over = False
         self.paused = False
 
     def listen(self) -> None:
-        """There is a keyboard."""
-        self._heard = True
+        """Note that a keyboard is available."""
+        self._has_keyboard = True
 
     def over(self) -> None:
-        """The run has ended: hide the keys."""
+        """Hide the keys, because the run has ended."""
         self._over = True
-        self.paused = self._explains = False
+        self.paused = self._help_shown = False
 
     def press(self, key: str) -> None:
-        """One key."""
-        if self._asks:
-            self._asks = False
+        """Handle one key press."""
+        if self._confirming:
+            self._confirming = False
             if key == "y" and self._abort is not None:
-                self._ending = True
+                self._aborting = True
                 self._abort()
-        elif self._explains or key == "?":
-            self._explains = not self._explains
+        elif self._help_shown or key == "?":
+            self._help_shown = not self._help_shown
         elif key == "p":
             self.paused = not self.paused
-        elif key == "a" and self._abort is not None and not self._ending:
-            self._asks = True
-        elif key == "q" and self._uninstall is not None:
-            self._uninstall()
+        elif key == "a" and self._abort is not None and not self._aborting:
+            self._confirming = True
+        elif key == "q" and self._leave is not None:
+            self._leave()
 
     def line(self) -> str:
-        """The last line of the screen."""
-        if not self._heard or self._over:
+        """Return the last line of the screen."""
+        if not self._has_keyboard or self._over:
             return ""
-        if self._ending:
+        if self._aborting:
             return "aborting: healing all faults first"
-        if self._asks:
+        if self._confirming:
             return "heal all faults and abort the run? y: yes, any other key: no"
-        if self._explains:
+        if self._help_shown:
             return "any key: back"
         if self.paused:
             return "VIEW PAUSED, the run continues. p: resume"
         return ", ".join(f"{key}: {meaning}" for key, meaning in self._offered())
 
     def help(self) -> Sequence[tuple[str, str]]:
-        """Each key and its explanation, while help is shown."""
-        if not self._explains:
+        """Return each key and its explanation, while help is shown."""
+        if not self._help_shown:
             return ()
         meanings = {
             "p": "pause the view, never the run",
@@ -83,7 +83,7 @@ class Keys:
 
     def _offered(self) -> list[tuple[str, str]]:
         abort = [("a", "abort")] if self._abort is not None else []
-        leave = [("q", "quit")] if self._uninstall is not None else []
+        leave = [("q", "quit")] if self._leave is not None else []
         return [("p", "pause"), *abort, *leave, ("?", "help")]
 
 
@@ -98,31 +98,31 @@ def read_keys(keys: Keys, changed: Callable[[], None]) -> Iterator[None]:
     if not _in_foreground():
         yield
         return
-    place = sys.stdin.fileno()
-    before = termios.tcgetattr(place)
+    descriptor = sys.stdin.fileno()
+    before = termios.tcgetattr(descriptor)
     ended = threading.Event()
-    reader = threading.Thread(target=_read, args=(place, keys, changed, ended), name="keys", daemon=True)
+    reader = threading.Thread(target=_read, args=(descriptor, keys, changed, ended), name="keys", daemon=True)
     try:
-        tty.setcbreak(place, termios.TCSANOW)  # keeps the signals of the keyboard, such as Ctrl-C
+        tty.setcbreak(descriptor, termios.TCSANOW)  # keeps the signals of the keyboard, such as Ctrl-C
         keys.listen()
         reader.start()
         yield
     finally:
         ended.set()
         if _in_foreground():
-            termios.tcsetattr(place, termios.TCSANOW, before)
-        reader.join(2 * LOOK_EVERY_S)
+            termios.tcsetattr(descriptor, termios.TCSANOW, before)
+        reader.join(2 * POLL_INTERVAL_S)
 
 
-def _read(place: int, keys: Keys, changed: Callable[[], None], ended: threading.Event) -> None:
+def _read(descriptor: int, keys: Keys, changed: Callable[[], None], ended: threading.Event) -> None:
     while not ended.is_set():
-        readable, _, _ = select([place], [], [], LOOK_EVERY_S)
+        readable, _, _ = select([descriptor], [], [], POLL_INTERVAL_S)
         if not readable or ended.is_set():
             continue
         if not _in_foreground():  # reading in the background would stop the run (SIGTTIN)
-            ended.wait(LOOK_EVERY_S)
+            ended.wait(POLL_INTERVAL_S)
             continue
-        typed = os.read(place, 64)
+        typed = os.read(descriptor, 64)
         if not typed:
             return
         for key in typed.decode(errors="ignore"):
@@ -131,9 +131,9 @@ def _read(place: int, keys: Keys, changed: Callable[[], None], ended: threading.
 
 
 def _in_foreground() -> bool:
-    """Is standard input a terminal, and are we in its foreground?"""
+    """Return whether standard input is a terminal and this process is in its foreground."""
     try:
-        place = sys.stdin.fileno()
-        return os.isatty(place) and os.tcgetpgrp(place) == os.getpgrp()
+        descriptor = sys.stdin.fileno()
+        return os.isatty(descriptor) and os.tcgetpgrp(descriptor) == os.getpgrp()
     except (OSError, ValueError, AttributeError):
         return False

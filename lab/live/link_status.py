@@ -20,8 +20,8 @@ from lab.checkers.judge import check_all
 from lab.checkers.run_times import RunTimes
 from lab.core.errors import LabError
 from lab.history.history import Event, History
-from lab.history.tail import Follower
-from lab.live.model import Light
+from lab.history.tail import HistoryTail
+from lab.live.model import LinkStatus
 
 CPU_SHARE = 0.005
 """Share of one core that judging may use. Chosen: the lab may use 0.05 in all. This allows a judgement every 6 to 20 s; a higher share shows links
@@ -34,17 +34,17 @@ END_WITHIN_S = 10.0
 """Chosen: at the lowest priority, a process needs seconds to end on a busy machine."""
 
 
-def lights_of(events: list[Event]) -> list[Light]:
+def judge_links(events: list[Event]) -> list[LinkStatus]:
     """The state of every link after these events; unknown until the steady phase has ended."""
     history = History(events)
     results = check_all(history, RunTimes.of(history))
-    return [Light(result.link, result.title, result.status, result.fired_at_s, result.recovered_at_s) for result in results]
+    return [LinkStatus(result.link, result.title, result.status, result.fired_at_s, result.recovered_at_s) for result in results]
 
 
 class LightsProcess:
     """Judges a run in progress in a separate process. If that fails, the view goes on without the links."""
 
-    def __init__(self, run: Path, tell: Callable[[list[Light]], None]) -> None:
+    def __init__(self, run: Path, tell: Callable[[list[LinkStatus]], None]) -> None:
         """Start it.
 
         Args:
@@ -66,10 +66,10 @@ class LightsProcess:
     def _listen(self) -> None:
         for line in self._child.output:
             with suppress(ValueError, TypeError):  # a line that was cut off when the process ended
-                self._tell([Light(**light) for light in json.loads(line)])
+                self._tell([LinkStatus(**link_status) for link_status in json.loads(line)])
 
 
-def serve(run: Path, say: Callable[[Sequence[Light]], None], gone: Callable[[float], bool]) -> None:
+def serve(run: Path, say: Callable[[Sequence[LinkStatus]], None], gone: Callable[[float], bool]) -> None:
     """Judge the history of `run` repeatedly, and report changes, until the run has ended.
 
     Args:
@@ -77,15 +77,15 @@ def serve(run: Path, say: Callable[[Sequence[Light]], None], gone: Callable[[flo
         say: receives the links.
         gone: waits for the given seconds; returns True at once when the run is over, after which it judges one last time.
     """
-    follower, said, last = Follower.of(run), None, False
+    tail, message, last = HistoryTail.of(run), None, False
     seen: list[Event] = []
     while True:
-        events = follower.read()
+        events = tail.read()
         begun_s = time.process_time()
         seen += events
-        if events and (lights := lights_of(seen)) != said:
-            said = lights
-            say(lights)
+        if events and (links := judge_links(seen)) != message:
+            message = links
+            say(links)
         if last or any(event.kind == "end" for event in events):
             return
         last = gone(max(EVERY_S, (time.process_time() - begun_s) / CPU_SHARE))
@@ -95,8 +95,8 @@ def main() -> None:
     """`python -m lab.live.link_status RUN`: print a line of JSON whenever a link changes. Exits with the run, or when standard input closes."""
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
 
-    def say(lights: Sequence[Light]) -> None:
-        sys.stdout.write(json.dumps([asdict(light) for light in lights]) + "\n")
+    def say(links: Sequence[LinkStatus]) -> None:
+        sys.stdout.write(json.dumps([asdict(link_status) for link_status in links]) + "\n")
         sys.stdout.flush()
 
     try:

@@ -1,6 +1,6 @@
-"""The state of a run, computed from its events; independent of drawing, clock and files.
+"""Computes the state of a run from its events, independently of drawing, clocks and files.
 
-Pass each event to `RunTracker.see`; `RunTracker.picture` returns the state at a given moment.
+Pass each event to `RunTracker.see`; `RunTracker.snapshot` returns the state at a given moment.
 """
 
 import math
@@ -16,23 +16,23 @@ from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, Sample
 
 P99_OVER_S = 60.0
-"""Chosen: a minute has 120 reads, which is enough for a p99."""
+"""A minute has 120 reads, which is enough for a p99."""
 READS_KEPT = 4000
-"""Chosen: enough for a steady phase of half an hour."""
+"""This many reads cover a steady phase of half an hour."""
 PLANNED = ("steady", "outage", "flood", "recovery")
 SERIES = {
     "agent_read_ms": "p99",
     "members_alive": "members",
     "log_backlog_bytes_max": "backlog",
 }
-"""Series that are drawn over time, and the name of their row."""
-LEAST = {"members"}
-"""Rows that show the lowest value of each second instead of the highest."""
+"""These series are drawn over time, each in the named row."""
+MINIMUM_ROWS = {"members"}
+"""These rows show the lowest value of each second instead of the highest."""
 
 
 @dataclass(frozen=True, slots=True)
-class Light:
-    """One link as judged so far. `status` is fired, quiet (so far), unknown or unmeasured."""
+class LinkStatus:
+    """Holds the status of one link so far: fired, quiet, unknown or unmeasured."""
 
     link: int
     title: str
@@ -43,7 +43,7 @@ class Light:
 
 @dataclass(frozen=True, slots=True)
 class OpenFault:
-    """A fault that is not closed yet.
+    """An open fault is one that has not been closed yet.
 
     Args:
         name: of the fault.
@@ -57,8 +57,8 @@ class OpenFault:
 
 
 @dataclass(slots=True)
-class Picture:
-    """The state of a run at one moment. Times are seconds on the run clock.
+class RunState:
+    """Holds the state of a run at one moment. Times are seconds on the run clock.
 
     Args:
         experiment: as in the history; empty before the first event.
@@ -72,7 +72,7 @@ class Picture:
         values: newest value of each `(series, target)`.
         p99_ms, p99_steady_ms: of the reads through agents, in the last minute and in the steady phase.
         faults: those that are not closed, by name and target.
-        lights: the links as judged so far; None before the first judgement.
+        links: the links as judged so far; None before the first judgement.
     """
 
     experiment: Mapping[str, Any] = field(default_factory=dict)
@@ -87,19 +87,19 @@ class Picture:
     p99_ms: float | None = None
     p99_steady_ms: float | None = None
     faults: dict[tuple[str, str], OpenFault] = field(default_factory=dict)
-    lights: Sequence[Light] | None = None
+    links: Sequence[LinkStatus] | None = None
 
     @property
     def phase_s(self) -> float:
-        """Seconds since the phase began."""
+        """Return the seconds since the phase began."""
         return self.at_s - self.begun.get(self.phase, 0.0)
 
     def planned_s(self, phase: str) -> float | None:
-        """Planned length of a phase; None if it has none."""
+        """Return the planned length of a phase, or None if it has none."""
         return self.experiment.get(f"{phase}_s") if phase in PLANNED else None
 
     def plan(self) -> tuple[list[tuple[str, float]], float]:
-        """The phases from the steady one on with their real or planned start, and the planned end. No phases before the steady one."""
+        """Return the timed phases with their real or planned start, and the planned end. The list is empty before the steady phase."""
         phases = [(phase, begin_s) for phase, begin_s in self.begun.items() if phase in PLANNED]
         if not phases:
             return [], self.at_s
@@ -113,22 +113,22 @@ class Picture:
 
     @property
     def left_s(self) -> float | None:
-        """Seconds until the planned end; None before the steady phase and after the run."""
+        """Return the seconds until the planned end, or None before the steady phase and after the run."""
         phases, end_s = self.plan()
         return None if self.ended or not phases else max(0.0, end_s - self.at_s)
 
 
 class RunTracker:
-    """Collects the events of a run. Thread-safe; `see` can observe a history. `state` is changed by each event: draw a `picture`."""
+    """Collects the events of a run, and is thread-safe. Each event changes `state`, so drawing must use `snapshot`."""
 
     def __init__(self) -> None:
-        self.state = Picture()
+        self.state = RunState()
         self._reads: deque[Sample] = deque(maxlen=READS_KEPT)
         self._opened: Counter[str] = Counter()
         self._lock = threading.Lock()
 
     def see(self, event: Event) -> str | None:
-        """Take an event. Returns a sentence if it is worth a line of output."""
+        """Process an event, and return a sentence if the event is worth a line of output."""
         with self._lock:
             state = self.state
             state.at_s = max(state.at_s, event.at_s)
@@ -156,16 +156,18 @@ class RunTracker:
                     return f"run {state.ended}"
             return None
 
-    def judged(self, lights: Sequence[Light]) -> list[str]:
-        """Take the state of the links. Returns a sentence for each that has fired since the last call."""
+    def judged(self, links: Sequence[LinkStatus]) -> list[str]:
+        """Store the status of the links, and return a sentence for each link that has fired since the last call."""
         with self._lock:
-            before = {light.link for light in self.state.lights or () if light.fired_at_s is not None}
-            self.state.lights = lights
-        fired = sorted((light.fired_at_s, light.link, light.title) for light in lights if light.fired_at_s is not None)
+            before = {link_status.link for link_status in self.state.links or () if link_status.fired_at_s is not None}
+            self.state.links = links
+        fired = sorted(
+            (link_status.fired_at_s, link_status.link, link_status.title) for link_status in links if link_status.fired_at_s is not None
+        )
         return [f"link {link} ({title}) fired at {at_s:.0f} s" for at_s, link, title in fired if link not in before]
 
-    def picture(self, now_s: float) -> Picture:
-        """A copy of the state at `now_s` on the run clock, or at the newest event, if that is later."""
+    def snapshot(self, now_s: float) -> RunState:
+        """Return a copy of the state at `now_s` on the run clock, or at the newest event, if that is later."""
         with self._lock:
             state = self.state
             at_s = state.at_s if state.ended else max(state.at_s, now_s)
@@ -183,7 +185,7 @@ class RunTracker:
         if series == "agent_read_ms":
             self._reads.append(Sample(event.at_s, value))
         row, second = self.state.rows[SERIES[series]], int(event.at_s)
-        worst = min if SERIES[series] in LEAST else max
+        worst = min if SERIES[series] in MINIMUM_ROWS else max
         row[second] = worst(row.get(second, value), value)
 
     def _see_fault(self, name: str, target: str, change: str) -> str:
@@ -198,7 +200,7 @@ class RunTracker:
         return f"fault {name} on {target}: {change}"
 
     def _heal_at_s(self, name: str) -> float | None:
-        """When the next fault or remedy of that name is to be healed. Several of the same name open in the order of their injection."""
+        """Return when the next fault or remedy of this name is due to be healed. Faults of one name open in order of injection."""
         acts = (*self.state.experiment.get("faults", ()), *self.state.experiment.get("remedies", ()))
         times = [(act.get("inject_at_s"), act.get("heal_at_s")) for act in acts if name in (act.get("fault"), act.get("remedy"))]
         named = sorted((pair for pair in times if all(isinstance(at_s, int | float) for at_s in pair)), key=lambda pair: pair[0])

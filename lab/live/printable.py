@@ -3,7 +3,7 @@
 import re
 
 _CONTROLS = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
-"""Control characters except tab and newline, characters that change the writing direction, and lone surrogates."""
+"""This matches control characters except tab and newline, bidirectional overrides, and lone surrogates."""
 
 
 def printable(text: str) -> str:

@@ -6,18 +6,18 @@ from dataclasses import dataclass
 from itertools import groupby
 
 Piece = tuple[str, str]
-"""Characters and their style."""
+"""A piece is a text and its style."""
 
 
 @dataclass(frozen=True, slots=True)
 class Glyphs:
-    """The characters for one kind of terminal. Each state has its own, so the view also works without colours.
+    """Glyphs are the characters for one kind of terminal. Each state has its own, so the view also works without colours.
 
     Args:
         levels: of a sparkline, lowest first.
         ready, not_ready, unknown: states of a node.
         ahead: time still to come.
-        lit, dark: a link that has fired, and one that has not.
+        fired, quiet: a link that has fired, and one that has not.
         mark: start of a phase.
         dash: separates the parts of a line.
     """
@@ -27,8 +27,8 @@ class Glyphs:
     not_ready: str
     unknown: str
     ahead: str
-    lit: str
-    dark: str
+    fired: str
+    quiet: str
     mark: str
     dash: str
 
@@ -38,7 +38,7 @@ ASCII = Glyphs("_.:-=+*#", "-", "#", "?", " ", "*", "o", "|", "-")
 
 
 RANKS = (("ready", "green"), ("unknown", "red"), ("not_ready", "red"))
-"""A node's states from best to worst: glyph and style."""
+"""A node's states are listed from best to worst, each with its glyph and style."""
 EPSILON_S = 1e-6
 """A span that ends exactly where a column begins is not in that column."""
 
@@ -53,13 +53,13 @@ class Scale:
     columns: int
 
     def column(self, at_s: float) -> int:
-        """The column of that moment, limited to the first and last."""
+        """Return the column of a moment, clamped to the first and the last."""
         share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
         return min(max(int(share * self.columns), 0), self.columns - 1)
 
 
 def ruler(phases: Sequence[tuple[str, float]], scale: Scale, glyphs: Glyphs) -> str:
-    """The names of the phases, each at its start and cut off at the next."""
+    """Return the names of the phases, each at its start and cut off at the next."""
     text = ""
     for name, begin_s in phases:
         start = scale.column(begin_s)
@@ -68,7 +68,7 @@ def ruler(phases: Sequence[tuple[str, float]], scale: Scale, glyphs: Glyphs) -> 
 
 
 def node_strip(changes: Sequence[tuple[float, str]], scale: Scale, glyphs: Glyphs) -> list[Piece]:
-    """One node over time: each column shows its worst state."""
+    """Draw one node over time. Each column shows its worst state."""
     ends = [*(at_s for at_s, _ in changes[1:]), scale.now_s]
     spans = [(at_s, end_s, state) for (at_s, state), end_s in zip(changes, ends, strict=False)]
     pieces: list[Piece] = [(" ", "")] * scale.columns
@@ -81,7 +81,7 @@ def node_strip(changes: Sequence[tuple[float, str]], scale: Scale, glyphs: Glyph
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """The vertical scale of a sparkline.
+    """A measure is the vertical scale of a sparkline.
 
     Args:
         low, high: values of the lowest and the highest level; larger values raise `high`.
@@ -95,12 +95,12 @@ class Measure:
     least: bool = False
 
     def height(self, value: float) -> float:
-        """Position of a value on the scale, before it is normalised."""
+        """Return the position of a value on the scale, before it is normalised."""
         return math.log10(max(value, self.low)) if self.logarithmic else value
 
 
 def sparkline(row: Mapping[int, float], scale: Scale, glyphs: Glyphs, measure: Measure) -> list[Piece]:
-    """A series over time, with blanks where there are no samples.
+    """Draw a series over time, with blanks where there are no samples.
 
     Args:
         row: value per second of the run clock.
@@ -126,7 +126,7 @@ def joined(pieces: Sequence[Piece]) -> list[Piece]:
 
 
 def _columns(row: Mapping[int, float], scale: Scale, *, least: bool) -> list[float | None]:
-    """The highest or lowest value of each column. A plain loop, because it runs for every second of a run, three times per drawing."""
+    """Return the highest or lowest value of each column. This is a plain loop, because it runs three times per redraw."""
     values: list[float | None] = [None] * scale.columns
     factor, last = scale.columns / max(scale.end_s - scale.begin_s, EPSILON_S), scale.columns - 1
     for second, value in row.items():

@@ -18,53 +18,51 @@ from lab.history.history import Event
 from lab.live.frame import Canvas, figures, frame, pods
 from lab.live.keys import Keys, read_keys
 from lab.live.link_status import LightsProcess
-from lab.live.model import Light, Picture, RunTracker
+from lab.live.model import LinkStatus, RunState, RunTracker
 from lab.live.printable import printable
 from lab.live.strips import ASCII, UNICODE
 
 REFRESH_HZ = 1
-"""Chosen: the view counts in seconds, and each drawing takes CPU that the probes need."""
+"""The view counts in whole seconds, and each redraw takes CPU that the probes need."""
 LINE_EVERY_S = 10.0
-"""Pause between two lines of status without a terminal. Chosen: keeps a CI log short."""
+"""Without a terminal, a status line is printed at this interval, which keeps a CI log short."""
 SPARE_LINES = 2
-"""Lines left free below the view, for the run's own progress and the cursor."""
+"""These lines stay free below the view, for the run's own progress and the cursor."""
 
 
 class Screen:
-    """The view on a terminal. Drawn only when Rich refreshes it."""
+    """Draws the view on a terminal whenever Rich refreshes it."""
 
     def __init__(self, model: RunTracker, console: Console, keys: Keys) -> None:
         self._model = model
         self._console = console
         self.keys = keys
         self._seen = (0.0, console.get_time())
-        self._frozen: Picture | None = None
+        self._frozen: RunState | None = None
 
     def see(self, event: Event) -> None:
-        """Observer."""
         self._model.see(event)
         self._seen = (event.at_s, self._console.get_time())
 
-    def judged(self, lights: Sequence[Light]) -> None:
-        """The links have changed."""
-        self._model.judged(lights)
+    def judged(self, links: Sequence[LinkStatus]) -> None:
+        self._model.judged(links)
 
     def __rich__(self) -> RenderableType:
-        """The view. Never raises: Rich also draws it when the run prints a line, and an error must not reach the run."""
+        """Draw the view. This never raises, because Rich also calls it when the run prints a line."""
         try:
-            return self._drawn()
+            return self._draw()
         except Exception as error:  # noqa: BLE001  # see above
             return Text(f"error: the live view cannot be drawn ({type(error).__name__}: {error}); the run continues")
 
-    def _drawn(self) -> RenderableType:
+    def _draw(self) -> RenderableType:
         at_s, seen_s = self._seen
-        picture = (self.keys.paused and self._frozen) or self._model.picture(at_s + self._console.get_time() - seen_s)
-        self._frozen = picture if self.keys.paused else None
-        return drawn(picture, self._console, self.keys.line(), self.keys.help())
+        snapshot = (self.keys.paused and self._frozen) or self._model.snapshot(at_s + self._console.get_time() - seen_s)
+        self._frozen = snapshot if self.keys.paused else None
+        return draw(snapshot, self._console, self.keys.line(), self.keys.help())
 
 
 class PlainLines:
-    """Without a terminal: one line per change, and a status line now and then."""
+    """Prints one line per change and a periodic status line, for output that is not a terminal."""
 
     def __init__(self, model: RunTracker, console: Console) -> None:
         self._model = model
@@ -73,18 +71,16 @@ class PlainLines:
         self._lock = threading.Lock()
 
     def see(self, event: Event) -> None:
-        """Observer."""
-        said = self._model.see(event)
-        if said:
-            self._line(event.at_s, said)
+        message = self._model.see(event)
+        if message:
+            self._line(event.at_s, message)
         elif event.at_s >= self._next_s:
             self._next_s = event.at_s + LINE_EVERY_S
-            self._line(event.at_s, summary(self._model.picture(event.at_s)))
+            self._line(event.at_s, summary(self._model.snapshot(event.at_s)))
 
-    def judged(self, lights: Sequence[Light]) -> None:
-        """The links have changed."""
-        for said in self._model.judged(lights):
-            self._line(self._model.state.at_s, said)
+    def judged(self, links: Sequence[LinkStatus]) -> None:
+        for message in self._model.judged(links):
+            self._line(self._model.state.at_s, message)
 
     def _line(self, at_s: float, text: str) -> None:
         with self._lock:
@@ -94,43 +90,41 @@ class PlainLines:
 class LiveView:
     """Receives the events of a run. Never raises, so that a problem of the view cannot harm the run."""
 
-    def __init__(self, face: Screen | PlainLines, console: Console) -> None:
-        self._face = face
+    def __init__(self, output: Screen | PlainLines, console: Console) -> None:
+        self._output = output
         self._console = console
-        self._lights: LightsProcess | None = None
-        self._gave_up = False
+        self._monitor: LightsProcess | None = None
+        self._failed = False
 
     @property
     def observers(self) -> tuple[Callable[[Event], None], ...]:
-        """Observers for the run's history."""
+        """Return the observers for the run's history."""
         return (self.see,)
 
     def see(self, event: Event) -> None:
-        """Observer of the history."""
-        self._guarded(lambda: self._face.see(event))
+        self._guarded(lambda: self._output.see(event))
 
-    def judged(self, lights: Sequence[Light]) -> None:
-        """The links have changed."""
-        self._guarded(lambda: self._face.judged(lights))
+    def judged(self, links: Sequence[LinkStatus]) -> None:
+        self._guarded(lambda: self._output.judged(links))
 
     def opened(self, folder: Path) -> None:
         """Start judging the links of the run in `folder`. If that is not possible, the view goes on without them."""
         with contextlib.suppress(Unavailable):
-            self._lights = LightsProcess(folder, self.judged)
+            self._monitor = LightsProcess(folder, self.judged)
 
     def close(self) -> None:
         """Stop judging the links."""
-        if self._lights is not None:
-            self._lights.close()
+        if self._monitor is not None:
+            self._monitor.close()
 
     def _guarded(self, show: Callable[[], object]) -> None:
         """If showing something fails, report it once and show nothing more, so that the run can go on and heal."""
-        if self._gave_up:
+        if self._failed:
             return
         try:
             show()
         except (Exception, SystemExit) as error:  # noqa: BLE001  # Rich raises SystemExit when a pipe is closed
-            self._gave_up = True
+            self._failed = True
             with contextlib.suppress(Exception, SystemExit):
                 self._console.print(f"error: the live view stopped ({type(error).__name__}: {error}); the run continues", markup=False)
 
@@ -139,12 +133,12 @@ class LiveView:
 def live_view(console: Console) -> Iterator[LiveView]:
     """Show the run of this process on `console` while the block runs. The abort key does the same as Ctrl-C: heal all faults, and stop."""
     keys = Keys(abort=lambda: os.kill(os.getpid(), signal.SIGINT))
-    with showing(RunTracker(), console, keys) as face, contextlib.closing(LiveView(face, console)) as view:
+    with display(RunTracker(), console, keys) as output, contextlib.closing(LiveView(output, console)) as view:
         yield view
 
 
 @contextmanager
-def showing(model: RunTracker, console: Console, keys: Keys) -> Iterator[Screen | PlainLines]:
+def display(model: RunTracker, console: Console, keys: Keys) -> Iterator[Screen | PlainLines]:
     """Show `model` while the block runs: as a picture with keys if the console can redraw one, otherwise as lines."""
     if not console.is_interactive:
         yield PlainLines(model, console)
@@ -157,30 +151,30 @@ def showing(model: RunTracker, console: Console, keys: Keys) -> Iterator[Screen 
             keys.over()
 
 
-def drawn(picture: Picture, console: Console, keys: str = "", help_lines: Sequence[tuple[str, str]] = ()) -> RenderableType:
-    """The picture in the current size of the terminal. The last column stays free, because some terminals wrap there."""
+def draw(snapshot: RunState, console: Console, keys: str = "", help_lines: Sequence[tuple[str, str]] = ()) -> RenderableType:
+    """Draw the state in the current size of the terminal. The last column stays free, because some terminals wrap there."""
     glyphs = UNICODE if console.encoding.startswith("utf") else ASCII
     page = Canvas(console.size.width - 1, max(console.size.height - SPARE_LINES, 1), glyphs, keys, help_lines)
     segments = []  # they fit already; to let Rich measure text would take most of the time
-    for line in frame(picture, page):
+    for line in frame(snapshot, page):
         segments += [Segment.line(), *(Segment(printable(text), console.get_style(style) if style else None) for text, style in line)]
     return Segments(segments[1:])
 
 
-def summary(picture: Picture) -> str:
-    """The state of a run in one line."""
-    down = sorted(name for name, changes in picture.nodes.items() if changes[-1][1] != "True")
-    ready = f"{len(picture.nodes) - len(down)} of {len(picture.nodes)} Ready{' (not: ' + ', '.join(down) + ')' if down else ''}"
-    texts = figures(picture)
-    allowed = "" if (planned_s := picture.planned_s(picture.phase)) is None else f" of {planned_s:.0f} s"
+def summary(snapshot: RunState) -> str:
+    """Return the state of a run in one line."""
+    down = sorted(name for name, changes in snapshot.nodes.items() if changes[-1][1] != "True")
+    ready = f"{len(snapshot.nodes) - len(down)} of {len(snapshot.nodes)} Ready{' (not: ' + ', '.join(down) + ')' if down else ''}"
+    texts = figures(snapshot)
+    allowed = "" if (planned_s := snapshot.planned_s(snapshot.phase)) is None else f" of {planned_s:.0f} s"
     parts = [
-        f"{'SIMULATED, ' if picture.simulated else ''}phase: {picture.phase}, {picture.phase_s:.0f} s{allowed}",
-        f"nodes: {ready if picture.nodes else '?'}",
-        f"pods: {pods(picture)}",
+        f"{'SIMULATED, ' if snapshot.simulated else ''}phase: {snapshot.phase}, {snapshot.phase_s:.0f} s{allowed}",
+        f"nodes: {ready if snapshot.nodes else '?'}",
+        f"pods: {pods(snapshot)}",
         f"Consul read p99: {texts['p99']}",
         f"members: {texts['members']}",
         f"log backlog: {texts['backlog']}",
-        f"open faults: {', '.join(f'{fault.name} ({fault.change})' for fault in picture.faults.values()) or 'none'}",
-        *([f"left: {picture.left_s:.0f} s"] if picture.left_s is not None else []),
+        f"open faults: {', '.join(f'{fault.name} ({fault.change})' for fault in snapshot.faults.values()) or 'none'}",
+        *([f"left: {snapshot.left_s:.0f} s"] if snapshot.left_s is not None else []),
     ]
     return " | ".join(parts)

@@ -9,27 +9,27 @@ from rich.console import Console
 
 from lab.core.clock import Clock
 from lab.history.history import Event
-from lab.history.tail import Follower
+from lab.history.tail import HistoryTail
 from lab.live.keys import Keys
-from lab.live.link_status import lights_of
+from lab.live.link_status import judge_links
 from lab.live.model import RunTracker
-from lab.live.view import PlainLines, Screen, drawn, showing
+from lab.live.view import PlainLines, Screen, display, draw
 
 TICK_S = 0.5
-"""Pause between two reads of the history. Chosen: half the refresh interval."""
+"""The history is read at this interval, which is half the refresh interval."""
 CPU_SHARE = 0.01
-"""Share of one core for judging a run in progress. Chosen: low, because the machine is being measured."""
+"""Judging a run in progress may use this share of one core. It is low, because the machine is being measured."""
 CPU_SHARE_REPLAY = 0.05
-"""Share of one core for judging a replayed run. Chosen: at 20 times the speed, links should still light up near their second."""
+"""Judging a replay may use this share of one core, so that links appear near their time even at 20 times the speed."""
 BEFORE_S = 1.0
-"""A replay starts this long before the steady phase, because nothing is drawn for the preparation. Chosen."""
+"""A replay starts this long before the steady phase, because nothing is drawn for the preparation."""
 
 
-class _Watching:
+class _Feeder:
     """Passes events to the view, and judges the links from time to time."""
 
-    def __init__(self, face: Screen | PlainLines, clock: Clock, cpu_share: float) -> None:
-        self._face = face
+    def __init__(self, output: Screen | PlainLines, clock: Clock, cpu_share: float) -> None:
+        self._output = output
         self._clock = clock
         self._cpu_share = cpu_share
         self._events: list[Event] = []
@@ -39,12 +39,12 @@ class _Watching:
     def show(self, events: Sequence[Event]) -> None:
         """Show more of the history. Judge it if the CPU share allows, and always when the run has ended."""
         for event in events:
-            self._face.see(event)
+            self._output.see(event)
         self._events += events
         self._unjudged = self._unjudged or bool(events)
         now_s = self._clock.now_s()
         if self._unjudged and (now_s >= self._next_s or any(event.kind == "end" for event in events)):
-            self._face.judged(lights_of(self._events))
+            self._output.judged(judge_links(self._events))
             self._unjudged = False
             self._next_s = now_s + (self._clock.now_s() - now_s) / self._cpu_share
 
@@ -64,13 +64,13 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
     Raises:
         Refused: there is no history, or it is damaged.
     """
-    follower, model, left = Follower.of(run), RunTracker(), threading.Event()
-    with showing(model, console, Keys(leave=left.set)) as face:
-        watching = _Watching(face, clock, CPU_SHARE)
+    tail, model, left = HistoryTail.of(run), RunTracker(), threading.Event()
+    with display(model, console, Keys(leave=left.set)) as output:
+        feeder = _Feeder(output, clock, CPU_SHARE)
         while True:
             written = alive()  # ask before reading, so that the last events are not missed
-            events = follower.read()
-            watching.show(events)
+            events = tail.read()
+            feeder.show(events)
             if model.state.ended:
                 return f"the run has ended: {run}"
             if not written and not events:
@@ -81,31 +81,31 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
 
 def replay(run: Path, console: Console, clock: Clock, speed: float) -> str:
     """Replay a stored run at `speed` times its speed. Returns and raises like `follow`."""
-    events, model, left = Follower.of(run).read(), RunTracker(), threading.Event()
+    events, model, left = HistoryTail.of(run).read(), RunTracker(), threading.Event()
     begin_s = next((event.at_s for event in events if event.get("phase") == "steady"), 0.0) - BEFORE_S
-    with showing(model, console, Keys(leave=left.set)) as face:
-        watching = _Watching(face, clock, CPU_SHARE_REPLAY)
+    with display(model, console, Keys(leave=left.set)) as output:
+        feeder = _Feeder(output, clock, CPU_SHARE_REPLAY)
         started_s, shown = clock.now_s(), 0
         while shown < len(events):
             until_s = begin_s + (clock.now_s() - started_s) * speed
             stop = next((number for number in range(shown, len(events)) if events[number].at_s > until_s), len(events))
-            watching.show(events[shown:stop])
+            feeder.show(events[shown:stop])
             shown = stop
             if left.wait(TICK_S):
                 return f"stopped watching {run}"
     return f"end of {run}"
 
 
-def still(run: Path, console: Console, at_s: float | None) -> None:
+def print_state(run: Path, console: Console, at_s: float | None) -> None:
     """Print the state of the run at `at_s` on its clock, or at its end.
 
     Raises:
         Refused: there is no history, or it is damaged.
     """
-    events = [event for event in Follower.of(run).read() if at_s is None or event.at_s <= at_s]
+    events = [event for event in HistoryTail.of(run).read() if at_s is None or event.at_s <= at_s]
     model = RunTracker()
     for event in events:
         model.see(event)
-    model.judged(lights_of(events))
-    console.print(drawn(model.picture(at_s or 0.0), console))
+    model.judged(judge_links(events))
+    console.print(draw(model.snapshot(at_s or 0.0), console))
     console.line()

@@ -1,4 +1,4 @@
-"""The figures for comparing runs: extent of the cascade, and its effect on users and log lines."""
+"""Defines the figures that compare runs: the extent of the cascade, and its effect on users and log lines."""
 
 import math
 from collections.abc import Callable
@@ -13,7 +13,7 @@ from lab.report.sweep.order_statistics import Median
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """One figure.
+    """A figure is one number that is read from a verdict.
 
     Args:
         title: shown in reports.
@@ -29,7 +29,7 @@ class Figure:
 
 
 def formatted(value: float | None, unit: str) -> str:
-    """Format the value; infinity is "not seen"."""
+    """Format a value. Infinity is shown as "not seen"."""
     return "not seen" if value is not None and math.isinf(value) else number(value, unit)
 
 
@@ -42,7 +42,7 @@ def formatted_median(median: Median | None, unit: str) -> str:
 
 
 def field_of(part: Any, path: str) -> Any:
-    """The field at a path such as `evidence.pool.waves`; None if anything on the way is."""
+    """Return the field at a dotted path such as `evidence.pool.waves`, or None if any part of the path is None."""
     for name in path.split("."):
         part = None if part is None else part.get(name) if isinstance(part, dict) else getattr(part, name)
     return part
@@ -84,7 +84,7 @@ CLAIMS = (
     _claim("read p99 over its steady value", "agent_read_p99_ratio", "x"),
     _claim("members failed or left", "members_gone_share", "share"),
 )
-"""Figures that show how well a run reproduces the incident."""
+"""These figures show how well a run reproduces the incident."""
 
 
 CLAIMS_IN_FULL = (
@@ -93,14 +93,14 @@ CLAIMS_IN_FULL = (
     _claim("read p99 at agents, after the release", "agent_read_ms_p99_after_release", "answer ms"),
     CLAIMS[3],
 )
-"""The same with both latencies instead of their ratio."""
+"""This variant of `CLAIMS` has both latencies instead of their ratio."""
 COSTS = (
     Figure("users' requests after the steady phase: failed", "requests_failed_share", "share", _failed),
     Figure("users' requests after the steady phase: p99", "requests_ms_p99", "answer ms", _latency),
     Figure("logs behind for", "logs_behind_s", "s", _behind),
     Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered),
 )
-"""Figures that a remedy could make worse."""
+"""A remedy could make these figures worse."""
 STARVED = Figure("CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _services)
-"""Comparable with any other host."""
+"""This figure is a ratio, so it can be compared between hosts."""
 FIGURES = (*CLAIMS, STARVED, *COSTS)

@@ -6,13 +6,13 @@ from lab.core.words import number, short_node
 from lab.history.history import Event
 
 _UNITS = (("_ms", "ms"), ("_bytes", "B"), ("_bytes_max", "B"), ("_per_s", "per s"), ("_s", "s"), ("_cores", "cores"), ("_ratio", "share"))
-"""Units by the suffix of a series' name. The longest match counts."""
+"""The suffix of a series' name gives its unit. The longest match counts."""
 
 _READY = {"True": "became Ready", "False": "became NotReady", "Unknown": "was lost: Ready became Unknown"}
 
 
 def unit_of(series: str) -> str:
-    """The unit at the end of a series' name; "" for a count."""
+    """Return the unit at the end of a series' name, or "" for a count."""
     fitting = [(len(ending), unit) for ending, unit in _UNITS if series.endswith(ending)]
     return max(fitting, default=(0, ""))[1]
 

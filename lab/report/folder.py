@@ -13,7 +13,9 @@ from lab.history.history import HISTORY_FILE, History
 
 
 def read(folder: Path) -> tuple[History, Verdict]:
-    """Read the history and judge it. It gets the series of the users' requests; if they are missing or unreadable, the verdict warns.
+    """Read and judge the history, and add the users' requests to it as series.
+
+    The verdict has a warning if the requests are missing or unreadable.
 
     Raises:
         Refused: the history is missing or damaged.
@@ -27,14 +29,14 @@ def read(folder: Path) -> tuple[History, Verdict]:
     return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
 
 
-def _requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str]:
-    """The users' requests, or None and the reason. Older and killed runs have them only in a file."""
+def _requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:
+    """Return the users' requests, or None and the reason. Some histories lack them, so the CSV file is the fallback."""
     if recorded := history.first("requests"):
-        return list(map(LoadRequest._make, recorded["rows"])), ""
+        return list(map(LoadRequest._make, recorded["rows"])), None
     place = find_requests(folder)
     if place is None:
         return None, "there is no file with users' requests, so they are not judged"
     try:
-        return read_requests(place), ""
+        return read_requests(place), None
     except (OSError, EOFError, ValueError) as error:
         return None, f"users' requests are not judged, because {place.name} cannot be read: {error}"

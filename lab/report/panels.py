@@ -21,7 +21,7 @@ Style = Literal["line", "dash", "area", "dots", "rings"]
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One series of a chart. `tone` is its colour in the style sheet; `own` is the value of a stacked area without those below it."""
+    """A line is one series of a chart. `tone` names its colour in the style sheet; `own` has a stacked area's unstacked values."""
 
     label: str
     tone: str
@@ -32,7 +32,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """One chart. `note` is a short explanation; `bound` is the value and the label of a dashed line."""
+    """A panel is one chart. `note` is a short explanation; `bound` is the value and the label of a dashed threshold line."""
 
     id: str
     title: str
@@ -45,50 +45,50 @@ class Panel:
 
 
 NODE_TONES = ("n1", "n2", "n3", "n4", "n5", "n6")
-"""Colours of the app nodes in order of name; the control plane and the core node are grey."""
+"""App nodes get these colours in order of name. The control plane and the core node are grey."""
 
 
 BOUNDS = {"lease_gap_s": (LEASE_S, "lease duration"), "kubelet_list_age_s": (180.0, "not Ready")}
-"""Limits of the kubelet, by series."""
-BOUNDS_OF_A_TEAM = {"lease_gap_s": (40.0, "default lease duration")}
+"""The charts of these series show the kubelet's thresholds."""
+BOUNDS_ON_EXISTING_CLUSTER = {"lease_gap_s": (40.0, "default lease duration")}
 
 
-WAITED = "Log scale. Requests without an answer are shown at their time-out."
+LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-out."
 
 
 def tone_of(node: str, nodes: Sequence[str]) -> str:
-    """The colour of a node, the same in every chart."""
+    """Return the colour of a node, which is the same in every chart."""
     app = sorted(name for name in nodes if not name.endswith(("-control-plane", "-worker")))
     return NODE_TONES[app.index(node) % len(NODE_TONES)] if node in app else "grey"
 
 
 def _stroke(node: str) -> Style:
-    """Dashed for the control plane, which has the same colour as the core node."""
+    """Return a dashed style for the control plane, because it has the same colour as the core node."""
     return "dash" if node.endswith("-control-plane") else "line"
 
 
 def panels(history: History) -> list[Panel]:
-    """All charts and lines with samples, from cause to effect."""
+    """Return all charts and lines with samples, from cause to effect."""
     charts = [*_logs(history), *_nodes(history), _pods(history), *_gossip(history), *_consul(history), *_platform(history)]
     sampled = [replace(panel, lines=[line for line in panel.lines if line.points]) for panel in charts]
     return [panel for panel in sampled if panel.lines]
 
 
 def figures(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
-    """Steady range and peak of each line as text, for readers who cannot see the chart."""
+    """Return the steady range and the peak of each line as text, for readers who cannot see the chart."""
     return [legend(line, panel.unit, times) for line in panel.lines] if times else []
 
 
 def legend(line: Line, unit: str, times: RunTimes) -> dict[str, str]:
-    """One row of `figures`."""
+    """Return one row of `figures`."""
     shown = line.points if line.own is None else line.own
-    calm = spread(usual.low, usual.high, unit) if (usual := steady_range(shown, times)) else "-"
+    steady = spread(usual.low, usual.high, unit) if (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""
-    return {"label": line.label, "tone": line.tone, "style": line.style, "steady": calm, "peak": number(peak(shown), unit) + gaps}
+    return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak(shown), unit) + gaps}
 
 
 def embedded(panel: Panel, begin_s: float, end_s: float) -> dict[str, Any]:
-    """Data for the page's script. A chart without changes is drawn small."""
+    """Return the data that the page's script draws. A chart whose values never change is drawn small."""
     lines: list[dict[str, Any]] = []
     for line in panel.lines:
         at_s, heights = thin(line.points, begin_s, end_s)
@@ -108,7 +108,7 @@ def embedded(panel: Panel, begin_s: float, end_s: float) -> dict[str, Any]:
 
 
 def line_of(history: History, name: str, label: str, tone: str, style: Style = "line") -> Line:
-    """A line for a series, with all of its targets in order of time."""
+    """Return one line with the samples of all targets of a series, in order of time."""
     return Line(label, tone, read(history, name), style)
 
 
@@ -118,7 +118,7 @@ def _per_target(history: History, name: str, prefix: str = "") -> list[Line]:
 
 
 def _per_node(history: History, panel_id: str, title: str, unit: str, series: str, note: str = "") -> Panel:
-    """A chart with a line for each node; latencies are dots on a logarithmic scale."""
+    """Return a chart with a line for each node. Latencies are drawn as dots on a logarithmic scale."""
     is_latency = series in TIMED_OUT_MS
     sampled: dict[str, list[Sample]] = by_target(
         censored(read(history, series), TIMED_OUT_MS[series]) if is_latency else read(history, series)
@@ -131,18 +131,18 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
     ]
     note = f"{note} Timed-out calls are shown at their time-out.".strip() if is_latency else note
     lines.sort(key=lambda line: (line.tone != "grey", line.label))
-    bounds = BOUNDS_OF_A_TEAM if "server" in (history.header.get("host") or {}) else BOUNDS
+    bounds = BOUNDS_ON_EXISTING_CLUSTER if "server" in (history.header.get("host") or {}) else BOUNDS
     return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=bounds.get(series))
 
 
 def _within_nodes(history: History, cores: dict[str, list[Sample]]) -> dict[str, list[Sample]]:
-    """Older runs counted the loggers' CPU time when it was reported, so single samples are above all that their node used."""
+    """Clip the loggers' CPU use at the peak of their node. Some histories count it in bursts, which exceed that peak."""
     most = {node: peak(history.samples("node_cpu_cores", node)) or math.inf for node in cores}
     return {node: [replace(p, value=most[node]) if (p.value or 0) > most[node] else p for p in points] for node, points in cores.items()}
 
 
 def _answers(history: History, name: str, label: str) -> list[Line]:
-    """A dot for each answer, and a ring at the time-out for each request without one."""
+    """Return a dot for each answer, and a ring at the time-out for each request without one."""
     requests = asked(history, name)
     failed = [Sample(point.at_s, TIMED_OUT_MS[name]) for point in requests if point.value is None]
     return [Line(label, "n1", [point for point in requests if point.value is not None], "dots"), Line("failed", "bad", failed, "rings")]
@@ -249,14 +249,14 @@ def _consul(history: History) -> list[Panel]:
     lines = [*_answers(history, "agent_read_ms", "each read"), Line("p99 over 20 s", "ink", sliding(waits(history, "agent_read_ms")))]
     servers = [Line("consistent read", "n1", waits(history, "consul_read_ms")), Line("write", "n2", waits(history, "consul_write_ms"))]
     return [
-        Panel("agents", "Consul at the pods' agents", "ms", lines, WAITED, log=True, tall=True),
-        Panel("servers", "Consul at the servers", "ms", servers, WAITED, log=True),
+        Panel("agents", "Consul at the pods' agents", "ms", lines, LATENCY_NOTE, log=True, tall=True),
+        Panel("servers", "Consul at the servers", "ms", servers, LATENCY_NOTE, log=True),
         Panel("leader", "Changes of Consul's leader", "", [line_of(history, "leader_changes", "since the start", "ink")]),
     ]
 
 
 def _platform(history: History) -> list[Panel]:
-    """Vault, load balancer and deploys."""
+    """Return the charts of Vault, the load balancer and the deploys."""
     codes = _per_target(history, "vault_health_code")[:2]
     answers = waits(history, "lb_answer_ms")
     backends = [
@@ -270,7 +270,7 @@ def _platform(history: History) -> list[Panel]:
             "Vault logins",
             "ms",
             _answers(history, "vault_login_ms", "each login"),
-            WAITED,
+            LATENCY_NOTE,
             log=True,
         ),
         Panel(
@@ -280,7 +280,7 @@ def _platform(history: History) -> list[Panel]:
             [line_of(history, "lb_config_age_s", "since they last matched the catalog", "ink")],
         ),
         Panel("backends", "Backends of the load balancer", "backends", backends),
-        Panel("answers", "Requests through the load balancer", "ms", [Line("a page", "n1", answers, "dots")], WAITED, log=True),
+        Panel("answers", "Requests through the load balancer", "ms", [Line("a page", "n1", answers, "dots")], LATENCY_NOTE, log=True),
         Panel("renders", "Renderings of the balancer's configuration", "", [line_of(history, "lb_rerenders", "since the start", "ink")]),
         Panel("deploys", "Canary deploys", "ms", [line_of(history, "deploy_ms", "until the first answer", "n1", "dots")], "Gaps: failed."),
         Panel("failed", "Failed deploys", "", _per_target(history, "deploys_failed", "at "), "Since the start, by step."),

@@ -19,7 +19,7 @@ _TEMPLATES = jinja2.Environment(
 
 
 def fill(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
-    """Render the template `name`; `chart_data` is the data for its charts, None for a page without charts. Same input, same bytes."""
+    """Render the template `name`. `chart_data` is None for a page without charts. The output is deterministic."""
     return _TEMPLATES.get_template(name).render(
         chart_data=json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c"),
         css="".join(map(_text, STYLES)),

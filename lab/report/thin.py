@@ -6,14 +6,14 @@ from lab.checkers.series import Series, peak, values
 from lab.history.history import Sample
 
 BUCKETS = 400
-"""Chosen: 800 points on a chart of about 900 pixels look the same."""
+"""A chart is about 900 pixels wide, so more than 800 points would look the same."""
 
 Column = tuple[list[float], list[float | None]]
-"""Times and values; None is a gap."""
+"""A column holds times and values. A value of None is a gap."""
 
 
 def thin(points: Series, begin_s: float, end_s: float, buckets: int = BUCKETS) -> Column:
-    """At most two values per bucket, and one gap if a sample is missing, in order of time."""
+    """Keep at most two values per bucket, and one gap if a sample is missing, in order of time."""
     within = [point for point in points if begin_s <= point.at_s <= end_s]
     if len(within) <= 2 * buckets:
         return column(within)
@@ -23,8 +23,9 @@ def thin(points: Series, begin_s: float, end_s: float, buckets: int = BUCKETS) -
 
 
 def column(points: Series) -> Column:
-    """Round times to 0.01 s and values to four significant figures. Equal times are moved by 0.01 s, because the chart needs rising
-    times.
+    """Round times to 0.01 s and values to four significant figures.
+
+    Equal times are moved apart by 0.01 s, because the chart needs rising times.
     """
     at_s: list[float] = []
     values: list[float | None] = []

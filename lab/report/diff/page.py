@@ -16,20 +16,20 @@ from lab.report.run.sentence import what_happened
 from lab.report.template import fill
 
 CAVEAT = "One run of each: a difference may be chance. Times are in seconds, relative to the event on which the runs are aligned."
-"""Shown with every comparison."""
+"""This note is shown with every comparison."""
 
-_SAYS_NOTHING = ("started_utc", "command", "seed", "title", "hypothesis")
-"""Settings that always differ and explain nothing."""
+_IGNORED_SETTINGS = ("started_utc", "command", "seed", "title", "hypothesis")
+"""These settings always differ and explain nothing."""
 
 _REPEATED = "settings.workload."
-"""Already part of the experiment."""
+"""Settings with this prefix repeat the experiment's."""
 
 CELL_MAX = 44
-"""Maximum characters in a text cell. Chosen: the table fits 140 columns; the page has the full text."""
+"""A text cell is cut at this many characters, so that the table fits 140 columns. The page has the full text."""
 
 
 class DiffRow(NamedTuple):
-    """One row: name, both values, and their difference if it is meaningful."""
+    """A row has a name, both values, and their difference if that is meaningful."""
 
     what: str
     first: str
@@ -39,7 +39,7 @@ class DiffRow(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """Rows with a title; `change` is the title of the last column."""
+    """A table has a title and rows. `change` is the heading of the last column."""
 
     title: str
     rows: Sequence[DiffRow]
@@ -47,7 +47,7 @@ class Table:
 
 
 def tables(first: Side, second: Side) -> list[Table]:
-    """All tables that have rows."""
+    """Return all tables that have rows."""
 
     def rows(cells_of: Callable[[Side], Mapping[str, str]], missing: str = "-") -> list[DiffRow]:
         a, b = cells_of(first), cells_of(second)
@@ -66,7 +66,7 @@ def tables(first: Side, second: Side) -> list[Table]:
 
 
 def lines(first: Side, second: Side) -> list[str]:
-    """The comparison as text."""
+    """Format the comparison as text."""
     output = [f"{run.label}: {run.name}, aligned on {run.aligned_on}" for run in (first, second)]
     every = tables(first, second)
     rows = [row for table in every for row in table.rows]
@@ -79,7 +79,7 @@ def lines(first: Side, second: Side) -> list[str]:
 
 
 def render(first: Side, second: Side) -> str:
-    """The page. Same input, same bytes."""
+    """Render the page deterministically."""
     sides = (first, second)
     time = common_axis(sides)
     charts = overlaid(sides)
@@ -104,7 +104,7 @@ def _line(cells: Sequence[str], widths: Sequence[int]) -> str:
 
 def _settings(run: Side) -> dict[str, str]:
     every = {f"{group}.{name}": value for group, rows in settings(run.history) for name, value in rows}
-    return {name: value for name, value in every.items() if not name.endswith(_SAYS_NOTHING) and not name.startswith(_REPEATED)}
+    return {name: value for name, value in every.items() if not name.endswith(_IGNORED_SETTINGS) and not name.startswith(_REPEATED)}
 
 
 def _verdict(run: Side) -> dict[str, str]:
@@ -133,7 +133,7 @@ def _moments(title: str, a_s: float | None, b_s: float | None, otherwise: Sequen
 
 
 def _peak_of(result: LinkResult) -> str:
-    """The peak; the reason instead if the link fired by another sign, and the measure never left its steady range."""
+    """Return the peak, or the reason if the link fired on another condition while its measure stayed in the steady range."""
     by_another = result.status == "fired" and result.steady is not None and (result.peak or 0) <= result.steady.high
     return result.reason if by_another else number(result.peak, result.unit)
 
@@ -156,7 +156,7 @@ def _requests(run: Side) -> dict[str, str]:
 
 
 def _bars(sides: Sequence[Side], link: int, time: chain.TimeAxis) -> Iterator[dict[str, Any]]:
-    """When the link fired and recovered in each run."""
+    """Yield when the link fired and recovered in each run."""
     for place, run in enumerate(sides):
         result = run.verdict.link(link)
         at_s, back_s = run.moved(result.fired_at_s), run.moved(result.recovered_at_s)

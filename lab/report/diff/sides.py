@@ -15,14 +15,14 @@ from lab.report.run.chain import TimeAxis
 from lab.report.run.sentence import is_simulated
 
 BUCKET_S = 2.0
-"""Interval over which the nodes are combined. Chosen: their sampling interval."""
+"""The nodes are combined over this interval, which is their sampling interval."""
 
 TONES = ("n1", "n2")
 
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """One of two compared runs.
+    """A side is one of the two compared runs.
 
     Args:
         label: such as `A cascade`.
@@ -42,11 +42,11 @@ class Side:
 
     @property
     def axis(self) -> TimeAxis:
-        """Its time axis on the common clock."""
+        """Return the run's time axis on the common clock."""
         return TimeAxis(self.times.begin_s - self.origin_s, self.times.end_s - self.origin_s)
 
     def moved(self, at_s: float | None) -> float | None:
-        """Convert a time from its own clock to the common one."""
+        """Convert a time from the run's clock to the common clock."""
         return None if at_s is None else at_s - self.origin_s
 
 
@@ -69,12 +69,12 @@ def side(letter: str, name: str, history: History, verdict: Verdict) -> Side:
 
 
 def common_axis(sides: Sequence[Side]) -> TimeAxis:
-    """From the earlier start to the later end."""
+    """Return the axis from the earlier start to the later end."""
     return TimeAxis(min(run.axis.begin_s for run in sides), max(run.axis.end_s for run in sides))
 
 
 def overlaid(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, str]]]]:
-    """One chart for each line of the report, with both runs and their figures as text.
+    """Return one chart for each line of the report, with both runs and their figures as text.
 
     The lines of all nodes are combined to their maximum. Single samples are skipped if there is a line with their percentile.
     """
@@ -94,7 +94,7 @@ def overlaid(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, str]]]]:
 
 
 def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
-    """Chart and points of each line of this run, by chart and line name."""
+    """Return the chart and the points of each line of the run, keyed by chart and line name."""
     nodes = {short_node(event["node"]) for event in run.history.of("node")}
     lines: dict[tuple[str, str], tuple[Panel, Series]] = {}
     for panel in panels(run.history):
@@ -108,7 +108,7 @@ def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
 
 
 def highest(many: Sequence[Series]) -> list[Sample]:
-    """The maximum in each `BUCKET_S`; missing if there is no value."""
+    """Return the maximum in each `BUCKET_S`. A bucket without a value gives a missing sample."""
     merged = sorted((point for points in many for point in points), key=lambda point: point.at_s)
     buckets = groupby(merged, key=lambda point: point.at_s // BUCKET_S)
     return [Sample((bucket + 0.5) * BUCKET_S, peak(list(points))) for bucket, points in buckets]

@@ -1,4 +1,4 @@
-"""Computes the static graphics: the causal timeline, the nodes' strips and the shaded periods. All in percent of the time axis."""
+"""Lays out the causal timeline, the nodes' strips and the shaded periods, in percent of the time axis."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
@@ -16,9 +16,9 @@ from lab.history.history import History
 from lab.report.panels import Panel, embedded, tone_of
 
 ROW = 38
-"""Height of a link in pixels. Chosen: a line of text and a bar."""
+"""A link's row is this many pixels high, enough for a line of text and a bar."""
 STRIPS_MAX = 24
-"""Maximum number of strips. Chosen: fits on a screen; a simulated cluster has thousands of nodes."""
+"""This many strips fit on a screen. A simulated cluster has thousands of nodes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,20 +29,20 @@ class TimeAxis:
     end_s: float
 
     def at(self, at_s: float) -> float:
-        """Percent, within 0 and 100."""
+        """Return the position of a time in percent, clamped to 0..100."""
         share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
         return round(100 * min(max(share, 0.0), 1.0), 3)
 
     def width(self, begin_s: float, end_s: float) -> float:
-        """Percent between two times."""
+        """Return the distance between two times in percent."""
         return round(self.at(end_s) - self.at(begin_s), 3)
 
     def span(self, begin_s: float, end_s: float) -> dict[str, Any]:
-        """A period in seconds and in percent."""
+        """Return a period in seconds and in percent."""
         return {"begin_s": round(begin_s, 2), "end_s": round(end_s, 2), "x": self.at(begin_s), "width": self.width(begin_s, end_s)}
 
     def ticks(self) -> list[tuple[float, str]]:
-        """At most twelve round times with their labels."""
+        """Return at most twelve round times with their labels."""
         step = next((step for step in (5, 10, 20, 30, 60, 120, 300, 600, 1800) if (self.end_s - self.begin_s) / step <= 12), 3600)
         first = int(-(-self.begin_s // step) * step)
         return [(self.at(at_s), f"{at_s} s") for at_s in range(first, int(self.end_s) + 1, step)]
@@ -50,7 +50,7 @@ class TimeAxis:
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """One link in the timeline: start, end, cause and label."""
+    """A mark shows one link in the timeline, with its start, end, cause and label."""
 
     result: LinkResult
     text: str
@@ -61,12 +61,12 @@ class Mark:
 
 
 def axis(history: History, times: RunTimes | None) -> TimeAxis:
-    """From the start of the steady phase to the end of the run."""
+    """Return the axis from the start of the steady phase to the end of the run."""
     return TimeAxis(times.begin_s, times.end_s) if times else TimeAxis(0.0, max(history.end_s, 1.0))
 
 
 def marks(verdict: Verdict, time: TimeAxis) -> list[Mark]:
-    """One row per link, in order of cause."""
+    """Return one row per link, in order of cause."""
     rows = [result.link for result in verdict.links]
     return [_mark(result, rows, time) for result in verdict.links]
 
@@ -83,7 +83,7 @@ def _mark(result: LinkResult, rows: list[int], time: TimeAxis) -> Mark:
 
 
 def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
-    """The shaded periods: each fault from injection to heal, and the flood. `origin_s` is the time of the run that is 0 on the axis."""
+    """Return the shaded periods: each fault from injection to heal, and the flood. `origin_s` is the run's time at 0 on the axis."""
     end_s = axis(history, times).end_s
     periods = []
     opened: dict[str, float] = {}
@@ -94,15 +94,15 @@ def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: f
         if event["change"] == "healed" and title in opened:
             periods.append((title, "fault", opened.pop(title), event.at_s))
     periods += [(title, "fault", at_s, end_s) for title, at_s in opened.items()]
-    ordered = history.first("locust", profile="flood", change="start")
-    start_s = ordered.at_s if ordered else flood_at_s(history, times) if times else None
+    burst = history.first("locust", profile="flood", change="start")
+    start_s = burst.at_s if burst else flood_at_s(history, times) if times else None
     if start_s is not None:
         periods.append(("Log flood", "flood", start_s, times.flood_end_s if times and times.flood_end_s is not None else end_s))
     return [{"label": label, "kind": kind, **time.span(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
 
 
 def strips(history: History, time: TimeAxis) -> list[dict[str, Any]]:
-    """One strip per node with its Ready states. Of very many nodes, only the first by name and a summary of the others."""
+    """Return one strip per node with its Ready states. Nodes beyond `STRIPS_MAX` are summarized in one row."""
     by_node = stretches(history, time.end_s)
     shown = sorted(by_node)[:STRIPS_MAX]
     rows = []
@@ -121,14 +121,14 @@ def strips(history: History, time: TimeAxis) -> list[dict[str, Any]]:
 
 
 def phases(history: History, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
-    """The phases with a duration, for the ruler at the top."""
+    """Return the phases that have a duration, for the ruler at the top."""
     spans = {name: span for name in ("steady", "outage", "flood", "recovery") if (span := history.phase(name))}
     placed = [{"name": name, **time.span(begin_s - origin_s, end_s - origin_s)} for name, (begin_s, end_s) in spans.items()]
     return [phase for phase in placed if phase["width"] > 0]
 
 
 def chart_data(time: TimeAxis, clock: str, shaded: Sequence[dict[str, Any]], charts: Iterable[Panel]) -> dict[str, Any]:
-    """All that the scripts of a page draw; `clock` says what its seconds are."""
+    """Return the data that the scripts of a page draw. `clock` is the label of the time axis."""
     return {
         "begin_s": time.begin_s,
         "end_s": time.end_s,

@@ -7,14 +7,14 @@ from lab.history.history import History
 from lab.report.run.chain import TimeAxis
 
 ROWS_MAX = 1000
-"""Maximum number of rows. Chosen: a quarter of a megabyte of page; the page says if rows are missing."""
+"""This many rows add a quarter of a megabyte to the page. The page says if rows are missing."""
 MESSAGE_MAX = 160
-"""Maximum characters of a message. Chosen: two lines on a screen."""
+"""A message is cut at this many characters, which fill two lines on a screen."""
 
 
 @dataclass(frozen=True, slots=True)
 class LogRow:
-    """One event. `node` is the short name of its node; empty if unknown."""
+    """A row shows one event. `node` is the short name of its node, or empty if that is unknown."""
 
     at_s: float
     reason: str
@@ -24,7 +24,7 @@ class LogRow:
 
 
 def rows(history: History, time: TimeAxis) -> list[LogRow]:
-    """Kubernetes' events during the run, in order of time. The node of a pod is its last known one."""
+    """Return the Kubernetes events of the run in order of time. A pod's event is assigned to the pod's last known node."""
     node_of: dict[str, str] = {}
     log = []
     for event in history.events:
@@ -40,13 +40,13 @@ def rows(history: History, time: TimeAxis) -> list[LogRow]:
 
 
 def marks(log: list[LogRow], time: TimeAxis) -> dict[str, list[tuple[float, str]]]:
-    """Marks for each node, by short name: position and text. Events within a quarter of a percent share a mark."""
+    """Return the position and text of the marks of each node. Events within a quarter of a percent share a mark."""
     by_node: dict[str, dict[float, list[str]]] = {}
     for row in log:
         if row.node:
             by_node.setdefault(row.node, {}).setdefault(round(4 * time.at(row.at_s)) / 4, []).append(f"{row.reason} {row.about}")
-    return {node: [(x, _together(said)) for x, said in sorted(places.items())] for node, places in by_node.items()}
+    return {node: [(x, _summary(texts)) for x, texts in sorted(places.items())] for node, places in by_node.items()}
 
 
-def _together(said: list[str]) -> str:
-    return said[0] if len(said) == 1 else f"{said[0]} and {len(said) - 1} more"
+def _summary(texts: list[str]) -> str:
+    return texts[0] if len(texts) == 1 else f"{texts[0]} and {len(texts) - 1} more"

@@ -14,16 +14,16 @@ from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
 from lab.report.run import chain, kube_log
-from lab.report.run import why as provenance
+from lab.report.run import why as causes
 from lab.report.run.control import Control
 from lab.report.run.sentence import also, what_happened
 from lab.report.template import fill
 
-_OPENING = ("experiment", "fidelity", "cause")
+_SHOWN_ELSEWHERE = ("experiment", "fidelity", "cause")
 
 
 def render(history: History, verdict: Verdict, control: Control | None = None) -> str:
-    """The page. Same input, same bytes. `control` is the same run without its faults, if there is one.
+    """Render the page deterministically. `control` is the same run without its faults, if there is one.
 
     Raises:
         Refused: the history has no opening event.
@@ -31,12 +31,12 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     times = RunTimes.of(history)
     time = chain.axis(history, times)
     neighbour = verdict.evidence.neighbour
-    charts, beside = panels(history), _beside(history) if neighbour else []
+    charts, neighbour_charts = panels(history), _neighbour_panels(history) if neighbour else []
     shades = chain.shades(history, times, time)
     log = kube_log.rows(history, time)
     return fill(
         "page.html.j2",
-        chain.chart_data(time, "seconds on the run clock", shades, [*charts, *beside]),
+        chain.chart_data(time, "seconds on the run clock", shades, [*charts, *neighbour_charts]),
         run=history.header,
         experiment=history.header["experiment"],
         verdict=verdict,
@@ -52,13 +52,13 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
         strips=chain.strips(history, time),
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
-        said=kube_log.marks(log, time),
+        event_marks=kube_log.marks(log, time),
         charts=[(panel, figures(panel, times)) for panel in charts],
         neighbour=neighbour,
-        beside=[(panel, figures(panel, times)) for panel in beside],
-        beside_links=[_row(result, ()) for result in neighbour.links] if neighbour else [],
-        links=[_row(result, provenance.of_link(history, verdict, result.link).path) for result in verdict.links],
-        caveat=provenance.CAVEAT,
+        neighbour_charts=[(panel, figures(panel, times)) for panel in neighbour_charts],
+        neighbour_links=[_row(result, ()) for result in neighbour.links] if neighbour else [],
+        links=[_row(result, causes.of_link(history, verdict, result.link).path) for result in verdict.links],
+        caveat=causes.CAVEAT,
         logs=log_parts(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
         settings=settings(history),
@@ -66,9 +66,10 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     )
 
 
-def _beside(history: History) -> list[Panel]:
-    """The charts for the samples of the second cluster. Its app node has the name of the first cluster's core node, so it gets another
-    colour than grey.
+def _neighbour_panels(history: History) -> list[Panel]:
+    """Return the charts of the second cluster.
+
+    Its app node is named like the first cluster's core node, so it needs a colour other than grey.
     """
 
     def coloured(line: Line) -> Line:
@@ -79,7 +80,7 @@ def _beside(history: History) -> list[Panel]:
 
 
 def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
-    """The figures of the reproduction: value, meaning, and the minimum for a cascade."""
+    """Return the key figures, each with its value, its meaning and the minimum for a cascade."""
     claims = verdict.evidence.claims
     if claims is None:
         return []
@@ -96,7 +97,7 @@ def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
 
 
 def log_parts(verdict: Verdict) -> list[dict[str, Any]]:
-    """Where the log lines went, as shares of all written lines."""
+    """Return where the log lines went, as shares of all written lines."""
     if verdict.logs is None:
         return []
     counts = (
@@ -110,14 +111,14 @@ def log_parts(verdict: Verdict) -> list[dict[str, Any]]:
 
 
 def settings(history: History) -> list[tuple[str, list[tuple[str, str]]]]:
-    """All settings and facts of the first event, by group, with nested names joined by dots.
+    """Return all settings and facts of the first event, by group, with nested names joined by dots.
 
     The CPU caps are from the preparation phase, which overrides the first event.
     """
     header = history.header
     prepared = [event["settings"] for event in history.of("phase") if event.get("settings")]
     facts = {**header.fields, **({"settings": prepared[-1]} if prepared else {})}
-    others = {name: value for name, value in sorted(facts.items()) if name not in _OPENING}
+    others = {name: value for name, value in sorted(facts.items()) if name not in _SHOWN_ELSEWHERE}
     groups = {"experiment": header["experiment"]} | {name: value for name, value in others.items() if isinstance(value, Mapping)}
     single = {name: value for name, value in others.items() if name not in groups}
     return [(name, _flat(group)) for name, group in (groups | ({"run": single} if single else {})).items()]

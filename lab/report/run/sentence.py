@@ -15,17 +15,17 @@ from lab.history.history import History
 
 WORDS_MAX = 30
 REASON_WORDS_MAX = 23
-TELLING = (3, 4, 9, 7, 6, 8, 5, 2)
-"""Links by what they mean to those who run a platform; those that a user has added come first. As many are named as fit."""
+LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
+"""The summary names as many links as fit, in this order of importance to operators. Links that a user has added come first."""
 
 
 def what_happened(history: History, verdict: Verdict) -> str:
-    """One sentence from cause to outcome; simulated runs are marked."""
+    """Return one sentence from cause to outcome. A simulated run is labelled."""
     return f"{'Simulated: ' if is_simulated(history) else ''}{_happened(history, verdict)}"
 
 
 def is_simulated(history: History) -> bool:
-    """Is this a simulated run?"""
+    """Return whether the simulator wrote this history."""
     return bool(history.header.get("world") == "simulated")
 
 
@@ -38,14 +38,14 @@ def _happened(history: History, verdict: Verdict) -> str:
     fired = [result for result in verdict.links if result.status == "fired"]
     first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in EFFECTS), default=times.end_s)
     opening, outcome = _opening(history, verdict, times, first_s), _outcome(verdict, first_s)
-    happened = {result.link: tell(result, times) for result in fired if (tell := LINKS[result.link].describe)}
+    happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
     room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - is_simulated(history)
     return f"{opening} {listed(_fitting(happened, room)) or 'nothing else left its steady state'}{outcome}."
 
 
 def _fitting(happened: Mapping[int, str], room: int) -> list[str]:
-    """The most telling of these texts by link that have at most `room` words together, in the order of the chain."""
-    order = [*(link for link in happened if link not in TELLING), *(link for link in TELLING if link in happened)]
+    """Return the most important descriptions that fit into `room` words, in the order of the chain."""
+    order = [*(link for link in happened if link not in LINK_PRIORITY), *(link for link in LINK_PRIORITY if link in happened)]
     chosen: list[int] = []
     for link in order:
         size = len(happened[link].split())
@@ -56,20 +56,20 @@ def _fitting(happened: Mapping[int, str], room: int) -> list[str]:
 
 
 def what_the_pool_did(pool: Pool) -> str:
-    """One sentence on how the gossip pool recovered after agents were killed."""
+    """Return one sentence on how the gossip pool recovered after agents were killed."""
     if pool.calm_after_s is not None:
-        calm = f"calm {pool.calm_after_s:.0f} s after the last kill"
+        recovery = f"calm {pool.calm_after_s:.0f} s after the last kill"
     elif pool.restless_until_s is not None:
-        calm = f"still not calm {pool.restless_until_s:.0f} s after the last kill; the run ended after {pool.watched_s:.0f} s"
+        recovery = f"still not calm {pool.restless_until_s:.0f} s after the last kill; the run ended after {pool.watched_s:.0f} s"
     else:
-        calm = "never calm"
+        recovery = "never calm"
     wrongly = f", {pool.false_positives.member_s:,.0f} member-seconds of running members marked as failed" if pool.false_positives else ""
     returned = f"{counted(pool.phantoms, 'return')} of {counted(pool.phantom_members, 'member')} known to be dead"
-    return f"The pool: {calm}; {returned}{wrongly}."
+    return f"The pool: {recovery}; {returned}{wrongly}."
 
 
-def what_became_of_the_neighbour(neighbour: NeighbourVerdict) -> str:
-    """One sentence on the second cluster, which had no faults. The verdict's reasons say why."""
+def describe_neighbour(neighbour: NeighbourVerdict) -> str:
+    """Return one sentence on the second cluster, which had no faults. The verdict's reasons say why."""
     where = "in the same pool" if neighbour.pool == "shared" else "with its own pool"
     parts = [f"The neighbour, {where}, {'cannot be judged' if neighbour.condition == 'unknown' else f'was {neighbour.condition}'}"]
     parts.append(f"its running agents were marked as failed {counted(neighbour.held_for_failed, 'time')}")
@@ -83,10 +83,10 @@ def what_became_of_the_neighbour(neighbour: NeighbourVerdict) -> str:
 
 
 def also(verdict: Verdict) -> list[str]:
-    """Further sentences, on the margin of a team's nodes, on the pool after kills and on a second cluster."""
+    """Return further sentences on the CPU margin of an existing cluster, on the pool after kills and on a second cluster."""
     evidence = verdict.evidence
     pool = [] if evidence.pool is None else [what_the_pool_did(evidence.pool)]
-    return [*_margin(verdict), *pool, *([] if evidence.neighbour is None else [what_became_of_the_neighbour(evidence.neighbour)])]
+    return [*_margin(verdict), *pool, *([] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)])]
 
 
 def _margin(verdict: Verdict) -> list[str]:
@@ -100,7 +100,7 @@ def _margin(verdict: Verdict) -> list[str]:
 
 
 def _short(reason: str) -> str:
-    """The first line of a reason, shortened."""
+    """Return the first line of a reason, shortened."""
     words = reason.strip().partition("\n")[0].rstrip(" .:").split()
     return " ".join(words) if len(words) <= REASON_WORDS_MAX else f"{' '.join(words[:REASON_WORDS_MAX])} ..."
 
@@ -121,7 +121,7 @@ def _nothing(history: History, times: RunTimes, verdict: Verdict) -> str:
 
 
 def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float) -> str:
-    """What the run did, up to the first effect. Lines that the load generator has ordered are no work of Kafka's."""
+    """Describe what the run did up to the first effect. A synthetic log burst is named, so that it is not blamed on Kafka."""
     away, flood = verdict.link(0), history.first("locust", profile="flood")
     extra = f"{history.header['experiment']['workload']['flood_lines_per_s']:,.0f} extra log lines/s" if flood else ""
     if away.status == "fired" and (times.release_s is None or first_s < times.release_s):
@@ -137,10 +137,10 @@ def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float
 
 
 def _outcome(verdict: Verdict, first_s: float) -> str:
-    """Did it recover, and how long after the first effect?"""
-    calm = verdict.metastable
-    if calm.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in EFFECTS):
+    """Say whether the system recovered, and how long after the first effect."""
+    recovery = verdict.metastable
+    if recovery.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in EFFECTS):
         return ""
-    if calm.recovered_at_s is None:
-        return "; the system did not recover" if calm.verdict else "; the system recovered"
-    return f"; the system recovered after {calm.recovered_at_s - first_s:.0f} s"
+    if recovery.recovered_at_s is None:
+        return "; the system did not recover" if recovery.verdict else "; the system recovered"
+    return f"; the system recovered after {recovery.recovered_at_s - first_s:.0f} s"

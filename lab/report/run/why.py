@@ -20,64 +20,64 @@ from lab.history.history import Event, History
 from lab.report.events import describe
 
 REPORTED_WITHIN_S = 1.0
-"""Chosen: a change and Kubernetes' event about it arrive within a second, in any order."""
+"""A change and the Kubernetes event about it arrive within this time of each other, in any order."""
 BACKLOG = "log_backlog_bytes"
 
 
 WITHIN_S = 30.0
-"""Maximum seconds until the next sample that shows a link. Chosen: three intervals of the slowest probe."""
+"""The sample that shows a link comes at most this long after it fired, which is three intervals of the slowest probe."""
 
 
 SAME_S = 1e-3
 
 
 @dataclass(frozen=True, slots=True)
-class Why:
-    """One answer.
+class Explanation:
+    """An explanation answers one question of `lab why`.
 
     Args:
-        asked: the question.
+        question: what was asked about.
         answer: from the checkers; empty for a single event.
         path: from the event back to its first cause; empty if no event shows it.
     """
 
-    asked: str
+    question: str
     answer: str
     path: Sequence[Event]
 
 
 def path(history: History, event: Event) -> list[Event]:
-    """`event`, its cause, the cause of that, and so on, back to a step of the timeline or the start of the run."""
+    """Return `event` and its chain of causes, back to a step of the timeline or the start of the run."""
     events = [event]
     while events[-1].cause is not None and not _is_step(events[-1]):
-        earlier = _over_the_backlog(history, events[-1]) or by_seq(history, events[-1].cause)
+        earlier = _cause_via_backlog(history, events[-1]) or by_seq(history, events[-1].cause)
         if earlier is None or earlier.seq >= events[-1].seq:  # a damaged history could have a loop
             break
         events.append(earlier)
     return events
 
 
-def _over_the_backlog(history: History, event: Event) -> Event | None:
-    """The cause of a node's trouble that began with Kafka's return: lost, because it was starved, because it had a backlog to ship.
+def _cause_via_backlog(history: History, event: Event) -> Event | None:
+    """Return the cause of a node's problem that began with Kafka's return: backlog, then starvation, then loss.
 
-    None for all other events, and if the load generator has ordered a flood since.
+    Return None for all other events, and if a synthetic log burst has started since.
     """
     healed = next((earlier for earlier in reversed(kafka_healed(history)) if earlier.seq < event.seq), None)
     newest = None if event.cause is None else by_seq(history, event.cause)
     if healed is None or newest is None or not {healed.seq, healed.cause} & {newest.seq, newest.cause}:
         return None
     if event.kind == "node" and event["ready"] != "True":
-        return _sample(reversed(_part(history, healed, event)), "lease_gap_s", event["node"])
+        return _sample(reversed(_events_between(history, healed, event)), "lease_gap_s", event["node"])
     if event.kind != "sample":
         return None
     if event["series"] == BACKLOG:
         return healed
-    backlog = _sample(_part(history, healed, event), BACKLOG, event["target"]) if event["series"] in LINKS[2].shown_if else None
+    backlog = _sample(_events_between(history, healed, event), BACKLOG, event["target"]) if event["series"] in LINKS[2].shown_if else None
     return backlog if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN else None
 
 
-def _part(history: History, first: Event, last: Event) -> Sequence[Event]:
-    """The events between these two."""
+def _events_between(history: History, first: Event, last: Event) -> Sequence[Event]:
+    """Return the events from `first` up to, but without, `last`."""
     begin, end = (bisect.bisect_left(history.events, event.seq, key=lambda event: event.seq) for event in (first, last))
     return history.events[begin:end]
 
@@ -87,12 +87,12 @@ def _sample(events: Iterable[Event], series: str, target: str) -> Event | None:
 
 
 def by_seq(history: History, seq: int) -> Event | None:
-    """The event with this number, or None."""
+    """Return the event with this number, or None."""
     place = bisect.bisect_left(history.events, seq, key=lambda event: event.seq)
     return history.events[place] if place < len(history.events) and history.events[place].seq == seq else None
 
 
-def of_link(history: History, verdict: Verdict, number: int) -> Why:
+def of_link(history: History, verdict: Verdict, number: int) -> Explanation:
     """Explain why a link fired, or say that it did not.
 
     Raises:
@@ -102,88 +102,88 @@ def of_link(history: History, verdict: Verdict, number: int) -> Why:
     if result is None:
         choices = ", ".join(f"link{link.link}" for link in verdict.links)
         raise Refused(f"explain link {number}", "this run has no result for it", f"choose one of {choices}")
-    asked = f"link {number}, {result.title}"
+    question = f"link {number}, {result.title}"
     if result.fired_at_s is None:
-        return Why(asked, f"{'not judged' if result.status == 'unknown' else 'did not fire'}: {result.reason}", ())
-    shown = witness(history, result) or _of_earlier(history, verdict, result)
+        return Explanation(question, f"{'not judged' if result.status == 'unknown' else 'did not fire'}: {result.reason}", ())
+    shown = evidence_event(history, result) or _evidence_of_cause(history, verdict, result)
     after = "" if result.after is None else f", {result.lag_s or 0:+.1f} s after link {result.after} ({verdict.link(result.after).title})"
-    return Why(asked, f"fired at {seconds(result.fired_at_s)}{after}: {result.reason}", path(history, shown) if shown else ())
+    return Explanation(question, f"fired at {seconds(result.fired_at_s)}{after}: {result.reason}", path(history, shown) if shown else ())
 
 
-def why(history: History, verdict: Verdict, asked: str) -> Why:
-    """Answer for an event's number (`4420`, `#4420`), a link (`link3`), or the name of a node, a pod or a member (its first trouble).
+def why(history: History, verdict: Verdict, question: str) -> Explanation:
+    """Explain an event (`4420`, `#4420`), a link (`link3`), or the first problem of a node, a pod or a member.
 
     Raises:
         Refused: there is nothing with this name.
     """
-    if asked.lower().startswith("link") and asked[4:].strip().isdigit():
-        return of_link(history, verdict, int(asked[4:]))
-    if asked.removeprefix("#").isdigit():
-        event = by_seq(history, int(asked.removeprefix("#")))
+    if question.lower().startswith("link") and question[4:].strip().isdigit():
+        return of_link(history, verdict, int(question[4:]))
+    if question.removeprefix("#").isdigit():
+        event = by_seq(history, int(question.removeprefix("#")))
         if event is None:
-            raise Refused(f"explain event {asked}", f"the history has events 0 to {len(history.events) - 1}", "choose one of them")
-        return Why(f"event {event.seq}", "", path(history, event))
-    event = _trouble(history, asked)
+            raise Refused(f"explain event {question}", f"the history has events 0 to {len(history.events) - 1}", "choose one of them")
+        return Explanation(f"event {event.seq}", "", path(history, event))
+    event = _first_problem(history, question)
     if event is None:
-        raise Refused(f"explain {asked}", "the history has no problem of an object with this name", "lab why RUN lists what you can ask")
-    return Why(f"the first trouble of {asked}", "", path(history, event))
+        raise Refused(f"explain {question}", "the history has no problem of an object with this name", "lab why RUN lists what you can ask")
+    return Explanation(f"the first problem of {question}", "", path(history, event))
 
 
-def lines(answer: Why) -> list[str]:
-    """The answer as text, each event with its cause below it."""
+def lines(answer: Explanation) -> list[str]:
+    """Format the explanation as text, each event with its cause below it."""
     width = max((len(str(event.seq)) for event in answer.path), default=0)
-    head = [f"{answer.asked}: {answer.answer}" if answer.answer else f"{answer.asked}:"]
+    head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
     rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s:9.1f} s  {describe(event)}" for event in answer.path]
     return [*head, *(rows or ["  (no event of the history shows it)"])]
 
 
 CAVEAT = (
-    "Each line was caused by the one below it. For steps, faults and load this is certain; for events of the cluster, the latest earlier event "
-    "on the same object is shown, which is likely but not proven."
+    "Each line was caused by the one below it. For steps, faults and load this is certain; for events of the cluster, "
+    "the latest earlier event on the same object is shown, which is likely but not proven."
 )
-"""Printed below every answer."""
+"""This note is printed below every explanation."""
 
 
 def _is_step(event: Event) -> bool:
     return event.kind == "step" and event.get("state") == "begin"
 
 
-def _of_earlier(history: History, verdict: Verdict, result: LinkResult) -> Event | None:
-    """The event for a link that is judged from other links (10): the event of its cause."""
-    return None if result.after is None else witness(history, verdict.link(result.after))
+def _evidence_of_cause(history: History, verdict: Verdict, result: LinkResult) -> Event | None:
+    """Return the evidence of the link's cause. Link 10 needs this, because it is judged from the other links."""
+    return None if result.after is None else evidence_event(history, verdict.link(result.after))
 
 
-def _trouble(history: History, name: str) -> Event | None:
-    """The first problem of an object; prefers the change itself to Kubernetes' event about it."""
-    troubles = list(_troubles(history, name))
-    changes = (event for event in troubles if event.kind != "kube_event" and event.at_s <= troubles[0].at_s + REPORTED_WITHIN_S)
-    return next(changes, troubles[0] if troubles else None)
+def _first_problem(history: History, name: str) -> Event | None:
+    """Return the first problem of an object. The change itself is preferred to the Kubernetes event about it."""
+    problems = list(_problems(history, name))
+    changes = (event for event in problems if event.kind != "kube_event" and event.at_s <= problems[0].at_s + REPORTED_WITHIN_S)
+    return next(changes, problems[0] if problems else None)
 
 
-def _troubles(history: History, name: str) -> Iterator[Event]:
+def _problems(history: History, name: str) -> Iterator[Event]:
     times = RunTimes.of(history)
     since_s = times.steady_end_s if times else 0.0
     for event in history.events:
         names = [str(event.get(key, "")).rpartition("/")[2] for key in ("node", "pod", "member", "object")]
         own = {"node": names[0], "pod": names[1], "member_change": names[2], "kube_event": names[3]}.get(event.kind)
-        if own and name in {own, short_node(own)} and event.at_s >= since_s and is_trouble(event):
+        if own and name in {own, short_node(own)} and event.at_s >= since_s and is_problem(event):
             yield event
 
 
-def witness(history: History, result: LinkResult) -> Event | None:
-    """The first event at or after the time at which a link fired that shows it, or None."""
+def evidence_event(history: History, result: LinkResult) -> Event | None:
+    """Return the first event that shows a link at or after the time when it fired, or None."""
     at_s = result.fired_at_s
     if at_s is None:
         return None
     names = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
     nodes = set(result.evidence.get("nodes", ()))
     shown = [event for event in history.events if at_s - SAME_S <= event.at_s <= at_s + WITHIN_S and _shows(event, names, nodes)]
-    telling = [event for event in shown if event.kind == "sample" and _tells(event, result)]
-    return min(telling or shown, key=lambda event: (round(event.at_s, 2), -_weight(event), event.seq), default=None)
+    matching = [event for event in shown if event.kind == "sample" and _meets_condition(event, result)]
+    return min(matching or shown, key=lambda event: (round(event.at_s, 2), -_severity(event), event.seq), default=None)
 
 
-def is_trouble(event: Event) -> bool:
-    """Is this a problem of a node, a pod or a member?"""
+def is_problem(event: Event) -> bool:
+    """Return whether the event is a problem of a node, a pod or a member."""
     match event.kind:
         case "node":
             return bool(event["ready"] != "True")
@@ -196,18 +196,18 @@ def is_trouble(event: Event) -> bool:
 
 
 def _shows(event: Event, names: Collection[str], nodes: set[str]) -> bool:
-    """Samples of nodes only count if the checker named the node."""
+    """Return whether the event can show the link. A node's sample only counts if the checker named that node."""
     if event.kind == "sample":
         return event["series"] in names and (not nodes or event["target"] in nodes)
-    return event.kind in names and is_trouble(event)
+    return event.kind in names and is_problem(event)
 
 
-def _weight(event: Event) -> float:
-    """For choosing the worst sample of one time; a missing one is worse than any value."""
+def _severity(event: Event) -> float:
+    """Rank samples of the same time. A missing sample is worse than any value."""
     return math.inf if event.kind != "sample" or event["value"] is None else float(event["value"])
 
 
-def _tells(event: Event, result: LinkResult) -> bool:
-    """Does this sample show a condition of the link? The link fires at the start of the condition, when samples still look good."""
+def _meets_condition(event: Event, result: LinkResult) -> bool:
+    """Return whether the sample meets a condition of the link. A link fires at the condition's start, when samples still look good."""
     shows = LINKS[result.link].shown_if.get(event["series"])
     return shows is not None and shows(event, result)

@@ -1,4 +1,4 @@
-"""The current state of a run as metrics: the latest value of every series while the run is active.
+"""Exposes the latest value of every series of the active run as Prometheus metrics.
 
 Names and units are the same as in the export of a stored run (`lab.report.exports`), so that one dashboard shows both.
 """
@@ -47,7 +47,7 @@ class Newest:
                     self.ended = True
 
     def families(self) -> Iterator[Metric]:
-        """All metrics; for a finished run, only its state."""
+        """Yield all metrics. A finished run only reports that it is not active."""
         own = self._own
         yield gauge("run_active", "1 while the run is active.", [(own, float(not self.ended))])
         if self.ended:
@@ -75,5 +75,5 @@ class Newest:
 
 
 def none_running() -> Iterator[Metric]:
-    """The metrics while no run is active."""
+    """Yield the metrics while no run is active."""
     yield gauge("run_active", "1 while the run is active.", [({"experiment": "", "run": "", "world": ""}, 0.0)])

@@ -12,13 +12,13 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.requests import REQUESTS_FILES
 from lab.core.stored import find_stored, folders_with, open_stored
-from lab.history.header import opened
+from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, event_of
-from lab.history.tail import Follower
+from lab.history.tail import HistoryTail
 from lab.report.serve.live_metrics import Newest
 
 FRESH_S = 15.0
-"""A run is active if its history was written to within this time. Chosen: its slowest probe writes every 10 s."""
+"""A run is active if its history was written to within this time. The slowest probe writes every 10 s."""
 
 FILES = {
     "report.html": "text/html; charset=utf-8",
@@ -27,37 +27,37 @@ FILES = {
     HISTORY_FILE: "application/x-ndjson",
     **dict.fromkeys(REQUESTS_FILES, "text/csv; charset=utf-8"),
 }
-"""The files of a run that the site serves, with their types."""
+"""The site serves these files of a run, with these content types."""
 
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """One run. `verdict` is None if it was not judged; `files` are its existing `FILES`; `problem` says why it cannot be read."""
+    """A row of the run list. `verdict` is None if the run was not judged; `problem` says why the run cannot be read."""
 
     name: str
     simulated: bool = False
     verdict: Verdict | None = None
-    goes_on: bool = False
+    in_progress: bool = False
     files: tuple[str, ...] = ()
     problem: str = ""
 
     @property
     def title(self) -> str:
-        """The name for display; names of folders need not be valid text."""
-        return shown(self.name)
+        """Return the name for display. The name of a folder need not be valid text."""
+        return display_name(self.name)
 
     @property
     def address(self) -> str:
-        """The name for use in a URL."""
+        """Return the name for use in a URL."""
         return quote(os.fsencode(self.name), safe="")
 
 
-def shown(name: str) -> str:
-    """The name of a folder, with a replacement character for each invalid byte."""
+def display_name(name: str) -> str:
+    """Return the name of a folder, with a replacement character for each invalid byte."""
     return os.fsencode(name).decode(errors="replace")
 
 
-def opening_of(folder: Path) -> dict[str, Any]:
+def read_header(folder: Path) -> dict[str, Any]:
     """Read only the first event of the history in `folder`.
 
     Raises:
@@ -66,11 +66,11 @@ def opening_of(folder: Path) -> dict[str, Any]:
     path = folder / HISTORY_FILE
     try:
         with open_stored(path) as file:
-            opening = event_of(file.readline())
+            header = event_of(file.readline())
     except (OSError, EOFError, ValueError) as error:
         cause = (isinstance(error, OSError) and error.strerror) or f"its first line is not an event: {error}"
         raise Refused(f"read the history {path}", cause, "restore the file, or make it readable") from error
-    return opened(opening.fields, f"the history {path}")
+    return complete_header(header.fields, f"the history {path}")
 
 
 class RunIndex:
@@ -79,50 +79,50 @@ class RunIndex:
     def __init__(self, folder: Path, clock: Clock) -> None:
         self._folder = folder
         self._clock = clock
-        self._growing: tuple[str, Follower, Newest] | None = None
+        self._followed: tuple[str, HistoryTail, Newest] | None = None
 
     def entries(self) -> list[ListedRun]:
-        """All runs, latest first (folder names start with the time)."""
+        """Return all runs, latest first (folder names start with the time)."""
         now = self._current()
         return [self._entry(folder, folder.name == now) for folder in reversed(self._runs())]
 
-    def place(self, name: str) -> Path | None:
-        """The folder of a run, or None. Rejects names with a path separator."""
+    def folder_of(self, name: str) -> Path | None:
+        """Return the folder of a run, or None. A name with a path separator matches no run."""
         return next((folder for folder in self._runs() if folder.name == name), None)
 
-    def newest(self) -> Newest | None:
-        """The state of the active run, or None. Only reads new events."""
+    def live_metrics(self) -> Newest | None:
+        """Return the metrics of the active run, or None. Only new events are read."""
         name = self._current()
         if name is None:
-            self._growing = None
+            self._followed = None
             return None
-        if self._growing is None or self._growing[0] != name:
-            self._growing = (name, Follower(self._folder / name / HISTORY_FILE, skip_damaged=True), Newest(shown(name)))
-        _, growing, newest = self._growing
+        if self._followed is None or self._followed[0] != name:
+            self._followed = (name, HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True), Newest(display_name(name)))
+        _, tail, live_metrics = self._followed
         try:
-            newest.see(growing.read())
+            live_metrics.see(tail.read())
         except Refused:  # deleted in the meantime
             return None
-        return newest
+        return live_metrics
 
     def _runs(self) -> list[Path]:
         return list(folders_with(HISTORY_FILE, self._folder))
 
     def _current(self) -> str | None:
-        """Name of the active run. Skips unreadable runs."""
+        """Return the name of the active run. Unreadable runs are skipped."""
         now_s = self._clock.utc().timestamp()
         fresh = []
         for folder in self._runs():
             with suppress(OSError, LabError):  # a compressed history is complete
                 written_s = (folder / HISTORY_FILE).stat().st_mtime
-                if now_s - written_s <= FRESH_S and opening_of(folder):
+                if now_s - written_s <= FRESH_S and read_header(folder):
                     fresh.append((written_s, folder.name))
         return max(fresh)[1] if fresh else None
 
     @staticmethod
-    def _entry(folder: Path, goes_on: bool) -> ListedRun:
+    def _entry(folder: Path, in_progress: bool) -> ListedRun:
         try:
-            simulated = opening_of(folder).get("world") == "simulated"
+            simulated = read_header(folder).get("world") == "simulated"
             files = tuple(name for name in FILES if find_stored(folder / name))
         except (LabError, OSError) as error:
             return ListedRun(folder.name, problem=str(getattr(error, "cause", error)))
@@ -130,4 +130,4 @@ class RunIndex:
             verdict = Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
         except (OSError, ValueError):
             verdict = None
-        return ListedRun(folder.name, simulated, verdict, goes_on and verdict is None, files)
+        return ListedRun(folder.name, simulated, verdict, in_progress and verdict is None, files)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.errors import Refused
-from lab.history.tail import Follower
+from lab.history.tail import HistoryTail
 
 
 def line(seq: int) -> str:
@@ -16,7 +16,7 @@ def line(seq: int) -> str:
 def test_each_event_comes_once_and_a_torn_line_waits_for_its_rest(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text(line(0) + line(1)[:9])
-    growing = Follower.of(tmp_path)
+    growing = HistoryTail.of(tmp_path)
     assert [event.seq for event in growing.read()] == [0]
     assert growing.read() == []
     with path.open("a") as file:
@@ -26,8 +26,8 @@ def test_each_event_comes_once_and_a_torn_line_waits_for_its_rest(tmp_path: Path
 
 def test_a_damaged_line_is_refused_by_its_number_or_skipped(tmp_path: Path) -> None:
     with pytest.raises(Refused, match=r"no history\.jsonl"):
-        Follower.of(tmp_path)
+        HistoryTail.of(tmp_path)
     (tmp_path / "history.jsonl").write_text("\nnonsense\n[1]\n" + line(7))
     with pytest.raises(Refused, match="line 2 is not an event"):
-        Follower.of(tmp_path).read()
-    assert [event.seq for event in Follower(tmp_path / "history.jsonl", skip_damaged=True).read()] == [7]
+        HistoryTail.of(tmp_path).read()
+    assert [event.seq for event in HistoryTail(tmp_path / "history.jsonl", skip_damaged=True).read()] == [7]

@@ -4,7 +4,7 @@ from typing import Any
 
 from lab.experiments.load import load_experiment
 from lab.history.history import Event
-from lab.live.model import Light, Picture, RunTracker
+from lab.live.model import LinkStatus, RunState, RunTracker
 
 CASCADE = load_experiment("ordered-flood", ["name=cascade"]).model_dump(mode="json")
 
@@ -54,22 +54,22 @@ STORY = [
 ]
 """20 s of preparing, the steady phase a second too long, a node lost 14 s into the outage."""
 
-LIGHTS = [
-    Light(0, "Kafka away", "fired", 64.2, None),
-    Light(1, "Logs pile up, then flood", "fired", 70.0, 75.0),
-    Light(3, "Nodes NotReady", "quiet", None, None),
-    Light(10, "Does not calm down", "unknown", None, None),
+LINK_STATUSES = [
+    LinkStatus(0, "Kafka away", "fired", 64.2, None),
+    LinkStatus(1, "Logs pile up, then flood", "fired", 70.0, 75.0),
+    LinkStatus(3, "Nodes NotReady", "quiet", None, None),
+    LinkStatus(10, "Does not calm down", "unknown", None, None),
 ]
 
 
-def model_of(story: list[Event], lights: list[Light] | None = None) -> RunTracker:
+def model_of(story: list[Event], links: list[LinkStatus] | None = None) -> RunTracker:
     model = RunTracker()
     for each in story:
         model.see(each)
-    if lights is not None:
-        model.judged(lights)
+    if links is not None:
+        model.judged(links)
     return model
 
 
-def picture_of(story: list[Event], now_s: float, lights: list[Light] | None = None) -> Picture:
-    return model_of(story, lights).picture(now_s)
+def snapshot_of(story: list[Event], now_s: float, links: list[LinkStatus] | None = None) -> RunState:
+    return model_of(story, links).snapshot(now_s)

@@ -3,20 +3,20 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from stories import LIGHTS, RUN, STORY, event, phase, picture_of, sample
+from stories import LINK_STATUSES, RUN, STORY, event, phase, sample, snapshot_of
 
 from lab.checkers.links.table import LINKS
 from lab.history.history import Event
 from lab.live.frame import Canvas, fault, frame
-from lab.live.model import Light, OpenFault
+from lab.live.model import LinkStatus, OpenFault
 from lab.live.strips import ASCII, UNICODE
 
 KEYS = "p: pause, a: abort, ?: help"
-ALL = [Light(link, f"title of {link}", "fired", 100.0 + link, None) for link in LINKS]
+ALL = [LinkStatus(link, f"title of {link}", "fired", 100.0 + link, None) for link in LINKS]
 
 
-def lines(story: list[Event], width: int, height: int, lights: list[Light] | None = LIGHTS, now_s: float = 77) -> list[str]:
-    return ["".join(text for text, _ in line) for line in frame(picture_of(story, now_s, lights), Canvas(width, height, UNICODE, KEYS))]
+def lines(story: list[Event], width: int, height: int, links: list[LinkStatus] | None = LINK_STATUSES, now_s: float = 77) -> list[str]:
+    return ["".join(text for text, _ in line) for line in frame(snapshot_of(story, now_s, links), Canvas(width, height, UNICODE, KEYS))]
 
 
 def many_nodes(count: int) -> list[Event]:
@@ -69,15 +69,15 @@ FULL = [
     ("width", "said"),
     [(79, ["44 alive, 9 failed, 22 left", "26 running, 14 pending, 7 terminating, 9 evicted"]), (39, ["26 running, 14 pending, 7"])],
 )
-def test_a_full_house_is_not_cut(width: int, said: list[str]) -> None:
+def test_a_full_house_is_not_cut(width: int, message: list[str]) -> None:
     shown = lines(FULL, width, 22)
-    assert all(any(line.endswith(words) for line in shown) for words in said)
+    assert all(any(line.endswith(words) for line in shown) for words in message)
     assert any(line.endswith("9 evicted") for line in shown)
 
 
-@given(width=st.integers(1, 200), height=st.integers(1, 60), nodes=st.integers(0, 60), lit=st.sampled_from([None, LIGHTS, ALL]))
-def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list[Light] | None) -> None:
-    shown = frame(picture_of(many_nodes(nodes), 77, lit), Canvas(width, height, UNICODE, KEYS))
+@given(width=st.integers(1, 200), height=st.integers(1, 60), nodes=st.integers(0, 60), lit=st.sampled_from([None, LINK_STATUSES, ALL]))
+def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list[LinkStatus] | None) -> None:
+    shown = frame(snapshot_of(many_nodes(nodes), 77, lit), Canvas(width, height, UNICODE, KEYS))
     assert len(shown) <= height
     assert all(sum(len(text) for text, _ in line) <= width for line in shown)
 
@@ -134,12 +134,12 @@ def test_a_heal_that_is_late_says_so() -> None:
 
 def test_help_explains_every_key_and_sign() -> None:
     page = Canvas(79, 22, ASCII, "any key: back", [("p", "pause the view, never the run")])
-    shown = ["".join(text for text, _ in line) for line in frame(picture_of(STORY, 77), page)]
+    shown = ["".join(text for text, _ in line) for line in frame(snapshot_of(STORY, 77), page)]
     assert shown[:2] == ["keys", "p       pause the view, never the run"]
     assert "#       node not Ready: its kubelet said so" in shown
     assert shown[-1] == "any key: back"
 
 
 def test_an_expected_link_stands_out_from_one_that_is_not() -> None:
-    line = frame(picture_of([RUN, phase(1, "steady")], 2, LIGHTS[2:]), Canvas(79, 22, UNICODE))[-1]
+    line = frame(snapshot_of([RUN, phase(1, "steady")], 2, LINK_STATUSES[2:]), Canvas(79, 22, UNICODE))[-1]
     assert [style for text, style in line if "NotReady" in text or "no calm" in text] == ["", "dim"]

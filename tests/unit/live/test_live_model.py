@@ -1,16 +1,16 @@
 """What is known of a run from its events, and when what is planned will happen."""
 
-from stories import CASCADE, RUN, STORY, event, fault, phase, picture_of, sample
+from stories import CASCADE, RUN, STORY, event, fault, phase, sample, snapshot_of
 
 
 def test_before_the_steady_phase_no_end_is_promised() -> None:
-    picture = picture_of(STORY[:2], 10)
-    assert (picture.phase, picture.phase_s, picture.left_s) == ("prepare", 9, None)
+    snapshot = snapshot_of(STORY[:2], 10)
+    assert (snapshot.phase, snapshot.phase_s, snapshot.left_s) == ("prepare", 9, None)
 
 
 def test_a_run_that_takes_longer_than_planned_has_no_time_left() -> None:
-    picture = picture_of([*STORY, phase(102, "flood"), phase(147, "recovery")], 250)
-    assert (picture.left_s, picture.at_s) == (0, 250)
+    snapshot = snapshot_of([*STORY, phase(102, "flood"), phase(147, "recovery")], 250)
+    assert (snapshot.left_s, snapshot.at_s) == (0, 250)
 
 
 def test_faults_of_one_name_have_their_heals_in_the_order_of_their_injection() -> None:
@@ -18,7 +18,7 @@ def test_faults_of_one_name_have_their_heals_in_the_order_of_their_injection() -
     run = event(0, "run", experiment={**CASCADE, "faults": specs})
     first = [run, phase(0, "steady"), phase(40, "outage"), event(40, "fault", fault="x", target="a", change="open")]
     second = [*first, event(60, "fault", fault="x", target="b", change="open")]
-    assert [one.heal_at_s for one in picture_of(second, 60).faults.values()] == [45, 65]
+    assert [one.heal_at_s for one in snapshot_of(second, 60).faults.values()] == [45, 65]
 
 
 def test_a_remedy_has_its_planned_end_too() -> None:
@@ -26,23 +26,23 @@ def test_a_remedy_has_its_planned_end_too() -> None:
     run = event(0, "run", experiment={**CASCADE, "remedies": [remedy]})
     opened = event(50, "fault", fault="redeploy-agents", target="agents", change="open")
     story = [run, phase(0, "steady"), phase(40, "outage"), opened]
-    assert [one.heal_at_s for one in picture_of(story, 55).faults.values()] == [60]
+    assert [one.heal_at_s for one in snapshot_of(story, 55).faults.values()] == [60]
 
 
 def test_a_closed_fault_is_no_longer_open() -> None:
-    assert picture_of([*STORY, fault(102, "healed")], 102).faults["pause-broker", "broker"].change == "healed"
-    assert picture_of([*STORY, fault(102, "healed"), fault(102, "closed")], 102).faults == {}
+    assert snapshot_of([*STORY, fault(102, "healed")], 102).faults["pause-broker", "broker"].change == "healed"
+    assert snapshot_of([*STORY, fault(102, "healed"), fault(102, "closed")], 102).faults == {}
 
 
 def test_p99_is_of_the_last_minute_with_reads_without_an_answer_and_the_steady_one_leaves_out_the_settling() -> None:
-    picture = picture_of(STORY, 77)
-    assert (picture.p99_ms, picture.p99_steady_ms) == (10_000, 4.5)
-    assert picture_of(STORY, 138).p99_ms is None
+    snapshot = snapshot_of(STORY, 77)
+    assert (snapshot.p99_ms, snapshot.p99_steady_ms) == (10_000, 4.5)
+    assert snapshot_of(STORY, 138).p99_ms is None
 
 
 def test_a_second_shows_its_worst_value_and_no_answer_is_the_slowest() -> None:
     story = [RUN, *(sample(5.1 * 1, "agent_read_ms", "agents", value) for value in (3.0, 9.0, 1.0))]
     story.append(sample(6.0, "agent_read_ms", "agents", None))
     story += [sample(5.2, "members_alive", "pool", value) for value in (50, 41, 50)]
-    rows = picture_of(story, 6).rows
+    rows = snapshot_of(story, 6).rows
     assert (rows["p99"], rows["members"]) == ({5: 9.0, 6: 10_000}, {5: 41})

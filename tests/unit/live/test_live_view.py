@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from rich.console import Console
-from stories import LIGHTS, STORY, event, sample
+from stories import LINK_STATUSES, STORY, event, sample
 
 from lab.history.history import Event
 from lab.live.model import RunTracker
@@ -62,8 +62,8 @@ def test_a_line_says_all_that_the_screen_says() -> None:
 def test_a_link_that_fires_is_a_line() -> None:
     shown = console(terminal=False)
     lines = PlainLines(RunTracker(), shown)
-    lines.judged(LIGHTS)
-    lines.judged(LIGHTS)
+    lines.judged(LINK_STATUSES)
+    lines.judged(LINK_STATUSES)
     assert [line.strip() for line in text(shown).splitlines()] == [
         "0 s  link 0 (Kafka away) fired at 64 s",
         "0 s  link 1 (Logs pile up, then flood) fired at 70 s",
@@ -100,4 +100,4 @@ def test_a_pipe_that_nobody_reads_any_more_ends_the_view_and_not_the_run(monkeyp
     with live_view(Console(file=Closed())) as view:
         for each in STORY:
             view.see(each)
-        view.judged(LIGHTS)
+        view.judged(LINK_STATUSES)

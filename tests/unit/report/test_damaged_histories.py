@@ -71,7 +71,7 @@ def damages(draw: st.DrawFn) -> list[dict[str, Any]]:
 
 def use(folder: Path) -> None:
     """All that the lab does with a stored run."""
-    watch.still(folder, Console(file=io.StringIO(), width=100), None)
+    watch.print_state(folder, Console(file=io.StringIO(), width=100), None)
     history, verdict = read(folder)
     newest = Newest("run")
     newest.see(history.events)

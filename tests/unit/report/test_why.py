@@ -107,9 +107,9 @@ def test_an_event_is_asked_about_by_its_number() -> None:
 
 
 @pytest.mark.parametrize("asked", ["9999999", "link99", "nobody"])
-def test_what_is_not_there_is_refused(asked: str) -> None:
+def test_what_is_not_there_is_refused(question: str) -> None:
     with pytest.raises(Refused, match="could not explain"):
-        why(*run("cascade"), asked)
+        why(*run("cascade"), question)
 
 
 def test_a_path_that_turns_back_on_itself_ends() -> None:
