@@ -1,4 +1,4 @@
-"""A real browser, and a page in it with everything it says and asks for."""
+"""Opens pages in Chromium and records their console messages and requests."""
 
 import shutil
 from collections.abc import Iterator
@@ -13,25 +13,25 @@ CHROMIUM = shutil.which("chromium")
 ARGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
 NEEDS_CHROMIUM = [pytest.mark.browser, pytest.mark.skipif(CHROMIUM is None, reason="no chromium on this machine: apt-get install chromium")]
 VIEWS = [(1280, "light"), (390, "dark")]
-"""Widths and colour schemes: each of both, once."""
+"""These views cover both widths and both colour schemes."""
 
 
 @contextmanager
-def shown(browser: Any, address: str, view: tuple[int, str] = (1280, "light")) -> Iterator[Any]:
-    """The page at a width and a colour scheme; `said` and `asked` hold what it wrote to the console and what it requested."""
+def open_page(browser: Any, address: str, view: tuple[int, str] = (1280, "light")) -> Iterator[Any]:
+    """Open a page at a width and a colour scheme, and record its `console_messages` and `requested_urls`."""
     width, scheme = view
     page = browser.new_page(viewport={"width": width, "height": 900 if width > 400 else 844}, color_scheme=scheme)
-    page.said, page.asked = [], []
-    page.on("console", lambda message: page.said.append(message.text))
-    page.on("pageerror", lambda error: page.said.append(str(error)))
-    page.on("request", lambda asked: page.asked.append(asked.url))
+    page.console_messages, page.requested_urls = [], []
+    page.on("console", lambda message: page.console_messages.append(message.text))
+    page.on("pageerror", lambda error: page.console_messages.append(str(error)))
+    page.on("request", lambda requested_urls: page.requested_urls.append(requested_urls.url))
     page.goto(address)
     yield page
     page.close()
 
 
-def serious(page: Any) -> list[str]:
-    """What axe-core finds of impact serious or critical, each with the place and the reason."""
+def accessibility_violations(page: Any) -> list[str]:
+    """Return the serious and critical findings of axe-core, each with its place and reason."""
     found = Axe().run(page).response["violations"]
     return [
         f"{rule['id']}: {node['target']} {node['failureSummary']}"
@@ -41,7 +41,7 @@ def serious(page: Any) -> list[str]:
     ]
 
 
-def written(path: Path, text: str) -> Path:
-    """`path` with this text in it."""
+def write_file(path: Path, text: str) -> Path:
+    """Write the text and return the path."""
     path.write_text(text, encoding="utf-8")
     return path

@@ -1,4 +1,4 @@
-"""The page of two runs in a real browser."""
+"""Tests the comparison page in Chromium."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,7 +9,7 @@ from lab.checkers.judge import judge
 from lab.report.diff.page import render
 from lab.report.diff.sides import side
 from tests import histories
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, serious, shown, written
+from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
 
 pytestmark = NEEDS_CHROMIUM
 
@@ -18,24 +18,24 @@ pytestmark = NEEDS_CHROMIUM
 def page_of_two(tmp_path_factory: pytest.TempPathFactory) -> Path:
     told = [getattr(histories, name)().history() for name in ("cascade", "contained")]
     sides = [side(letter, f"run-{letter}", history, judge(history, None)) for letter, history in zip("AB", told, strict=True)]
-    return written(tmp_path_factory.mktemp("diff") / "diff.html", render(*sides))
+    return write_file(tmp_path_factory.mktemp("diff") / "diff.html", render(*sides))
 
 
 @pytest.fixture
 def opened(browser, page_of_two: Path, request: pytest.FixtureRequest) -> Iterator:
-    with shown(browser, page_of_two.as_uri(), getattr(request, "param", VIEWS[0])) as page:
+    with open_page(browser, page_of_two.as_uri(), getattr(request, "param", VIEWS[0])) as page:
         yield page
 
 
 @pytest.mark.parametrize("opened", VIEWS, indirect=True)
-def test_two_runs_are_drawn_without_a_word_a_request_or_a_barrier(opened, page_of_two: Path) -> None:
+def test_diff_page_has_no_console_errors_requests_or_accessibility_violations(opened, page_of_two: Path) -> None:
     charts = opened.locator(".chart").count()
     assert charts >= 20
     assert opened.locator(".chart canvas").count() == charts
-    assert opened.said == []
-    assert opened.asked == [page_of_two.as_uri()]
+    assert opened.console_messages == []
+    assert opened.requested_urls == [page_of_two.as_uri()]
     assert opened.evaluate("document.documentElement.scrollWidth <= innerWidth")
-    assert serious(opened) == []
+    assert accessibility_violations(opened) == []
 
 
 def test_the_cursor_tells_both_runs_at_the_same_moment_after_the_release(opened) -> None:

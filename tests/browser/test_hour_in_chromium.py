@@ -1,11 +1,11 @@
-"""A run of one hour is still a page that opens at once."""
+"""Tests that the report of a one-hour run opens quickly."""
 
 import time
 from pathlib import Path
 
 from lab.report.run.page import render
 from tests import histories
-from tests.browser.pages import NEEDS_CHROMIUM, shown, written
+from tests.browser.pages import NEEDS_CHROMIUM, open_page, write_file
 
 RENDERED_S_MAX = 5.0
 BYTES_MAX = 2_000_000
@@ -15,11 +15,11 @@ pytestmark = NEEDS_CHROMIUM
 def test_an_hour_is_a_small_page_that_is_drawn_in_time(browser, tmp_path: Path) -> None:
     history, verdict = histories.hour().judged()
     begun_s = time.process_time()
-    page = written(tmp_path / "report.html", render(history, verdict))
+    page = write_file(tmp_path / "report.html", render(history, verdict))
     assert time.process_time() - begun_s <= RENDERED_S_MAX
     assert len(history.events) > 150_000
     assert page.stat().st_size <= BYTES_MAX
-    with shown(browser, "about:blank") as opened:
+    with open_page(browser, "about:blank") as opened:
         session = opened.context.new_cdp_session(opened)
         session.send("Performance.enable", {"timeDomain": "threadTicks"})
         opened.goto(page.as_uri())

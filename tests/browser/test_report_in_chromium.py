@@ -1,4 +1,4 @@
-"""The report in a real browser: it draws, it is silent, it asks for nothing, and it fits a phone."""
+"""Tests the report in Chromium."""
 
 import itertools
 from collections.abc import Iterator
@@ -8,19 +8,19 @@ import pytest
 
 from lab.report.run.page import render
 from tests import histories
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, serious, shown, written
+from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
 
 pytestmark = NEEDS_CHROMIUM
 
 
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return written(tmp_path_factory.mktemp("report") / "report.html", render(*histories.cascade().judged()))
+    return write_file(tmp_path_factory.mktemp("report") / "report.html", render(*histories.cascade().judged()))
 
 
 @pytest.fixture
 def opened(browser, report: Path, request: pytest.FixtureRequest) -> Iterator:
-    with shown(browser, report.as_uri(), getattr(request, "param", VIEWS[0])) as page:
+    with open_page(browser, report.as_uri(), getattr(request, "param", VIEWS[0])) as page:
         yield page
 
 
@@ -29,7 +29,7 @@ COLOURS = """canvas => { const d = canvas.getContext("2d").getImageData(0, 0, ca
 
 
 @pytest.mark.parametrize("opened", VIEWS, indirect=True)
-def test_the_page_draws_all_charts_without_a_word_a_request_or_a_barrier(opened, report: Path) -> None:
+def test_charts_draw_without_console_errors_requests_or_accessibility_violations(opened, report: Path) -> None:
     charts = opened.locator(".chart").count()
     assert charts >= 12
     assert opened.locator(".chart canvas").count() == charts
@@ -38,15 +38,15 @@ def test_the_page_draws_all_charts_without_a_word_a_request_or_a_barrier(opened,
     assert opened.evaluate("document.documentElement.scrollWidth <= innerWidth")
     opened.evaluate("for (const part of document.querySelectorAll('details')) part.open = true")
     opened.locator("#panel-pods .plain").click()
-    assert serious(opened) == []
-    assert opened.said == []
-    assert opened.asked == [report.as_uri()]
+    assert accessibility_violations(opened) == []
+    assert opened.console_messages == []
+    assert opened.requested_urls == [report.as_uri()]
 
 
 def test_a_long_word_breaks_on_a_phone(browser, tmp_path: Path) -> None:
     story = histories.baseline().asking(title="Donaudampfschifffahrt" * 9, hypothesis="x" * 200)
-    page = written(tmp_path / "report.html", render(*story.judged()))
-    with shown(browser, page.as_uri(), (390, "light")) as opened:
+    page = write_file(tmp_path / "report.html", render(*story.judged()))
+    with open_page(browser, page.as_uri(), (390, "light")) as opened:
         assert opened.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
@@ -89,7 +89,7 @@ PAPER = 703
 
 
 @pytest.mark.parametrize("opened", [(1280, "dark"), (390, "light")], indirect=True)
-def test_on_paper_all_stands_in_its_place_in_the_colours_of_paper(opened) -> None:
+def test_print_layout_is_aligned_and_uses_light_colours(opened) -> None:
     opened.evaluate("dispatchEvent(new Event('beforeprint'))")
     opened.emulate_media(media="print")
     opened.set_viewport_size({"width": PAPER, "height": 1000})
@@ -109,23 +109,23 @@ def test_on_paper_all_stands_in_its_place_in_the_colours_of_paper(opened) -> Non
         assert opened.locator(place).first.evaluate(kept) == ["exact", "rgb(29, 33, 38)"]
     assert opened.locator(".log tbody tr:visible").count() == 30
     opened.pdf()
-    assert opened.said == []
+    assert opened.console_messages == []
 
 
-def shown_span(page) -> list[float]:
+def visible_range(page) -> list[float]:
     return [round(float(at), 1) for at in page.evaluate("lab.view()")]
 
 
-def test_a_stretch_of_time_is_shown_by_charts_strips_and_ruler_alike(opened) -> None:
+def test_zoom_applies_to_charts_strips_and_ruler(opened) -> None:
     opened.get_by_role("button", name="flood", exact=True).click()
-    assert shown_span(opened) == [95, 170]
+    assert visible_range(opened) == [95, 170]
     assert opened.get_by_role("button", name="flood", exact=True).get_attribute("aria-pressed") == "true"
     assert opened.evaluate("lab.charts.every(({plot}) => plot.scales.x.min === 95 && plot.scales.x.max === 170)")
     strip, lost = (opened.locator(f".strips li:nth-child(3) {part}").bounding_box() for part in (".strip", ".ready-Unknown"))
     assert (lost["x"] - strip["x"]) / strip["width"] == pytest.approx((112 - 95) / 75, abs=0.01)
     assert opened.locator(".zooms .ruler .at").first.inner_text() == "100 s"
     opened.get_by_role("button", name="all", exact=True).click()
-    assert shown_span(opened) == [5, 290]
+    assert visible_range(opened) == [5, 290]
 
 
 def test_dragging_over_a_chart_zooms_and_a_double_click_shows_all_again(opened) -> None:
@@ -136,11 +136,11 @@ def test_dragging_over_a_chart_zooms_and_a_double_click_shows_all_again(opened) 
     opened.mouse.down()
     opened.mouse.move(box["x"] + box["width"] / 2, box["y"] + 30, steps=4)
     opened.mouse.up()
-    begin_s, end_s = shown_span(opened)
+    begin_s, end_s = visible_range(opened)
     assert begin_s == pytest.approx(5 + 285 / 4, abs=1)
     assert end_s == pytest.approx(5 + 285 / 2, abs=1)
     over.dblclick()
-    assert shown_span(opened) == [5, 290]
+    assert visible_range(opened) == [5, 290]
 
 
 def test_a_chart_is_zoomed_by_keys_and_says_what_it_shows(opened) -> None:
@@ -148,14 +148,14 @@ def test_a_chart_is_zoomed_by_keys_and_says_what_it_shows(opened) -> None:
     chart.focus()
     for key in ("Home", "Shift+ArrowRight", "+"):
         opened.keyboard.press(key)
-    assert shown_span(opened) == [10, 152.5]
+    assert visible_range(opened) == [10, 152.5]
     assert chart.get_attribute("aria-valuenow") == "15.0"
     assert (
         chart.get_attribute("aria-valuetext")
         == "at 15.0 s: alive 53 members, failed 0 members, left 0 members, marked as failed, but running 0 members"
     )
     opened.keyboard.press("Escape")
-    assert shown_span(opened) == [5, 290]
+    assert visible_range(opened) == [5, 290]
 
 
 def test_a_name_switches_its_line_off_and_on_and_the_stack_closes(opened) -> None:
@@ -188,7 +188,7 @@ def test_raw_numbers_are_one_click_away_and_can_be_saved(opened) -> None:
     assert "150,20,26,14,20" in lines
 
 
-def test_the_log_of_kubernetes_moves_the_cursor_and_is_narrowed_by_words_and_by_time(opened) -> None:
+def test_event_log_moves_the_cursor_and_filters_by_text_and_time(opened) -> None:
     rows = opened.locator(".log tbody tr:not([hidden])")
     assert rows.count() == 44
     opened.locator(".find input").fill("nodenotready worker2")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lab.report.exports.openmetrics import plain
-from lab.report.serve.live_metrics import Newest, none_running
+from lab.report.serve.live_metrics import LiveMetrics, none_running
 from lab.report.template import FOLDER
 from tests import histories
 from tests.foreign.test_accepted import NEEDS_PROMTOOL, PROMTOOL, ran
@@ -47,7 +47,7 @@ def test_a_field_that_grafana_does_not_know_would_be_found(board: dict[str, Any]
 @NEEDS_PROMTOOL
 @pytest.mark.parametrize("running", [True, False])
 def test_promtool_finds_nothing_to_say_about_the_endpoint(running: bool, tmp_path: Path) -> None:
-    newest = Newest("20260115T093000Z-cascade")
+    newest = LiveMetrics("20260115T093000Z-cascade")
     newest.see(event for event in histories.cascade().history().events if event.kind != "end")
     text = plain(newest.families() if running else none_running()).decode()
     checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)

@@ -13,7 +13,7 @@ from lab.report.exports.metrics import metric_of
 from lab.report.exports.openmetrics import gauge
 
 
-class Newest:
+class LiveMetrics:
     """Processes a run's events in order. `run` is the name of its folder."""
 
     def __init__(self, run: str) -> None:

@@ -15,7 +15,7 @@ from lab.core.stored import find_stored, folders_with, open_stored
 from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, event_of
 from lab.history.tail import HistoryTail
-from lab.report.serve.live_metrics import Newest
+from lab.report.serve.live_metrics import LiveMetrics
 
 FRESH_S = 15.0
 """A run is active if its history was written to within this time. The slowest probe writes every 10 s."""
@@ -79,7 +79,7 @@ class RunIndex:
     def __init__(self, folder: Path, clock: Clock) -> None:
         self._folder = folder
         self._clock = clock
-        self._followed: tuple[str, HistoryTail, Newest] | None = None
+        self._followed: tuple[str, HistoryTail, LiveMetrics] | None = None
 
     def entries(self) -> list[ListedRun]:
         """Return all runs, latest first (folder names start with the time)."""
@@ -90,14 +90,14 @@ class RunIndex:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
         return next((folder for folder in self._runs() if folder.name == name), None)
 
-    def live_metrics(self) -> Newest | None:
+    def live_metrics(self) -> LiveMetrics | None:
         """Return the metrics of the active run, or None. Only new events are read."""
         name = self._current()
         if name is None:
             self._followed = None
             return None
         if self._followed is None or self._followed[0] != name:
-            self._followed = (name, HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True), Newest(display_name(name)))
+            self._followed = (name, HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True), LiveMetrics(display_name(name)))
         _, tail, live_metrics = self._followed
         try:
             live_metrics.see(tail.read())

@@ -1,4 +1,4 @@
-"""The server of `lab serve`, asked over the loopback."""
+"""Tests the HTTP server over the loopback interface."""
 
 import http.client
 import socket
@@ -31,7 +31,7 @@ def ask(port, method, host):
 
 
 @pytest.mark.parametrize(("method", "host", "page"), [("GET", "localhost:8321", b"/a?b=1"), ("HEAD", HOST, b"")])
-def test_a_page_is_given_with_its_type_and_never_kept(port, method, host, page):
+def test_page_is_served_with_its_type_and_not_cached(port, method, host, page):
     status, body, headers = ask(port, method, host)
     assert (status, body) == (200, page)
     assert (headers["Content-Type"], headers["Content-Length"], headers["Cache-Control"]) == ("text/plain", "6", "no-store")
@@ -40,7 +40,7 @@ def test_a_page_is_given_with_its_type_and_never_kept(port, method, host, page):
 @pytest.mark.parametrize(
     ("method", "host", "status"), [("POST", HOST, 501), ("GET", "evil.example:8321", 403), ("GET", f"{HOST}.example", 403)]
 )
-def test_changes_and_other_names_for_this_machine_are_turned_away(port, method, host, status):
+def test_post_and_foreign_host_headers_are_rejected(port, method, host, status):
     assert ask(port, method, host)[0] == status
 
 
@@ -49,7 +49,7 @@ def test_a_taken_port_is_refused_with_what_to_do(port):
         LocalSite(str, port)
 
 
-def test_a_client_that_hangs_up_leaves_no_word(port, capsys):
+def test_client_disconnect_prints_nothing(port, capsys):
     before = set(threading.enumerate())
     with socket.create_connection((HOST, port), timeout=30) as client:
         client.sendall(f"GET /a?b=1 HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())

@@ -73,7 +73,7 @@ def test_every_command_opens_that_compressed_run(lab: Lab, command: str) -> None
 
 
 @pytest.mark.parametrize(("command", "code"), [("judge", 0), ("report", Refused.exit_code)])
-def test_a_full_disk_costs_a_file_and_not_the_verdict(lab: Lab, tmp_path: Path, command: str, code: int) -> None:
+def test_verdict_is_printed_when_the_disk_is_full(lab: Lab, tmp_path: Path, command: str, code: int) -> None:
     folder = histories.store(histories.cascade().history(), tmp_path / "run")
     (folder / "verdict.json").write_text("old")
     with largest_file(100):
@@ -101,7 +101,7 @@ def test_a_name_that_lab_run_refuses_is_refused_and_nothing_is_written(lab: Lab,
     assert {place.name for place in tmp_path.rglob("*")} == {"runs", "run", "history.jsonl"}
 
 
-def test_two_judges_of_one_run_do_not_meet(run: Path) -> None:
+def test_concurrent_judges_of_one_run_do_not_conflict(run: Path) -> None:
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(judge_and_report, [run] * 4))
     assert not list(run.glob(".*"))

@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.paths import project
 from lab.report.exports.metrics import HELP, metric_of
-from lab.report.serve.live_metrics import Newest
+from lab.report.serve.live_metrics import LiveMetrics
 from scripts.update_docs import commands
 from tests import histories
 
@@ -32,7 +32,7 @@ def test_a_make_target_is_there() -> None:
 
 
 def test_a_metric_is_told_of_a_run_that_goes_on() -> None:
-    going = Newest("run")
+    going = LiveMetrics("run")
     going.see(event for event in histories.cascade().history().events if event.kind != "end")
     told = {sample.name for family in going.families() for sample in family.samples}
     known = {metric_of(series).name for series in HELP}

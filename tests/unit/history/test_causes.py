@@ -1,4 +1,4 @@
-"""The chain from a step of the timeline to a member that failed, event by event."""
+"""Tests the chain of causes from a step of the timeline to a failed member."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The history: whole lines in order, whatever the disk and the process do."""
+"""Tests that a history keeps complete lines in order, also after disk errors."""
 
 import json
 import threading
@@ -77,7 +77,7 @@ def test_a_last_line_cut_short_is_dropped_and_a_broken_one_before_it_is_refused(
 
 
 @pytest.mark.parametrize("line", ["[1]", "7", '{"seq":0}', "nonsense"])
-def test_whatever_is_no_event_is_refused(line: str, path: Path) -> None:
+def test_invalid_lines_are_refused(line: str, path: Path) -> None:
     path.write_text(f'{line}\n{{"seq":1,"at_s":0,"kind":"run","cause":null}}\n')
     with pytest.raises(Refused, match="line 1 is not an event"):
         History.read(path)
@@ -89,7 +89,7 @@ def test_a_history_that_exists_is_never_written_over(path: Path) -> None:
         HistoryWriter(path, FakeClock())
 
 
-def test_a_history_that_is_not_there_is_refused_with_what_to_name(path: Path) -> None:
+def test_missing_history_is_refused_with_advice(path: Path) -> None:
     with pytest.raises(Refused, match="ls runs"):
         History.read(path)
 
@@ -105,7 +105,7 @@ def written(path: Path, *events: dict[str, object]) -> Path:
     return path
 
 
-def test_the_numbers_of_events_tell_how_many_are_missing(path: Path) -> None:
+def test_gaps_in_seq_count_as_missing_events(path: Path) -> None:
     events = [RUN, *({"seq": seq, "at_s": seq, "kind": "lab"} for seq in (1, 2, 5, 9))]
     assert History.read(written(path, *events)).events_missing == 5
     assert History.read(written(path, *events[:3])).events_missing == 0
@@ -139,7 +139,7 @@ def test_a_newer_history_is_refused_and_says_so(path: Path) -> None:
         _ = History.read(written(path, newer)).header
 
 
-def test_a_name_that_no_run_has_is_refused(path: Path) -> None:
+def test_invalid_experiment_name_is_refused(path: Path) -> None:
     with pytest.raises(Refused, match=r"experiment\.name"):
         _ = History.read(written(path, {**RUN, "experiment": {**RUN["experiment"], "name": "../elsewhere"}})).header
 

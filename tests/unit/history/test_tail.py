@@ -1,4 +1,4 @@
-"""A history read while it grows."""
+"""Tests reading a history while it grows."""
 
 import json
 from pathlib import Path
@@ -13,7 +13,7 @@ def line(seq: int) -> str:
     return json.dumps({"seq": seq, "at_s": seq, "kind": "sample", "cause": None, "series": "s", "target": "a", "value": 1}) + "\n"
 
 
-def test_each_event_comes_once_and_a_torn_line_waits_for_its_rest(tmp_path: Path) -> None:
+def test_each_event_is_read_once_and_a_partial_line_is_deferred(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text(line(0) + line(1)[:9])
     growing = HistoryTail.of(tmp_path)

@@ -1,4 +1,4 @@
-"""A stored run, for all that watch one."""
+"""Provides a stored run for the tests of `lab watch`."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Short stories for the live view, told event by event."""
+"""Provides short event sequences for the tests of the live view."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""A program in a real pseudo-terminal, with what a person would see and press: the screen by pyte, the keys as bytes."""
+"""Runs a program in a pseudo-terminal, reads its screen with pyte and sends it keys."""
 
 import contextlib
 import fcntl

@@ -1,4 +1,4 @@
-"""Progress for people and for logs."""
+"""Tests progress output."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The picture in every size: nothing too wide or too high, and what matters still there."""
+"""Tests that the terminal view fits every size and keeps what matters."""
 
 import pytest
 from hypothesis import given
@@ -23,7 +23,7 @@ def many_nodes(count: int) -> list[Event]:
     return [*STORY, *(event(21, "node", node=f"n{number}", ready="True") for number in range(count))]
 
 
-def test_80_by_24_shows_all_of_it() -> None:
+def test_80_by_24_terminal_shows_everything() -> None:
     assert lines(STORY, 79, 22) == [
         "cascade · outage 15 s of 40 s · 2 min 40 s left · at 77 s",
         "         ▏steady▏outage ▏flood  ▏recovery",
@@ -39,7 +39,7 @@ def test_80_by_24_shows_all_of_it() -> None:
     ]
 
 
-def test_40_columns_show_all_of_it_in_fewer_words() -> None:
+def test_40_columns_show_everything_abbreviated() -> None:
     assert lines(STORY, 39, 22) == [
         "cascade · at 77 s",
         "outage 15 s of 40 s · 2 min 40 s left",
@@ -66,10 +66,10 @@ FULL = [
 
 
 @pytest.mark.parametrize(
-    ("width", "said"),
+    ("width", "message"),
     [(79, ["44 alive, 9 failed, 22 left", "26 running, 14 pending, 7 terminating, 9 evicted"]), (39, ["26 running, 14 pending, 7"])],
 )
-def test_a_full_house_is_not_cut(width: int, message: list[str]) -> None:
+def test_longest_counts_are_not_truncated(width: int, message: list[str]) -> None:
     shown = lines(FULL, width, 22)
     assert all(any(line.endswith(words) for line in shown) for words in message)
     assert any(line.endswith("9 evicted") for line in shown)
@@ -116,17 +116,17 @@ def test_before_anything_is_known_there_are_question_marks_and_no_zeros() -> Non
     ]
 
 
-def test_a_simulated_run_says_so_first() -> None:
+def test_simulated_run_is_labelled_in_the_header() -> None:
     assert lines([event(0, "run", experiment=RUN["experiment"], world="simulated")], 79, 22)[0].startswith("cascade (SIMULATED)")
     assert lines([event(0, "run", experiment=RUN["experiment"], world="simulated")], 39, 22)[0].startswith("cascade (SIMULATED)")
 
 
-def test_a_run_that_has_ended_says_how() -> None:
+def test_ended_run_shows_its_status() -> None:
     ended = [*STORY, event(90, "end", status="aborted", reason="the disk is full")]
     assert lines(ended, 79, 22, now_s=500)[0] == "cascade · aborted: the disk is full · at 90 s"
 
 
-def test_a_heal_that_is_late_says_so() -> None:
+def test_overdue_heal_is_shown() -> None:
     one = OpenFault("x", "injected", 100.0)
     assert fault(one, 104.0) == "x injected, heal due 4 s ago (watchdog at 130 s)"
     assert fault(OpenFault("x", "open", None), 104.0) == "x open"

@@ -1,4 +1,4 @@
-"""What each key does, without a terminal; `test_live_terminal.py` presses real ones."""
+"""Tests the keys without a terminal. `test_live_terminal.py` presses real ones."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The links as they fire: the same answer as the verdict's, earlier."""
+"""Tests the judging of links while a run is in progress."""
 
 import json
 import threading
@@ -20,7 +20,7 @@ def store(run: Path, events: list[Event]) -> None:
         file.writelines(lines)
 
 
-def test_they_go_on_one_after_the_other_and_never_off() -> None:
+def test_fired_links_stay_fired_as_the_history_grows() -> None:
     lit: set[int] = set()
     for at_s in (-1, 40, 60, 90, 110, 120, 140, 200, 294):
         now = {
@@ -33,7 +33,7 @@ def test_they_go_on_one_after_the_other_and_never_off() -> None:
     assert lit == histories.FIRED
 
 
-def test_in_a_process_of_their_own_they_see_the_last_of_the_history(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_child_process_judges_the_last_events_before_it_exits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Closed at once, as when a run ends: what was written until then is judged, and the process is gone."""
     monkeypatch.setattr("lab.live.link_status.END_WITHIN_S", 120.0)  # for a busy machine
     store(tmp_path, [event for event in CASCADE.events if event.at_s <= 200])
@@ -47,7 +47,7 @@ def test_in_a_process_of_their_own_they_see_the_last_of_the_history(tmp_path: Pa
     assert process._child.code == 0
 
 
-def test_a_judgement_is_paid_for_by_a_pause_and_only_changes_are_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_judging_is_rate_limited_and_reports_only_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("time.process_time", iter([0.0, 0.1] * 5).__next__)
     store(tmp_path, CASCADE.events[:500])
     message, pauses_s, pieces = [], [], [CASCADE.events[500:600], CASCADE.events[600:]]

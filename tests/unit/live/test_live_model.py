@@ -1,4 +1,4 @@
-"""What is known of a run from its events, and when what is planned will happen."""
+"""Tests the state of a run as computed from its events."""
 
 from stories import CASCADE, RUN, STORY, event, fault, phase, sample, snapshot_of
 

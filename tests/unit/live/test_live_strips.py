@@ -1,4 +1,4 @@
-"""Time as characters, column by column."""
+"""Tests the drawing of series as characters."""
 
 import pytest
 
@@ -34,13 +34,13 @@ def test_noise_far_below_the_usual_height_stays_at_the_bottom() -> None:
     assert text(sparkline({0: 3.0, 15: 9.0, 25: 5.0}, Scale(0, 30, 30, 3), UNICODE, Measure(0.0, 100.0))) == "▁▁▁"
 
 
-def test_a_logarithmic_one_gives_each_factor_the_same_step_and_knows_its_bounds() -> None:
+def test_logarithmic_sparkline_has_equal_steps_and_is_clamped() -> None:
     row = {second * 10: 10.0 ** (second / 2) for second in range(9)}
     row[90] = 0.001
     assert text(sparkline(row, TEN, UNICODE, Measure(1.0, 10_000.0, logarithmic=True))) == "▁▂▃▄▅▆▇██▁"
 
 
-def test_a_column_shows_its_greatest_or_its_least() -> None:
+def test_column_shows_its_maximum_or_minimum() -> None:
     row = {1: 10.0, 2: 80.0, 3: 20.0, 11: 80.0}
     assert text(sparkline(row, Scale(0, 20, 20, 2), UNICODE, PLAIN)) == "██"
     assert text(sparkline(row, Scale(0, 20, 20, 2), UNICODE, Measure(0.0, 80.0, least=True))) == "▂█"

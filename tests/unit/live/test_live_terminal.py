@@ -1,4 +1,4 @@
-"""Real keys in a real terminal: in a run, and in `lab watch`."""
+"""Tests `lab run` and `lab watch` in a real pseudo-terminal."""
 
 import os
 import re
@@ -47,7 +47,7 @@ def abort(shown: Terminal) -> None:
     shown.press("y")
 
 
-def test_help_goes_away_and_abort_is_asked_about_heals_and_ends_with_4(run: Terminal, tmp_path: Path) -> None:
+def test_abort_key_asks_for_confirmation_heals_and_exits_with_4(run: Terminal, tmp_path: Path) -> None:
     run.press("?")
     run.until_text("pause the view, never the run")
     run.press(" a")
@@ -83,7 +83,7 @@ def test_control_c_heals_and_the_history_gets_the_requests_so_far(run: Terminal,
 
 
 @pytest.mark.parametrize(("columns", "lines"), [(40, 24), (120, 40)])
-def test_a_stored_cascade_is_shown_whole_in_every_size(stored: Path, columns: int, lines: int) -> None:
+def test_stored_cascade_fits_every_terminal_size(stored: Path, columns: int, lines: int) -> None:
     named = [*LAB, "watch", stored.name, "--speed", "300"]  # the whole path would not fit into the narrow one
     with terminal(named, columns=columns, lines=lines, env=ENV, cwd=str(stored.parent)) as shown:
         assert shown.end() == 0
@@ -129,7 +129,7 @@ def test_through_a_pipe_there_are_plain_lines(stored: Path) -> None:
     assert lines[-1] == f"the run has ended: {stored}"
 
 
-def test_a_killed_run_is_told_from_one_that_goes_on(stored: Path, tmp_path: Path) -> None:
+def test_killed_run_is_distinguished_from_an_active_one(stored: Path, tmp_path: Path) -> None:
     (tmp_path / "history.jsonl").write_text("".join((stored / "history.jsonl").read_text().splitlines(keepends=True)[:2000]))
     ran = subprocess.run([*LAB, "watch", str(tmp_path)], env={**os.environ, **ENV}, capture_output=True, text=True, check=True)
     assert ran.stdout.splitlines()[-1].endswith("heal its faults with: lab heal")

@@ -1,4 +1,4 @@
-"""One screen on a terminal, few whole lines elsewhere."""
+"""Tests the view on a terminal and in a pipe."""
 
 import io
 import os
@@ -52,7 +52,7 @@ def test_without_a_terminal_there_is_a_line_for_each_change_and_one_every_10_s()
     assert [line.split(" s")[0].strip() for line in lines if "|" in line] == ["21", "50", "61", "77", "87", "97"]
 
 
-def test_a_line_says_all_that_the_screen_says() -> None:
+def test_status_line_has_the_same_facts_as_the_screen() -> None:
     last = [line for line in told(console(terminal=False), STORY).splitlines() if "|" in line][-1]
     for part in ("phase: outage, 15 s of 40 s", "nodes: 1 of 2 Ready (not: w3)", "pods: 50 running", "members: 53 alive", "left: 160 s"):
         assert f"{part}" in last
@@ -81,7 +81,7 @@ def test_a_view_that_does_not_understand_an_event_gives_up_once_and_the_run_goes
     assert told(shown, [nonsense, nonsense, *STORY]).count("error: the live view stopped (KeyError: 'state'); the run continues") == 1
 
 
-def test_a_picture_that_cannot_be_drawn_says_so_and_raises_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_drawing_error_is_shown_and_not_raised(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("lab.live.view.frame", lambda *_: 1 / 0)
     assert "error: the live view cannot be drawn (ZeroDivisionError: division by zero); the run continues" in told(
         console(terminal=True), STORY
@@ -95,7 +95,7 @@ class Closed(io.StringIO):
         raise BrokenPipeError
 
 
-def test_a_pipe_that_nobody_reads_any_more_ends_the_view_and_not_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broken_pipe_stops_the_view_but_not_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("rich.console.Console.on_broken_pipe", lambda _: (_ for _ in ()).throw(SystemExit(1)))
     with live_view(Console(file=Closed())) as view:
         for each in STORY:

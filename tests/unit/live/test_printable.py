@@ -1,4 +1,4 @@
-"""Foreign text on a terminal."""
+"""Tests the escaping of control characters."""
 
 from lab.live.printable import printable
 

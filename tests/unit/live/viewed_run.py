@@ -1,4 +1,4 @@
-"""A real runner with the live view on a fake world: `viewed_run.py STATE OUT`. Its outage lasts until it is ended."""
+"""Runs the real runner with the live view on a fake world until it is aborted: `viewed_run.py STATE OUT`."""
 
 import sys
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Which run is shown as the control of another."""
+"""Tests the choice of a run's control."""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,4 @@
-"""Histories as generated damage leaves them: each is refused with one message, or judged and shown. None ends in a traceback."""
+"""Tests that a history with generated damage is refused or shown, and never causes a traceback."""
 
 import io
 import json
@@ -19,7 +19,7 @@ from lab.report.exports.stored import Stored
 from lab.report.exports.table import FORMATS
 from lab.report.folder import read
 from lab.report.run import page, why
-from lab.report.serve.live_metrics import Newest
+from lab.report.serve.live_metrics import LiveMetrics
 from tests.histories import cascade
 
 EVERY_S = 15
@@ -73,7 +73,7 @@ def use(folder: Path) -> None:
     """All that the lab does with a stored run."""
     watch.print_state(folder, Console(file=io.StringIO(), width=100), None)
     history, verdict = read(folder)
-    newest = Newest("run")
+    newest = LiveMetrics("run")
     newest.see(history.events)
     list(newest.families())
     page.render(history, verdict).encode()
@@ -98,6 +98,6 @@ def test_a_damaged_history_is_refused_or_shown(tmp_path: Path, events: list[dict
         assert error.exit_code == 2  # noqa: PT017  # either way is right
 
 
-def test_the_history_that_is_damaged_is_whole_before(tmp_path: Path) -> None:
+def test_source_history_is_valid_before_it_is_damaged(tmp_path: Path) -> None:
     (tmp_path / HISTORY_FILE).write_text("".join(json.dumps(line) + "\n" for line in LINES))
     use(tmp_path)

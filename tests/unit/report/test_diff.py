@@ -1,4 +1,4 @@
-"""Two runs, one over the other, aligned on the release."""
+"""Tests the comparison of two runs."""
 
 import dataclasses
 import re
@@ -30,7 +30,7 @@ def row(title: str, what: str, sides: tuple[Side, Side] | None = None) -> diff.D
     return next(row for row in table.rows if row.what.endswith(what))
 
 
-def test_moments_are_told_from_the_release() -> None:
+def test_times_are_relative_to_the_release() -> None:
     assert of("A", "cascade").origin_s == FLOOD
     fired = row("Links: when they fired", "3 Nodes NotReady")
     assert (fired.first, fired.second, fired.change) == ("+17.0 s", "+19.0 s", "+2.0 s")
@@ -43,7 +43,7 @@ def test_a_run_without_a_release_is_aligned_on_its_flood_phase() -> None:
     assert row("Links: when they fired", "3 Nodes NotReady", (pair()[0], baseline)).second == "quiet"
 
 
-def test_a_run_later_on_its_own_clock_is_laid_under_the_same_moment() -> None:
+def test_runs_with_shifted_clocks_are_aligned() -> None:
     late = cascade()
     late.events = [(at_s + 40 if at_s > 0 else at_s, kind, fields) for at_s, kind, fields in late.events]
     late.samples = {key: [(at_s + 40, kind, fields) for at_s, kind, fields in told] for key, told in late.samples.items()}
@@ -55,7 +55,7 @@ def test_a_run_later_on_its_own_clock_is_laid_under_the_same_moment() -> None:
     assert (common_axis((pair()[0], moved)).begin_s, common_axis((pair()[0], moved)).end_s) == (-90, 195)
 
 
-def test_what_was_never_seen_again_is_not_given_a_time() -> None:
+def test_link_without_recovery_has_no_recovery_time() -> None:
     back = row("Links: back in the steady range", "3 Nodes NotReady")
     assert (back.first, back.second, back.change) == ("not before the run ended", "+47.0 s", "")
 
@@ -83,7 +83,7 @@ def test_the_lines_of_many_nodes_become_the_highest_of_them() -> None:
     assert [(point.at_s, point.value) for point in highest(points)] == [(1.0, 5.0), (3.0, None)]
 
 
-def test_every_chart_of_the_report_is_laid_over() -> None:
+def test_every_chart_of_the_report_is_overlaid() -> None:
     charts = overlaid(pair())
     assert {"kafka", "shipped", "cpu", "pods", "pods-1", "members", "agents", "servers"} <= {panel.id for panel, _ in charts}
     assert len({panel.id for panel, _ in charts}) == len(charts)
@@ -94,7 +94,7 @@ def test_every_chart_of_the_report_is_laid_over() -> None:
     assert words[1]["peak"] == "50\u00a0pods"
 
 
-def test_the_page_is_small_silent_and_the_same_each_time() -> None:
+def test_page_is_small_offline_and_deterministic() -> None:
     page = diff.render(*pair())
     assert page == diff.render(*pair())
     assert len(page.encode()) < 2_000_000

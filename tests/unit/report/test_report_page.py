@@ -1,4 +1,4 @@
-"""The page and its parts, without a browser."""
+"""Tests the report without a browser."""
 
 import json
 import re
@@ -73,7 +73,7 @@ def test_one_sentence_says_what_happened(story, pattern: str) -> None:
     assert len(sentence.split()) <= 30
 
 
-def test_what_others_wrote_cannot_become_markup() -> None:
+def test_foreign_text_is_escaped() -> None:
     story = baseline().asking(title="<script>alert(1)</script>").series("node_cpu_cores", "</script><b>", constant(1))
     assert not re.search("<script>alert|</script><b>", render(*story.judged()))
 
@@ -88,7 +88,7 @@ def test_every_setting_is_on_the_page() -> None:
     assert "0123456789abcdef" in page
 
 
-def test_what_was_set_while_preparing_wins_over_the_opening() -> None:
+def test_settings_from_the_preparation_override_the_header() -> None:
     story = baseline().add(4, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": 0.31}})
     assert dict(dict(settings(story.history()))["settings"]) == {"caps.app_cap_cores": "0.31"}
 
@@ -148,7 +148,7 @@ def test_of_very_many_nodes_the_first_have_a_strip_and_the_others_a_sentence(mon
     assert rows[2]["words"].endswith("of them were not Ready at some time")
 
 
-def test_a_chart_is_told_in_words_too() -> None:
+def test_chart_has_a_text_alternative() -> None:
     history, _, _ = rendered("cascade")
     times = RunTimes.of(history)
     pods = next(panel for panel in panels(history) if panel.id == "pods")

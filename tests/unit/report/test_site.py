@@ -1,4 +1,4 @@
-"""What the site answers, without a socket."""
+"""Tests the routes of `lab serve` without a socket."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from lab.checkers.judge import judge
 from lab.history.history import HISTORY_FILE
-from lab.report.serve.live_metrics import Newest
+from lab.report.serve.live_metrics import LiveMetrics
 from lab.report.serve.routes import Site
 from lab.report.serve.run_index import FRESH_S, RunIndex
 from lab.report.template import FOLDER
@@ -97,18 +97,18 @@ def test_stored_files_are_given_with_their_type(site: Site) -> None:
         "//etc/passwd",
     ],
 )
-def test_nothing_but_the_files_of_a_run_is_given_away(site: Site, runs: Path, address: str) -> None:
+def test_only_the_files_of_a_run_are_served(site: Site, runs: Path, address: str) -> None:
     (runs.parent / "secret.txt").write_text("secret")
     answer = site.answer(address)
     assert answer.status == 404
     assert b"secret\n" not in answer.body
 
 
-def test_what_was_asked_for_cannot_become_markup(site: Site) -> None:
+def test_requested_path_is_escaped(site: Site) -> None:
     assert b"<script>alert" not in site.answer("/<script>alert(1)</script>").body
 
 
-def test_a_run_that_goes_on_is_told_as_metrics_in_base_units(site: Site, runs: Path) -> None:
+def test_active_run_is_exposed_as_metrics_in_base_units(site: Site, runs: Path) -> None:
     begun(runs)
     assert "<b>running</b>" in site.answer("/").body.decode()
     served = metrics(site)
@@ -122,7 +122,7 @@ def test_a_run_that_goes_on_is_told_as_metrics_in_base_units(site: Site, runs: P
     assert served["cascade_lab_samples_missing_total"]["kafka_answer_ms"] == 45.0
 
 
-def test_a_value_that_is_missing_now_is_not_told_as_its_last(site: Site, runs: Path) -> None:
+def test_missing_value_is_not_exposed_as_the_previous_one(site: Site, runs: Path) -> None:
     begun(runs, until_s=80.0)
     served = metrics(site)
     assert "cascade_lab_kafka_answer_seconds" not in served
@@ -138,7 +138,7 @@ def test_metrics_follow_a_history_as_it_grows(site: Site, runs: Path) -> None:
     assert metrics(site) == {"cascade_lab_run_active": {"": 0.0}}
 
 
-def test_a_run_that_was_killed_is_not_held_for_alive(site: Site, runs: Path) -> None:
+def test_killed_run_is_not_reported_as_active(site: Site, runs: Path) -> None:
     begun(runs, age_s=FRESH_S + 1)
     assert metrics(site) == {"cascade_lab_run_active": {"": 0.0}}
     assert "<b>running</b>" not in site.answer("/").body.decode()
@@ -147,7 +147,7 @@ def test_a_run_that_was_killed_is_not_held_for_alive(site: Site, runs: Path) -> 
 def test_the_dashboard_asks_only_for_metrics_that_are_served() -> None:
     served: set[str] = set()
     for story in (cascade(), platform()):
-        newest = Newest("x")
+        newest = LiveMetrics("x")
         for event in story.history().events:  # at the end of a cascade not every question has an answer
             if event.kind == "phase":
                 served |= {sample.name for family in newest.families() for sample in family.samples}
@@ -167,7 +167,7 @@ def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: Site, runs: Pat
     assert "A baseline and B baseline (simulated)" in compared
 
 
-def test_odd_folders_cost_a_word_each_and_no_other_run(site: Site, runs: Path) -> None:
+def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site: Site, runs: Path) -> None:
     for name, content in {
         "20260201T000000Z-bytes": b'{"seq":0,"at_s":0,"kind":"caf\xe9","cause":null}\n',
         "20260202T000000Z-newer": b'{"seq":0,"at_s":0,"kind":"run","cause":null,"format":99}\n',
@@ -191,7 +191,7 @@ def test_odd_folders_cost_a_word_each_and_no_other_run(site: Site, runs: Path) -
     assert metrics(site)["cascade_lab_run_active"] == {"": 1.0}
 
 
-def test_a_folder_that_cannot_be_looked_into_costs_a_word(site: Site, runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_folder_is_listed_with_a_reason(site: Site, runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     looked_at = Path.is_file
 
     def is_file(path: Path) -> bool:

@@ -1,4 +1,4 @@
-"""Three arms of a sweep: fast, slow, and one whose users get no answer to half of their requests. Nothing makes the last one look fast."""
+"""Tests that no output makes a variant look fast whose requests get no answer."""
 
 import csv
 import io
@@ -76,7 +76,7 @@ def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stor
     assert re.search(r"all after steady</th><td>240</td><td>120</td><td>5\W+ms</td><td>&gt;10\W+s</td>", page)
 
 
-def test_what_other_programs_get(judged: dict[str, Stored]) -> None:
+def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, Stored]) -> None:
     files = {arm: {**comma_separated(run), **openmetrics(run)} for arm, run in judged.items()}
     seen = {}
     for arm, written in files.items():

@@ -1,4 +1,4 @@
-"""From an event back to the step that set it off, in words."""
+"""Tests the explanations of `lab why`."""
 
 from functools import cache
 
@@ -67,7 +67,7 @@ def test_every_link_that_fired_leads_to_a_step() -> None:
         assert last.at_s in {OUTAGE, FLOOD}
 
 
-def test_without_an_ordered_flood_a_lost_node_leads_to_kafkas_return_over_the_lines_that_waited() -> None:
+def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog() -> None:
     history = cascade().drop_kind("locust").history()
     verdict = judge(history, None)
     told_of = [describe(event).replace(GAP, " ") for event in of_link(history, verdict, 3).path]
@@ -107,12 +107,12 @@ def test_an_event_is_asked_about_by_its_number() -> None:
 
 
 @pytest.mark.parametrize("asked", ["9999999", "link99", "nobody"])
-def test_what_is_not_there_is_refused(question: str) -> None:
+def test_unknown_event_link_or_object_is_refused(question: str) -> None:
     with pytest.raises(Refused, match="could not explain"):
         why(*run("cascade"), question)
 
 
-def test_a_path_that_turns_back_on_itself_ends() -> None:
+def test_cycle_of_causes_terminates() -> None:
     events = [Event(0, 0, "run", None), Event(1, 1, "node", 2, {}), Event(2, 2, "node", 1, {})]
     assert [event.seq for event in path(History(events), events[2])] == [2, 1]
 
@@ -124,7 +124,7 @@ def test_the_text_names_each_event_with_its_number_and_time() -> None:
     assert text[-1].endswith("begins")
 
 
-def test_every_event_of_a_run_can_be_told_in_words() -> None:
+def test_every_event_has_a_description() -> None:
     for event in run("cascade")[0].events:
         words = describe(event)
         assert words
