@@ -21,7 +21,7 @@ from lab.checkers.run_times import RunTimes
 from lab.core.errors import LabError
 from lab.history.history import Event, History
 from lab.history.tail import HistoryTail
-from lab.live.model import LinkStatus
+from lab.report.run.state import LinkStatus
 
 CPU_SHARE = 0.005
 """Share of one core that judging may use. Chosen: the lab may use 0.05 in all. This allows a judgement every 6 to 20 s; a higher share shows links

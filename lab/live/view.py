@@ -18,9 +18,9 @@ from lab.history.history import Event
 from lab.live.frame import Canvas, figures, frame, pods
 from lab.live.keys import Keys, read_keys
 from lab.live.link_status import LightsProcess
-from lab.live.model import LinkStatus, RunState, RunTracker
 from lab.live.printable import printable
 from lab.live.strips import ASCII, UNICODE
+from lab.report.run.state import LinkStatus, RunState, RunTracker
 
 REFRESH_HZ = 1
 """The view counts in whole seconds, and each redraw takes CPU that the probes need."""

@@ -12,8 +12,8 @@ from lab.history.history import Event
 from lab.history.tail import HistoryTail
 from lab.live.keys import Keys
 from lab.live.link_status import judge_links
-from lab.live.model import RunTracker
 from lab.live.view import PlainLines, Screen, display, draw
+from lab.report.run.state import RunTracker
 
 TICK_S = 0.5
 """The history is read at this interval, which is half the refresh interval."""

@@ -4,7 +4,7 @@ from typing import Any
 
 from lab.experiments.load import load_experiment
 from lab.history.history import Event
-from lab.live.model import LinkStatus, RunState, RunTracker
+from lab.report.run.state import LinkStatus, RunState, RunTracker
 
 CASCADE = load_experiment("ordered-flood", ["name=cascade"]).model_dump(mode="json")
 

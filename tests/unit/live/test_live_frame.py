@@ -8,8 +8,8 @@ from stories import LINK_STATUSES, RUN, STORY, event, phase, sample, snapshot_of
 from lab.checkers.links.table import LINKS
 from lab.history.history import Event
 from lab.live.frame import Canvas, fault, frame
-from lab.live.model import LinkStatus, OpenFault
 from lab.live.strips import ASCII, UNICODE
+from lab.report.run.state import LinkStatus, OpenFault
 
 KEYS = "p: pause, a: abort, ?: help"
 ALL = [LinkStatus(link, f"title of {link}", "fired", 100.0 + link, None) for link in LINKS]

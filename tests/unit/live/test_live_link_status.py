@@ -8,7 +8,7 @@ import pytest
 
 from lab.history.history import Event
 from lab.live.link_status import CPU_SHARE, LightsProcess, judge_links, serve
-from lab.live.model import LinkStatus
+from lab.report.run.state import LinkStatus
 from tests import histories
 
 CASCADE = histories.cascade().history()

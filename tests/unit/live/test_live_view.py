@@ -10,8 +10,8 @@ from rich.console import Console
 from stories import LINK_STATUSES, STORY, event, sample
 
 from lab.history.history import Event
-from lab.live.model import RunTracker
 from lab.live.view import PlainLines, live_view
+from lab.report.run.state import RunTracker
 
 
 def console(*, terminal: bool, **more: object) -> Console:
