@@ -72,7 +72,13 @@ class FakeAgent:
     """Answers each order with what `answers` has for it; `ran` are the scripts by node id."""
 
     def __init__(self, **answers):
-        self.answers = {"run": [0, ""], "keep": self._keep, "kept": lambda name: self.texts.get(name, ""), "counters": {}, **answers}
+        self.answers = {
+            "run": [0, ""],
+            "save_text": self._keep,
+            "load_text": lambda name: self.texts.get(name, ""),
+            "counters": {},
+            **answers,
+        }
         self.texts = {}
         self.asked = []
         self.ran = {}

@@ -15,6 +15,7 @@ import psutil
 
 from lab.adapters.clock import SystemClock
 from lab.agent.commands import Handlers
+from lab.agent.protocol import COMMAND_KEY
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
@@ -128,10 +129,10 @@ class FakeAgent:
         self.stuck = self.immune = False
         self.claimed_by = ""
 
-    def __call__(self, order: str, *, within_s: float = 0.0, **words: Any) -> Any:
-        inspect.signature(getattr(Handlers, order)).bind(None, **words)  # the real one knows it
-        self.asked.append(order)
-        return getattr(self, order)(**words)
+    def __call__(self, command: str, /, *, within_s: float = 0.0, **params: Any) -> Any:
+        inspect.signature(getattr(Handlers, command)).bind(None, **params)  # The real agent must accept these parameters.
+        self.asked.append(command)
+        return getattr(self, command)(**params)
 
     def pin(self, node, number):
         """Fake nodes have no cores."""
@@ -165,16 +166,16 @@ class FakeAgent:
     def counters(self) -> dict[str, str]:
         return {name: b64encode(raw).decode() for name, raw in self.tallies.items()}
 
-    def forget_counters(self) -> None:
+    def delete_counters(self) -> None:
         self.tallies.clear()
 
     def pods(self, nodes: Sequence[str]) -> list[str]:
         return []
 
-    def hold(self, name: str, orders: list[dict[str, Any]], after_s: float) -> None:
-        self.held[name] = json.loads(json.dumps(orders))
+    def register_undo(self, name: str, commands: list[dict[str, Any]], after_s: float) -> None:
+        self.held[name] = json.loads(json.dumps(commands))
 
-    def release(self, name: str) -> None:
+    def clear_undo(self, name: str) -> None:
         self.held.pop(name, None)
 
     def claim(self, who: str) -> str:
@@ -187,8 +188,8 @@ class FakeAgent:
 
     def undo(self, name: str) -> None:
         """What the agent does when its connection ends."""
-        for order in self.held.pop(name):
-            self(**order)
+        for params in self.held.pop(name):
+            self(params.pop(COMMAND_KEY), **params)
 
 
 class FakeCluster:

@@ -4,7 +4,8 @@ import time
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 
-from lab.core.nodes import Call
+from lab.agent.commands import Handlers
+from lab.agent.protocol import Transport, send
 
 COMPARISONS = 5
 """Chosen: the quickest of a few answers has the smallest error."""
@@ -30,8 +31,8 @@ class SystemClock:
 class NodesClock(SystemClock):
     """Its wall time is that of the nodes' machine, as in the times that Kubernetes tells."""
 
-    def __init__(self, ask: Call) -> None:
-        self._ask = ask
+    def __init__(self, agent: Transport) -> None:
+        self._agent = agent
 
     @cached_property
     def ahead_s(self) -> float:
@@ -49,6 +50,6 @@ class NodesClock(SystemClock):
 
     def _compare(self) -> tuple[float, float]:
         before_s = time.time()
-        there_s = float(self._ask("utc_s"))
+        there_s = send(self._agent, Handlers.utc_s)
         after_s = time.time()
         return (after_s - before_s) / 2, there_s - (before_s + after_s) / 2

@@ -5,18 +5,19 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from lab.adapters.local_processes import started_s
-from lab.core.nodes import Call
+from lab.agent.commands import Handlers
+from lab.agent.protocol import Transport, send
 
 
 @contextmanager
-def at_niceness(niceness: int, agent: Call) -> Iterator[None]:
+def at_niceness(niceness: int, agent: Transport) -> Iterator[None]:
     """Run a block at `niceness` (-20 is the highest priority, 19 the lowest). The node agent sets it, as this process may not be root.
 
     Nothing changes if the nodes are on another machine, where the agent does not see this process.
     """
     before = os.getpriority(os.PRIO_PROCESS, 0)
-    agent("set_niceness", pid=os.getpid(), started_s=started_s(), niceness=niceness)
+    send(agent, Handlers.set_niceness, pid=os.getpid(), started_s=started_s(), niceness=niceness)
     try:
         yield
     finally:
-        agent("set_niceness", pid=os.getpid(), started_s=started_s(), niceness=before)
+        send(agent, Handlers.set_niceness, pid=os.getpid(), started_s=started_s(), niceness=before)

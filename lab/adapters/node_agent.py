@@ -20,8 +20,8 @@ from docker.utils.socket import frames_iter
 
 from lab.adapters.docker import Docker
 from lab.adapters.rpc_client import RpcClient, late
+from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S
 from lab.core.errors import Unavailable
-from lab.core.nodes import ANSWERS_WITHIN_S
 
 START = """
 import base64, io, os, runpy, sys, zipfile
@@ -63,13 +63,13 @@ class NodeAgent:
         self._lock = threading.Lock()
         self._session: _Session | None = None
 
-    def __call__(self, order: str, *, within_s: float = ANSWERS_WITHIN_S, **words: Any) -> Any:
+    def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
         """See `lab.core.nodes.Call`."""
         with self._lock:
             if self._session is None or self._session.talk.over:
                 self._session = _Session(self._docker)
             session = self._session
-        return session.ask({"order": order, **words}, within_s)
+        return session.ask({COMMAND_KEY: command, **params}, within_s)
 
     def close(self) -> None:
         """End the session; the agent undoes what is still open."""

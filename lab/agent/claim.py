@@ -22,9 +22,9 @@ class Claim:
         self._folder = folder
         self._file: IO[str] | None = None
 
-    def take(self, who: str) -> str:
-        """Take it until `give_back` or the end of this session. Returns "", or who has it already. Idempotent."""
-        self.give_back()
+    def acquire(self, who: str) -> str | None:
+        """Take it until `release` or the end of this session. Returns "", or who has it already. Idempotent."""
+        self.release()
         self._folder.mkdir(parents=True, exist_ok=True)
         self._file = (self._folder / "claim").open("a+", encoding="utf-8")
         with contextlib.suppress(BlockingIOError):
@@ -37,12 +37,12 @@ class Claim:
             self._file.seek(0)
             owner, holder = json.load(self._file)
             if owner != self._owner:
-                self.give_back()
-            return "" if owner == self._owner else str(holder)
-        self.give_back()
+                self.release()
+            return None if owner == self._owner else str(holder)
+        self.release()
         return "another process that has just begun"
 
-    def give_back(self) -> None:
+    def release(self) -> None:
         """Let others take it. Idempotent."""
         if self._file:
             self._file.close()

@@ -1,9 +1,14 @@
-"""Every order that the agent knows: each public method of `Handlers`, with its arguments by name."""
+"""Declares every command of the node agent. To add one, write a method with `@command`, and call it from `lab.core.nodes.Nodes`.
+
+Undo files on disk contain the names and parameters of commands, so commands that a fault's `heal` can send must keep both.
+"""
 
 import os
 import time
 from base64 import b64encode
+from collections import Counter
 from collections.abc import Sequence
+from dataclasses import asdict, is_dataclass
 from typing import Any
 
 from . import machine, nodes, processes, runtimes
@@ -11,16 +16,34 @@ from .claim import Claim
 from .failure import Failed
 from .logs import AgentLogs
 from .loops import Loops
-from .undo import FOLDER, Order, Undo
+from .machine import MachineCpu
+from .nodes import CpuCounters, CpuSettings
+from .protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request, command
+from .undo import FOLDER, RETRY_FOR_S, Undo
 
 COUNTERS = FOLDER / "tally"
-"""Folder that the app nodes mount."""
+"""The app nodes mount this folder, and the workload's pods write their counters into it."""
 COUNTERS_BYTES = 16_384
-"""Chosen: pods keep 64 bytes, and the end of rsyslog's statistics has several complete sets of counters."""
+"""A pod writes 64 bytes, and this much of rsyslog's statistics holds several complete sets of counters."""
+
+
+def _concatenate(replies: list[list[Any]]) -> list[Any]:
+    return [item for reply in replies for item in reply]
+
+
+def _union(replies: list[dict[str, Any]]) -> dict[str, Any]:
+    return {key: value for reply in replies for key, value in reply.items()}
+
+
+def _sum_by_key(replies: list[dict[str, float]]) -> dict[str, float]:
+    total: Counter[str] = Counter()
+    for reply in replies:
+        total.update(reply)
+    return dict(total)
 
 
 class Handlers:
-    """The orders of one session. Nodes are named by the full ids of their containers."""
+    """Executes the commands of one session. A node is identified by the full id of its container."""
 
     counters_folder = COUNTERS
 
@@ -32,174 +55,209 @@ class Handlers:
         self.undo = Undo(self.dispatch, owner)
         self.claimed = Claim(owner)
 
-    def dispatch(self, order: Order) -> object:
-        """Carry out one order; returns its answer.
+    def dispatch(self, request: Request) -> object:
+        """Execute one command and return its reply as a JSON value.
 
         Raises:
-            Failed: there is no such order, or it could not be carried out.
+            Failed: the command is unknown, not allowed, or unsuccessful.
         """
-        words = dict(order)
-        name = words.pop("order")
-        method = getattr(self, name, None)
-        if name.startswith("_") or name == "dispatch" or not callable(method):
-            raise Failed("give an order to the node agent", f"it does not know {name!r}; it may be of another version")
-        self._check(name, [*words.get("nodes", ()), *([words["node"]] if "node" in words else ())])
+        params = dict(request)
+        name = params.pop(COMMAND_KEY)
+        if name not in COMMANDS:
+            raise Failed("send a command to the node agent", f"it does not know {name!r}; it may be of another version")
+        self._authorize(name, [*params.get("nodes", ()), *([params["node"]] if "node" in params else ())])
         try:
-            return method(**words)
+            reply = getattr(self, name)(**params)
         except (OSError, ValueError, KeyError) as error:
             raise Failed(f"{name.replace('_', ' ')} on a node", f"{type(error).__name__}: {error}") from error
+        return asdict(reply) if is_dataclass(reply) and not isinstance(reply, type) else reply
 
-    def cpu(self, node: str) -> dict[str, float | None]:
-        """See `Node.cpu`."""
+    # These commands read or set the CPU of nodes.
+
+    @command(on_existing=True)
+    def cpu(self, node: str) -> CpuCounters:
         return self._node(node).cpu()
 
+    @command(on_existing=True)
     def cpu_below(self, node: str, group: str) -> float:
-        """See `Node.used_below_s`."""
-        return self._node(node).used_below_s(group)
+        return self._node(node).cgroup_used_s(group)
 
+    @command(on_existing=True)
     def cpu_weights(self, node: str, groups: Sequence[str]) -> dict[str, float]:
-        """See `Node.weight`."""
         return {group: self._node(node).weight(group) for group in groups}
 
+    @command(on_existing=True)
+    def cpu_left(self, node: str) -> dict[str, float]:
+        """Return the node's `cores`, and the `kept_cores` that kubelet and runtime keep when the pods want all of them."""
+        raise Failed(f"compute the spare CPU of {node[:12]}", "only the agents of an existing cluster do that")
+
+    @command()
+    def cpu_settings(self, node: str) -> CpuSettings:
+        return self._node(node).cpu_settings()
+
+    @command()
+    def write_cap(self, node: str, cap_cores: float, period_s: float) -> None:
+        self._node(node).write_cap(cap_cores, period_s)
+
+    @command()
     def pin(self, node: str, number: int | None) -> None:
-        """See `Node.pin`."""
         self._node(node).pin(number)
 
-    def machine_cpu(self) -> dict[str, float]:
-        """See `machine.cpu_seconds`."""
+    @command(on_existing=True, core_only=True)
+    def machine_cpu(self) -> MachineCpu:
         return machine.cpu_seconds()
 
+    # These commands observe what runs in the nodes.
+
+    @command(on_existing=True, wait_s=1.0, skip_on_exit=True)
     def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
-        """See `runtimes.check`."""
         return runtimes.check(self._node(node).root / socket, timeout_s, container)
 
+    @command(on_existing=True)
     def dropped_messages(self, node: str) -> int:
-        """See `AgentLogs.dropped`."""
         return self._logs.dropped(self._node(node).root)
 
+    @command(on_existing=True, merge=_concatenate)
     def consul_agents(self) -> list[str]:
-        """See `ConsulAgents.living`."""
-        return list(self._agents.living())
+        return list(self._agents.running())
 
+    @command(on_existing=True, merge=_concatenate)
     def pods(self, nodes: Sequence[str]) -> list[str]:
-        """See `processes.pods`."""
-        return list(processes.pods(self._within(nodes)))
+        return list(processes.pods(self._cgroup_markers(nodes)))
 
-    def family(self) -> dict[int, tuple[str, float]]:
-        """Command line and CPU seconds of this process and all that it has started."""
-        return {pid: (words, processes.used_s(pid)) for pid, words in processes.family(os.getpid()).items()}
+    @command(on_existing=True, core_only=True)
+    def family(self) -> dict[str, tuple[str, float]]:
+        """Return the command line and CPU seconds of the agent and each of its descendants, by pid."""
+        return {str(pid): (argv, processes.used_s(pid)) for pid, argv in processes.process_tree(os.getpid()).items()}
 
-    def run(self, node: str, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
-        """See `Node.run`."""
-        return self._node(node).run(argv, timeout_s)
-
-    def read(self, node: str, path: str) -> str:
-        """The text of a file in a node."""
-        return (self._node(node).files / path.lstrip("/")).read_text(encoding="utf-8")
-
-    def write(self, node: str, path: str, text: str) -> None:
-        """See `machine.write`; the file is in a node."""
-        machine.write(self._node(node).files / path.lstrip("/"), text)
-
-    def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
-        """Send a signal to every process of a program in these nodes; returns their number."""
-        targets = processes.of_program(self._within(nodes), program)
-        processes.send(targets, number)
-        return len(targets)
-
+    @command(on_existing=True, merge=_concatenate)
     def states(self, nodes: Sequence[str], program: str) -> list[str]:
-        """The state (proc(5), stat) of every process of a program in these nodes."""
-        return [process.state for process in processes.of_program(self._within(nodes), program)]
+        """Return the state, as in proc(5), of every process of a program in these nodes."""
+        return [process.state for process in processes.of_program(self._cgroup_markers(nodes), program)]
 
-    def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str = "") -> None:
-        """See `Loops.start`."""
-        self._loops.start(name, [self._node(node) for node in nodes], script, group)
-
-    def end_loop(self, name: str) -> None:
-        """End a loop on all nodes. Idempotent."""
-        if left := self._loops.end(name):
-            raise Failed(f"end {name}", f"processes {', '.join(map(str, left))} are still running after SIGKILL")
-
-    def loop(self, name: str) -> dict[str, float]:
-        """Number of processes of a loop, and the CPU seconds that they have used."""
-        return {"running": self._loops.running(name), "used_s": self._loops.used_s(name)}
-
-    def thaw(self, node: str) -> int:
-        """See `nodes.thaw`."""
-        return nodes.thaw(node)
-
-    def set_niceness(self, pid: int, started_s: float, niceness: int) -> None:
-        """See `machine.set_niceness`."""
-        machine.set_niceness(pid, started_s, niceness)
-
-    def utc_s(self) -> float:
-        """Wall time of this machine, in seconds since 1970."""
-        return time.time()
-
-    def raise_inotify(self, at_least: int) -> int:
-        """See `machine.inotify_instances`."""
-        return machine.inotify_instances(at_least)
-
-    def restore_inotify(self, instances: int) -> None:
-        """See `machine.restore_inotify`."""
-        machine.restore_inotify(instances)
-
-    def blackhole(self, cidr: str, *, there: bool) -> None:
-        """See `machine.blackhole`."""
-        machine.blackhole(cidr, there=there)
-
-    def has_blackhole(self, cidr: str) -> bool:
-        """See `machine.has_blackhole`."""
-        return machine.has_blackhole(cidr)
-
-    def keep(self, name: str, text: str) -> None:
-        """Keep a text on this machine for `kept`, also for later sessions."""
-        machine.write(FOLDER / f"{name}.kept", text)
-
-    def kept(self, name: str) -> str:
-        """The text that was kept under this name, or ""."""
-        file = FOLDER / f"{name}.kept"
-        return file.read_text(encoding="utf-8") if file.exists() else ""
-
+    @command(on_existing=True, merge=_union)
     def counters(self) -> dict[str, str]:
-        """The end of each file in the folder that the workload's pods share, in base64."""
-        return {file.name: b64encode(machine.end_of(file, COUNTERS_BYTES)).decode() for file in self.counters_folder.glob("*")}
+        """Return the end of each file in the workload's counter folder, in base64."""
+        return {file.name: b64encode(machine.tail(file, COUNTERS_BYTES)).decode() for file in self.counters_folder.glob("*")}
 
-    def forget_counters(self) -> None:
-        """Delete the files of earlier pods. Creates the folder, in which every pod may write."""
+    @command(on_existing=True)
+    def delete_counters(self) -> None:
+        """Delete the counter files of earlier pods, and create the folder so that every pod may write to it."""
         self.counters_folder.mkdir(parents=True, exist_ok=True)
         self.counters_folder.chmod(0o1777)
         for file in self.counters_folder.iterdir():
             file.unlink(missing_ok=True)
 
-    def claim(self, who: str) -> str:
-        """See `Claim.take`."""
-        return self.claimed.take(who)
+    @command(on_existing=True)
+    def remove_files(self) -> None:
+        """Delete what the lab's pods have stored on the node. On kind, the files are removed with the agent's volume instead."""
 
-    def hold(self, name: str, orders: Sequence[dict[str, Any]], after_s: float) -> None:
-        """See `Undo.hold`."""
-        self.undo.hold(name, orders, after_s)
+    # Faults use these commands. On an existing cluster, programs and paths refer to the agent's own container.
 
-    def release(self, name: str) -> None:
-        """See `Undo.release`."""
-        self.undo.release(name)
+    @command(on_existing=True, wait_s=2.0)
+    def run(self, node: str, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
+        return self._node(node).run(argv, timeout_s)
 
+    @command(on_existing=True)
+    def read(self, node: str, path: str) -> str:
+        return (self._node(node).files / path.lstrip("/")).read_text(encoding="utf-8")
+
+    @command(on_existing=True)
+    def write(self, node: str, path: str, text: str) -> None:
+        machine.write_atomically(self._node(node).files / path.lstrip("/"), text)
+
+    @command(on_existing=True, merge=sum)
+    def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
+        """Send a signal to every process of a program in these nodes, and return the number of processes."""
+        targets = processes.of_program(self._cgroup_markers(nodes), program)
+        processes.send_signal(targets, number)
+        return len(targets)
+
+    @command(on_existing=True)
+    def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str = "") -> None:
+        self._loops.start(name, [self._node(node) for node in nodes], script, group)
+
+    @command(on_existing=True, wait_s=REPLY_TIMEOUT_S + 2)
+    def end_loop(self, name: str) -> None:
+        if left := self._loops.end(name):
+            raise Failed(f"end {name}", f"processes {', '.join(map(str, left))} are still running after SIGKILL")
+
+    @command(on_existing=True, merge=_sum_by_key)
+    def loop(self, name: str) -> dict[str, float]:
+        """Return the number of processes of a background script, and the CPU seconds that they have used."""
+        pids = self._loops.pids(name)
+        return {"running": len(pids), "used_s": sum(map(processes.used_s, pids))}
+
+    @command(on_existing=True)
+    def register_undo(self, name: str, commands: Sequence[Request], after_s: float) -> None:
+        self.undo.register(name, commands, after_s)
+
+    @command(on_existing=True)
+    def clear_undo(self, name: str) -> None:
+        self.undo.clear(name)
+
+    @command(on_existing=True, merge=_concatenate, wait_s=RETRY_FOR_S + 10)
     def undo_all(self) -> list[str]:
-        """Undo the faults of dead sessions, and those of this one; returns the names of those that could not be undone."""
-        self.undo.take_over(of_all=True)
-        return self.undo.all()
+        """Undo the faults of this session and of dead ones, and return the names of those that could not be undone."""
+        self.undo.adopt(any_owner=True)
+        return self.undo.run_all()
 
-    def _check(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # others refuse by name
-        """Refuse an order that is not allowed for these nodes."""
+    @command(on_existing=True, core_only=True)
+    def claim(self, who: str) -> str | None:
+        return self.claimed.acquire(who)
+
+    # These commands concern the machine that the nodes run on.
+
+    @command(on_existing=True, core_only=True)
+    def utc_s(self) -> float:
+        return time.time()
+
+    @command()
+    def thaw(self, node: str) -> int:
+        return nodes.thaw(node)
+
+    @command()
+    def set_niceness(self, pid: int, started_s: float, niceness: int) -> None:
+        machine.set_niceness(pid, started_s, niceness)
+
+    @command()
+    def raise_inotify(self, at_least: int) -> int:
+        return machine.inotify_instances(at_least)
+
+    @command()
+    def restore_inotify(self, instances: int) -> None:
+        machine.restore_inotify(instances)
+
+    @command()
+    def blackhole(self, cidr: str, *, there: bool) -> None:
+        machine.blackhole(cidr, present=there)
+
+    @command()
+    def has_blackhole(self, cidr: str) -> bool:
+        return machine.has_blackhole(cidr)
+
+    @command()
+    def save_text(self, name: str, text: str) -> None:
+        """Store a text on this machine, where later sessions can read it."""
+        machine.write_atomically(FOLDER / f"{name}.kept", text)
+
+    @command()
+    def load_text(self, name: str) -> str:
+        """Return the text that is stored under this name, which is empty if there is none."""
+        file = FOLDER / f"{name}.kept"
+        return file.read_text(encoding="utf-8") if file.exists() else ""
+
+    def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # Subclasses use `name` to deny commands.
+        """Raise `Failed` unless the command is allowed for these nodes."""
         for container in containers:
-            nodes.require_ours(container)
+            nodes.require_lab_node(container)
 
-    def _within(self, nodes: Sequence[str]) -> Sequence[str]:
-        """What the control groups of the lab's processes in these nodes have in their names."""
+    def _cgroup_markers(self, nodes: Sequence[str]) -> Sequence[str]:
+        """Return substrings that identify the cgroups of the lab's processes in these nodes."""
         return nodes
 
     def _node(self, container: str) -> nodes.Node:
         node = self._nodes.get(container)
-        if node is None or not node.runs():
+        if node is None or not node.is_running():
             node = self._nodes[container] = nodes.Node(container)
         return node

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from .failure import Failed
 from .nodes import Node
-from .processes import LOOK_S, Process, end, in_sessions, shells, used_s
+from .processes import LOOK_S, Process, end, in_sessions, shells
 
 ENDS_WITHIN_S = 8.0
 """Chosen: a killed process outside its node's cap ends within milliseconds; a heal may take 10 s."""
@@ -23,7 +23,7 @@ class Loops:
 
     def start(self, name: str, nodes: Sequence[Node], script: str, group: str) -> None:
         """Start the loop in these nodes, unless it runs already. With `group` it uses the CPU share of that control group in its node."""
-        if self.running(name):
+        if self.pids(name):
             return
         for node in nodes:
             words = node.command(["sh", "-c", f"read -r _; {script}", name])
@@ -36,14 +36,10 @@ class Loops:
             if started.stdin:
                 started.stdin.close()  # its shell goes on
 
-    def running(self, name: str) -> int:
-        """Number of its processes."""
+    def pids(self, name: str) -> list[int]:
+        """Return the running processes of a script."""
         self._started = [shell for shell in self._started if shell.poll() is None]
-        return len(_processes(name))
-
-    def used_s(self, name: str) -> float:
-        """CPU seconds that its running processes have used."""
-        return sum(used_s(process.pid) for process in _processes(name))
+        return [process.pid for process in in_sessions(shells(name).values())]
 
     def end(self, name: str) -> list[int]:
         """End it on all nodes; returns the pids that are left after `ENDS_WITHIN_S`."""
@@ -54,10 +50,6 @@ class Loops:
             return in_sessions(sessions)
 
         return [process.pid for process in end(look, ENDS_WITHIN_S)]
-
-
-def _processes(name: str) -> list[Process]:
-    return in_sessions(shells(name).values())
 
 
 def _charge(name: str, pid: int, node: Node, group: str) -> None:

@@ -7,6 +7,7 @@ import os
 import socket
 import struct
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
 from . import processes
@@ -26,11 +27,20 @@ _DESTINATION, _PRIORITY = 1, 6
 """Linux rtnetlink.h and netlink.h."""
 
 
-def cpu_seconds() -> dict[str, float]:
-    """Idle, stolen and all CPU seconds since boot, summed over the cores. Stolen: the hypervisor gave them to other machines."""
+@dataclass(frozen=True, slots=True)
+class MachineCpu:
+    """Holds the machine's CPU seconds since boot, summed over all cores. The hypervisor gave the stolen ones to other machines."""
+
+    idle_s: float
+    stolen_s: float
+    all_s: float
+
+
+def cpu_seconds() -> MachineCpu:
+    """Read the machine's CPU counters from /proc/stat."""
     with (PROC / "stat").open(encoding="ascii") as opened:
         user, nice, system, idle, waiting, irq, soft, stolen = (int(ticks) / TICKS_PER_S for ticks in opened.readline().split()[1:9])
-    return {"idle_s": idle + waiting, "stolen_s": stolen, "all_s": user + nice + system + idle + waiting + irq + soft + stolen}
+    return MachineCpu(idle + waiting, stolen, user + nice + system + idle + waiting + irq + soft + stolen)
 
 
 def inotify_instances(at_least: int = 0) -> int:
@@ -46,7 +56,7 @@ def restore_inotify(instances: int) -> None:
     INOTIFY.write_text(str(instances), encoding="ascii")
 
 
-def blackhole(cidr: str, *, there: bool) -> None:
+def blackhole(cidr: str, *, present: bool) -> None:
     """Add or remove a route that drops packets to these addresses. Idempotent.
 
     Raises:
@@ -58,14 +68,14 @@ def blackhole(cidr: str, *, there: bool) -> None:
     network = ipaddress.IPv4Network(cidr)
     if not network.subnet_of(RANGE):
         raise ValueError(f"{cidr} is not in the lab's range {RANGE}")
-    origin = _OF_ADMIN if there else 0  # older versions of the lab gave it another one, and 0 matches any
+    origin = _OF_ADMIN if present else 0  # older versions of the lab gave it another one, and 0 matches any
     route = struct.pack("=BBBBBBBBI", socket.AF_INET, network.prefixlen, 0, 0, _MAIN_TABLE, origin, _EVERYWHERE, _BLACKHOLE, 0)
     body = route + struct.pack("=HH4s", 8, _DESTINATION, network.network_address.packed) + struct.pack("=HHI", 8, _PRIORITY, METRIC)
-    flags = _REQUEST | _ACKNOWLEDGE | (_CREATE if there else 0)
+    flags = _REQUEST | _ACKNOWLEDGE | (_CREATE if present else 0)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        kernel.sendall(struct.pack("=IHHII", 16 + len(body), _NEW if there else _DELETE, flags, 1, 0) + body)
+        kernel.sendall(struct.pack("=IHHII", 16 + len(body), _NEW if present else _DELETE, flags, 1, 0) + body)
         code = -struct.unpack_from("=i", kernel.recv(4096), 16)[0]
-    if code not in (0, errno.EEXIST if there else errno.ESRCH):
+    if code not in (0, errno.EEXIST if present else errno.ESRCH):
         raise OSError(code, os.strerror(code))
 
 
@@ -86,7 +96,7 @@ def set_niceness(pid: int, started_s: float, niceness: int) -> None:
                 os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
 
 
-def end_of(file: Path, size: int) -> bytes:
+def tail(file: Path, size: int) -> bytes:
     """The last `size` bytes of a file, or nothing if it was deleted in the meantime."""
     try:
         with file.open("rb") as opened:
@@ -96,7 +106,7 @@ def end_of(file: Path, size: int) -> bytes:
         return b""
 
 
-def write(file: Path, text: str) -> None:
+def write_atomically(file: Path, text: str) -> None:
     """Replace a file at once, so that nobody reads a part of it; missing folders are created."""
     file.parent.mkdir(parents=True, exist_ok=True)
     draft = file.with_name(f".{file.name}.draft")

@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
@@ -14,8 +15,9 @@ from .failure import Failed, Gone
 from .processes import GROUPS, PROC, used_s
 
 PODS = "kubelet.slice/kubelet-kubepods.slice"
-"""Control group of all pods in a node."""
 KUBELET = "kubelet.slice/kubelet.service"
+RUNTIME = "system.slice"
+"""These are the cgroups of all pods, of the kubelet and of the container runtime, relative to a kind node's cgroup."""
 KILLED = 137
 """Exit code after SIGKILL, which `timeout` sends when the time is up."""
 CONTAINERS = Path("/var/lib/lab-engine/containers")
@@ -26,8 +28,50 @@ OURS = "cascade-lab"
 """Beginning of the names of the lab's clusters."""
 
 
+@dataclass(frozen=True, slots=True)
+class CpuCounters:
+    """Holds the CPU counters of a node since it started.
+
+    Args:
+        used_s: counts the CPU seconds of the whole node.
+        periods: counts the scheduling periods in which the node was runnable.
+        throttled_periods: counts the periods in which its cap throttled it.
+        pods_used_s: counts the part of `used_s` that its pods used. It is None until the kubelet has created the pods' cgroup.
+        services_used_s: counts the CPU seconds of kubelet and runtime. It is None on kind, where a node runs nothing else but pods.
+        uncapped_cores: gives the cores of an existing cluster's node that has no CPU cap, and so is never throttled.
+    """
+
+    used_s: float
+    periods: int
+    throttled_periods: int
+    pods_used_s: float | None = None
+    services_used_s: float | None = None
+    uncapped_cores: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CpuSettings:
+    """Holds the CPU settings that the kernel applies to a node.
+
+    Args:
+        cap_cores: gives the CPU cap, or 0 without one.
+        period_s: gives the period over which the cap is enforced.
+        cpus: lists the cores that the node may run on (its effective cpuset).
+        machine_cpus: lists the cores that containers may use.
+    """
+
+    cap_cores: float
+    period_s: float
+    cpus: tuple[int, ...]
+    machine_cpus: tuple[int, ...]
+
+    def __post_init__(self) -> None:
+        for name in ("cpus", "machine_cpus"):  # JSON turns tuples into lists.
+            object.__setattr__(self, name, tuple(getattr(self, name)))
+
+
 @cache
-def require_ours(container: str, containers: Path = CONTAINERS) -> None:
+def require_lab_node(container: str, containers: Path = CONTAINERS) -> None:
     """Check that a container is a node of the lab, by kind's label. One that the engine does not know passes: it has no processes to reach.
 
     Raises:
@@ -67,27 +111,65 @@ class Node:
         self._cpuset = groups / "cpuset" / path if self._v1 else self._folder
         self._usage = groups / "cpuacct" / path / "cpuacct.usage"
 
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Is its first process still the same?"""
         try:
             return self._container in self._groups.read_text(encoding="utf-8")
         except OSError:
             return False
 
-    def cpu(self) -> dict[str, float | None]:
-        """CPU seconds used, by the node and by its pods, scheduling periods in which it was runnable, and those in which its cap stopped it.
-
-        All since it started. `pods_used_s` is None before the kubelet has made the pods' control group.
-        """
+    def cpu(self) -> CpuCounters:
         pods_used_s = None
         with contextlib.suppress(Failed):
             pods_used_s = self._accounted_s(self._pods)  # before the whole, which must not be smaller
         stat = dict(line.split() for line in _read(self._folder / "cpu.stat").splitlines())
         used_s = self._accounted_s() if self._v1 else int(stat["usage_usec"]) / 1e6
         periods, throttled = (int(stat.get(name, 0)) for name in ("nr_periods", "nr_throttled"))
-        return {"used_s": used_s, "periods": periods, "throttled_periods": throttled, "pods_used_s": pods_used_s}
+        return CpuCounters(used_s, periods, throttled, pods_used_s)
 
-    def used_below_s(self, group: str) -> float:
+    def cpu_settings(self) -> CpuSettings:
+        return CpuSettings(*self._cap(), self._effective_cpus(self._cpuset), self._effective_cpus(self._cpuset.parent))
+
+    def write_cap(self, cap_cores: float, period_s: float) -> None:
+        """Write the CPU quota and period to the node's cgroup. A cap of 0 removes the quota.
+
+        Raises:
+            OSError: the kernel refused the values, and the previous cap still applies.
+        """
+        period_us, quota_us = round(period_s * 1e6), round(cap_cores * period_s * 1e6)
+        if cap_cores and quota_us <= 0:
+            raise ValueError(f"a cap of {cap_cores:g} cores in {period_s:g} s leaves no CPU time")
+        if not self._v1:
+            (self._folder / "cpu.max").write_text(f"{quota_us or 'max'} {period_us}", encoding="ascii")
+            return
+        quota, period = self._folder / "cpu.cfs_quota_us", self._folder / "cpu.cfs_period_us"
+
+        def write(*values: object) -> None:
+            # The kernel checks each write against the caps of child cgroups, so the quota is lifted while the period changes.
+            for file, value in zip((quota, period, quota), (-1, *values), strict=True):
+                file.write_text(str(value), encoding="ascii")
+
+        before = _read(period), _read(quota)
+        try:
+            write(period_us, quota_us or -1)
+        except OSError:
+            write(*before)
+            raise
+
+    def _cap(self) -> tuple[float, float]:
+        """Return the cap in cores, or 0 without one, and its period in seconds."""
+        names = ("cpu.cfs_quota_us", "cpu.cfs_period_us") if self._v1 else ("cpu.max",)
+        quota, period = (value for name in names for value in _read(self._folder / name).split())
+        return 0.0 if quota in ("max", "-1") else int(quota) / int(period), int(period) / 1e6
+
+    def _effective_cpus(self, cgroup: Path) -> tuple[int, ...]:
+        """Return the cores that a cgroup may use. Without the cpuset controller, a cgroup inherits them from an ancestor."""
+        name = "cpuset.effective_cpus" if self._v1 else "cpuset.cpus.effective"
+        folder = next((folder for folder in (cgroup, *cgroup.parents) if (folder / name).exists()), cgroup)
+        spans = [span.split("-") for span in _read(folder / name).strip().split(",")]
+        return tuple(core for span in spans for core in range(int(span[0]), int(span[-1]) + 1))
+
+    def cgroup_used_s(self, group: str) -> float:
         """CPU seconds used by a control group within the node."""
         if self._v1 and not (self._usage.parent / group).is_dir():  # with cpu and cpuacct apart, systemd makes groups in the first only
             pids = [pid for file in (self._folder / group).rglob("cgroup.procs") for pid in _read(file).split()]
@@ -107,10 +189,8 @@ class Node:
 
     def pin(self, number: int | None) -> None:
         """Run all its processes on one core, counted round the cores that containers may use; on all of them again for None."""
-        allowed = _read(self._cpuset.parent / ("cpuset.effective_cpus" if self._v1 else "cpuset.cpus.effective")).strip()
-        spans = [span.split("-") for span in allowed.split(",")]
-        cores = [core for span in spans for core in range(int(span[0]), int(span[-1]) + 1)]
-        wanted = allowed if number is None else str(cores[number % len(cores)])
+        cores = self._effective_cpus(self._cpuset.parent)
+        wanted = ",".join(map(str, cores)) if number is None else str(cores[number % len(cores)])
         # On cgroup v1 each group has its own list, which must be within that of its parent at any time.
         for folder, _, _ in os.walk(self._cpuset, topdown=number is None) if self._v1 else ():
             with contextlib.suppress(OSError):  # its container has ended

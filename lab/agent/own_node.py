@@ -4,20 +4,23 @@ The node is somebody else's: only processes of the lab's pods get signals, scrip
 """
 
 import contextlib
+import math
 import os
 import re
 import shutil
 import socket
 import struct
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from . import processes
 from .commands import Handlers
 from .failure import Failed
 from .logs import LOGS
-from .nodes import KUBELET, PODS, Node
+from .nodes import KUBELET, PODS, RUNTIME, CpuCounters, Node
 from .processes import PROC
+from .protocol import COMMANDS
 
 HOST = PROC / "1/root"
 """The node's files; the pod shares the node's process table."""
@@ -28,8 +31,6 @@ SOCKETS = ("run/k3s/containerd/containerd.sock", "run/crio/crio.sock", "run/cri-
 ENDPOINT = re.compile(r"""container-?runtime-?endpoint["']?[\s=:"']+(?:unix://)?(?:/var(?=/run/))?/([^\s"',]+)""", re.IGNORECASE)
 """As an option of the kubelet, or in its file. /var/run is a link that only works on the node itself."""
 KUBELETS = ("kubelet", "k3s-agent", "k3s-server", "kubelite")
-NOT_HERE = {"pin", "thaw", "raise_inotify", "restore_inotify", "blackhole", "set_niceness"}
-"""Commands that change a machine."""
 SHIMS = "".join(f'{name}() {{ python3 -S -m agent.lab_pids {name} "$@"; }}; ' for name in ("pgrep", "pkill"))
 """In the scripts of faults, these two see only the lab's pods."""
 
@@ -61,15 +62,31 @@ class OwnNode(Node):
             raise Failed("look at this node", f"found no {'kubelet' if pods else 'control group of pods'}")
         self._pods = str(pods.relative_to(self._folder))
         self.socket, runtime = self._runtime()
-        self._named = {PODS: self._pods, KUBELET: self._group_of(self._kubelet), "system.slice": self._group_of(runtime)}
+        self._cgroups = {PODS: self._pods, KUBELET: self._group_of(self._kubelet), RUNTIME: self._group_of(runtime)}
 
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Is its kubelet still the same?"""
         return (self._proc / str(self._kubelet)).exists()
 
-    def used_below_s(self, group: str) -> float:
-        """See `Node.used_below_s`; the group is named as on kind."""
-        return super().used_below_s(self._named[group])
+    def cpu(self) -> CpuCounters:
+        """Return the counters, with kubelet and runtime measured directly: the root cgroup also counts interrupts and other daemons."""
+        services_used_s = None
+        with contextlib.suppress(Failed):
+            services_used_s = self._services_used_s()
+        cores = os.cpu_count() or 1
+        uncapped_cores = None if 0 < self._cap_cores() < cores else cores
+        return replace(super().cpu(), services_used_s=services_used_s, uncapped_cores=uncapped_cores)
+
+    def _services_used_s(self) -> float | None:
+        """Return the CPU seconds of the cgroups of kubelet and runtime, or None if one of them also contains the pods."""
+        groups = {Path(self._cgroups[name]) for name in (KUBELET, RUNTIME)}  # On k3s both are the same.
+        if any(Path(self._pods).is_relative_to(group) for group in groups):
+            return None
+        return sum(Node.cgroup_used_s(self, str(group)) for group in groups if groups.isdisjoint(group.parents))
+
+    def cgroup_used_s(self, group: str) -> float:
+        """Return the CPU seconds of the cgroup that corresponds to `group` on a kind node."""
+        return super().cgroup_used_s(self._cgroups[group])
 
     def charge(self, pid: int, group: str) -> None:
         """Nothing to do: as a part of the agent's pod, a loop has the CPU share of the pods."""
@@ -81,21 +98,19 @@ class OwnNode(Node):
     def cpu_left(self) -> dict[str, float]:
         """Its cores, and those that kubelet and runtime keep when the pods want all, by the weights of their control groups."""
         pods, pods_share = Path(self._pods).parts, 1.0
-        services = {Path(self._named[name]).parts for name in (KUBELET, "system.slice")}
+        services = {Path(self._cgroups[name]).parts for name in (KUBELET, RUNTIME)}
         for depth in range(1, len(pods) + 1):
             rivals = {parts[:depth] for parts in services if len(parts) >= depth and parts[: depth - 1] == pods[: depth - 1]}
             pods_share *= self.weight("/".join(pods[:depth])) / sum(self.weight("/".join(parts)) for parts in rivals | {pods[:depth]})
-        cores = self._cores()
+        cores = min(os.cpu_count() or 1, self._cap_cores() or math.inf)
         return {"cores": round(cores, 3), "kept_cores": round(cores * (1 - pods_share), 4)}
 
-    def _cores(self) -> float:
-        """Those of the machine, or the cap of a node that is a container."""
-        cores = float(os.cpu_count() or 1)
-        with contextlib.suppress(OSError, ValueError):  # no cap
-            names = ("cpu.cfs_quota_us", "cpu.cfs_period_us") if self._v1 else ("cpu.max",)
-            quota, period = (int(word) for name in names for word in (self._folder / name).read_text(encoding="ascii").split())
-            return min(cores, quota / period) if quota > 0 else cores
-        return cores
+    def _cap_cores(self) -> float:
+        """Return the node's CPU cap, or 0. Only a node that is itself a container can have one."""
+        try:
+            return self._cap()[0]
+        except Failed:  # The root cgroup of a real machine has no cpu.max.
+            return 0.0
 
     def _runtime(self) -> tuple[str, int]:
         """The runtime's socket, and the pid of the process that listens there."""
@@ -142,14 +157,14 @@ class OwnNodeHandlers(Handlers):
         """Delete what the lab's pods have kept on this node. Idempotent."""
         shutil.rmtree(HOST / FILES, ignore_errors=True)
 
-    def _check(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # signature of the base class
-        if name in NOT_HERE:
-            raise Failed(f"{name.replace('_', ' ')} on a node", "the lab does not change the nodes of this cluster")
+    def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # The base class defines the signature.
+        if not COMMANDS[name].on_existing:
+            raise Failed(f"{name.replace('_', ' ')} on a node", "this command is not allowed on the nodes of an existing cluster")
 
-    def _within(self, nodes: Sequence[str]) -> Sequence[str]:  # noqa: ARG002  # signature of the base class
+    def _cgroup_markers(self, nodes: Sequence[str]) -> Sequence[str]:  # noqa: ARG002  # signature of the base class
         return lab_pods()
 
     def _node(self, container: str) -> OwnNode:  # noqa: ARG002  # signature of the base class
-        if self._own is None or not self._own.runs():
+        if self._own is None or not self._own.is_running():
             self._own = OwnNode()
         return self._own

@@ -85,7 +85,7 @@ def pods(containers: Collection[str], proc: Path = PROC) -> set[str]:
     return {process.pod for process in _found(containers, proc, lambda _: True)} - {""}
 
 
-def send(processes: Iterable[Process], number: int) -> None:
+def send_signal(processes: Iterable[Process], number: int) -> None:
     """Send a signal to each process; ended ones are ignored."""
     for process in processes:
         with contextlib.suppress(ProcessLookupError):
@@ -99,7 +99,7 @@ def end(look: Callable[[], list[Process]], within_s: float) -> list[Process]:
     """
     until_s = time.monotonic() + within_s
     while pids := look():
-        send(pids, signal.SIGKILL)
+        send_signal(pids, signal.SIGKILL)
         for process in pids:
             _free(process.pid)
         if time.monotonic() >= until_s:
@@ -108,7 +108,7 @@ def end(look: Callable[[], list[Process]], within_s: float) -> list[Process]:
     return pids
 
 
-def family(pid: int, proc: Path = PROC) -> dict[int, str]:
+def process_tree(pid: int, proc: Path = PROC) -> dict[int, str]:
     """A process and all its running descendants, with their command lines."""
     children: dict[int, list[int]] = {}
     for process in _all(proc):
@@ -149,7 +149,7 @@ class ConsulAgents:
         self._strangers: dict[str, float] = {}
         self._lock = threading.Lock()
 
-    def living(self) -> set[str]:
+    def running(self) -> set[str]:
         """The `-node=` names of the running `consul` processes. Zombies are ignored."""
         with self._lock:
             pids = {name for name in os.listdir(self._proc) if name.isdigit()}  # noqa: PTH208  # a Path for each of a thousand costs five times as much

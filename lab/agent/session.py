@@ -7,11 +7,10 @@ from typing import Any
 
 from .commands import Handlers
 from .failure import Failed
+from .protocol import COMMAND_KEY, COMMANDS
 
 AT_ONCE = 64
 """Chosen: each probe waits for one answer at a time; those of hanging runtimes take 10 s."""
-PATIENT = ("runtime",)
-"""Questions that can take long on a starved node and change nothing."""
 LOOK_EVERY_S = 1.0
 
 
@@ -30,22 +29,22 @@ class Session:
         self._over = threading.Event()
         self._pool = ThreadPoolExecutor(AT_ONCE)
         self._acting: list[Future[None]] = []
-        orders.undo.take_over(of_all=False)
+        orders.undo.adopt(any_owner=False)
         threading.Thread(target=self._undo_overdue, daemon=True).start()
 
     def take(self, order: dict[str, Any]) -> None:
         """Begin to carry out an order."""
-        is_patient = order["order"] in PATIENT
+        declared = COMMANDS.get(order[COMMAND_KEY])
         carried_out = self._pool.submit(self._dispatch, order)
-        if not is_patient:
+        if not (declared and declared.skip_on_exit):
             self._acting = [*(action for action in self._acting if not action.done()), carried_out]
 
     def end(self) -> None:
         """Undo what is still open."""
         wait(self._acting)  # a fault that is still being injected can only be undone after that
         self._over.set()
-        self._orders.claimed.give_back()  # whoever comes next heals, too
-        self._orders.undo.all()
+        self._orders.claimed.release()  # whoever comes next heals, too
+        self._orders.undo.run_all()
         self._pool.shutdown()
 
     def _dispatch(self, order: dict[str, Any]) -> None:
@@ -61,4 +60,4 @@ class Session:
 
     def _undo_overdue(self) -> None:
         while not self._over.wait(LOOK_EVERY_S):
-            self._orders.undo.overdue()
+            self._orders.undo.start_overdue()

@@ -10,7 +10,7 @@ import json
 import os
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,13 +18,12 @@ from typing import IO, Any
 from urllib.parse import quote
 
 from .failure import Failed, Gone
+from .protocol import COMMAND_KEY, Request
 
-Order = Mapping[str, Any]
-"""One order to the agent: its name as `order`, and its arguments."""
 FOLDER = Path(os.environ.get("LAB_AGENT_FOLDER", "/var/lib/lab-agent"))
-TRY_FOR_S = 120.0
+RETRY_FOR_S = 120.0
 """Chosen: a starved node answers within seconds. After that, `lab heal` tries again."""
-TRY_EVERY_S = 0.5
+RETRY_INTERVAL_S = 0.5
 AT_ONCE = 64
 """Chosen: more than the faults of any experiment."""
 
@@ -33,7 +32,7 @@ AT_ONCE = 64
 class _Held:
     file: IO[str]
     """Locked, so that other sessions leave it alone."""
-    orders: Sequence[Order]
+    commands: Sequence[Request]
     by_s: float
 
 
@@ -46,7 +45,7 @@ class Undo:
         folder: where the files are.
     """
 
-    def __init__(self, dispatch: Callable[[Order], object], owner: str = "", folder: Path = FOLDER) -> None:
+    def __init__(self, dispatch: Callable[[Request], object], owner: str = "", folder: Path = FOLDER) -> None:
         self._dispatch = dispatch
         self._owner = owner
         self._folder = folder
@@ -55,7 +54,7 @@ class Undo:
         self._lock = threading.Lock()
         self._pool = ThreadPoolExecutor(AT_ONCE)
 
-    def hold(self, name: str, orders: Sequence[Order], after_s: float) -> None:
+    def register(self, name: str, commands: Sequence[Request], after_s: float) -> None:
         """Write down the orders that undo the fault `name`, and carry them out after so many seconds.
 
         Raises:
@@ -67,7 +66,7 @@ class Undo:
         draft = place.with_suffix(".draft")
         file = draft.open("w+", encoding="utf-8")
         fcntl.flock(file, fcntl.LOCK_EX)
-        json.dump({"name": name, "orders": list(orders), "by_s": by_s, "owner": self._owner}, file)
+        json.dump({"name": name, "orders": list(commands), "by_s": by_s, "owner": self._owner}, file)
         file.flush()
         os.fsync(file.fileno())
         draft.replace(place)
@@ -75,16 +74,16 @@ class Undo:
         os.fsync(folder)
         os.close(folder)
         with self._lock:
-            self._held[name] = _Held(file, orders, by_s)
+            self._held[name] = _Held(file, commands, by_s)
 
-    def release(self, name: str) -> None:
+    def clear(self, name: str) -> None:
         """Forget a fault that is healed. Idempotent."""
         with self._lock:
             self._place(name).unlink(missing_ok=True)
             if held := self._held.pop(name, None):
                 held.file.close()
 
-    def take_over(self, *, of_all: bool) -> None:
+    def adopt(self, *, any_owner: bool) -> None:
         """Take over the faults of dead sessions: those of this owner, or of all."""
         for place in self._folder.glob("*.json"):
             with contextlib.suppress(OSError, ValueError, KeyError), self._lock, contextlib.ExitStack() as unless_taken:
@@ -92,16 +91,16 @@ class Undo:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 record = json.load(file)
                 is_released = os.fstat(file.fileno()).st_nlink == 0  # by its session, just now
-                if not is_released and (of_all or record["owner"] == self._owner):
+                if not is_released and (any_owner or record["owner"] == self._owner):
                     self._held[record["name"]] = _Held(file, record["orders"], record["by_s"])
                     unless_taken.pop_all()
 
-    def all(self) -> list[str]:
+    def run_all(self) -> list[str]:
         """Undo every fault of this session; returns the names of those that could not be undone."""
         undoing = {name: self._begin(name) for name in list(self._held)}
         return [name for name, undone in undoing.items() if not undone.result()]
 
-    def overdue(self) -> None:
+    def start_overdue(self) -> None:
         """Begin to undo the faults whose time is up."""
         for name, held in list(self._held.items()):
             if held.by_s <= time.monotonic():
@@ -115,9 +114,9 @@ class Undo:
             return undoing
 
     def _undone(self, name: str) -> bool:
-        until_s = time.monotonic() + TRY_FOR_S
+        until_s = time.monotonic() + RETRY_FOR_S
         held = self._held.get(name)
-        waiting = list(held.orders) if held else []
+        waiting = list(held.commands) if held else []
         while waiting and name in self._held:  # else the lab has healed it in the meantime
             try:
                 with contextlib.suppress(Gone):
@@ -125,17 +124,17 @@ class Undo:
             except Exception:  # noqa: BLE001  # a starved node can answer anything; try again
                 if time.monotonic() >= until_s:
                     return False
-                time.sleep(TRY_EVERY_S)
+                time.sleep(RETRY_INTERVAL_S)
             else:
                 waiting.pop(0)
-        self.release(name)
+        self.clear(name)
         return True
 
     def _place(self, name: str) -> Path:
         return self._folder / f"{quote(name, safe='')}.json"
 
 
-def _need(order: Order, answer: Any) -> None:
+def _need(command: Request, answer: Any) -> None:
     """Raise if the program that was run has failed: its exit code is an answer, not an error."""
-    if order["order"] == "run" and answer[0]:
-        raise Failed(f"run {order['argv']}", f"exit {answer[0]}: {answer[1]}")
+    if command[COMMAND_KEY] == "run" and answer[0]:
+        raise Failed(f"run {command['argv']}", f"exit {answer[0]}: {answer[1]}")

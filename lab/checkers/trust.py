@@ -12,7 +12,7 @@ from pydantic import Field
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import by_target, read, steady, values
-from lab.core.nodes import PODS
+from lab.core.nodes import KUBELET, PODS
 from lab.core.requests import LoadRequest
 from lab.history.event_fields import COUNTS
 from lab.history.history import History
@@ -32,7 +32,6 @@ CAP_OFF = 6 / 5
 """An app node's CPU cap relative to the wanted multiple of its steady use. Chosen: it is normally between 0.8 and 1.2; a higher cap can
 prevent the cascade."""
 
-KUBELET_GROUP = "kubelet.slice/kubelet.service"
 PODS_WEIGHT = 96.0
 """Wanted by runs from before `shape.pods_weight`."""
 WEIGHT_SHARE_MIN = 0.5
@@ -110,7 +109,7 @@ def _unweighed(history: History) -> list[str]:
     weights = _prepared(history).get("cpu_weights")
     if weights is None:
         return []
-    ratio = weights[PODS] / weights[KUBELET_GROUP]
+    ratio = weights[PODS] / weights[KUBELET]
     wanted = history.header["experiment"]["shape"].get("pods_weight", PODS_WEIGHT)
     if ratio >= WEIGHT_SHARE_MIN * wanted:
         return []

@@ -4,7 +4,7 @@ import math
 from dataclasses import dataclass, replace
 
 from lab.core.errors import Refused
-from lab.core.nodes import PODS
+from lab.core.nodes import KUBELET, PODS
 from lab.experiments.experiment import Shape
 from lab.experiments.neighbour import Neighbour
 
@@ -17,8 +17,6 @@ CORE_ROOM = 2.5
 starved."""
 LAB_USE_CORES = 0.2
 """Cores reserved for the lab and Locust. Chosen: probes must not wait for the nodes."""
-
-KUBELET = "kubelet.slice/kubelet.service"
 
 
 def cpu_weights(pods_weight: float) -> dict[str, int]:

@@ -15,12 +15,12 @@ from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.core.files import write_whole
-from lab.core.nodes import CAP_PERIOD_S, PODS, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
 from lab.core.paths import STATE, VAULT_KEYS, cache
 from lab.core.progress import Progress
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
-from lab.platform.caps import CPU_WEIGHTS, KUBELET, cpu_weights
+from lab.platform.caps import CPU_WEIGHTS, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
 
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
@@ -165,7 +165,7 @@ class PlatformCluster(Cluster):
 
     def forget_tallies(self) -> None:
         """Delete the counters of earlier pods."""
-        self.nodes.forget_counters()
+        self.nodes.delete_counters()
 
 
 class ManagedCluster(PlatformCluster, ABC):

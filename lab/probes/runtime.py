@@ -11,6 +11,7 @@ from datetime import datetime
 from lab.adapters.kube import Kube
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
+from lab.core.nodes import KUBELET, RUNTIME
 from lab.core.protocols import Probe, Reading
 from lab.probes.ask import FIRST_READING, Rate, SimpleProbe, measured, paced, reason
 from lab.probes.pods import PodWatch
@@ -19,7 +20,7 @@ LATE_S = 30.0
 """A pod is late this long after its grace period, or after it was created. Chosen: at rest, pods stop within a second and start within 10 s; on a node
 that is short of CPU it takes longer."""
 
-SLICES = {"runtime_cpu_cores": "system.slice", "kubelet_cpu_cores": "kubelet.slice/kubelet.service"}
+SLICES = {"runtime_cpu_cores": RUNTIME, "kubelet_cpu_cores": KUBELET}
 """Control groups in a node: daemon, shims and what little else systemd runs; the kubelet."""
 
 LAST_LIST = re.compile(r"^kubelet_pleg_last_seen_seconds (\S+)$", re.MULTILINE)

@@ -35,7 +35,7 @@ def heal_entry(entry: Entry, cluster: Cluster) -> str | None:
         try:
             fault.heal(cluster)
             if not fault.is_active(cluster):
-                cluster.nodes.release(entry.id)
+                cluster.nodes.clear_undo(entry.id)
                 return None
             last = "it is still active"
         except LabError as error:

@@ -33,7 +33,7 @@ def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
     """The orders that undo a fault: those that `heal` gives to a copy of the cluster whose nodes only write them down."""
     orders: list[dict[str, Any]] = []
     noted = copy(cluster)
-    noted.nodes = cluster.nodes.noting(orders)
+    noted.nodes = cluster.nodes.recording(orders)
     fault.heal(noted)
     return orders
 
@@ -105,7 +105,7 @@ class FaultInjector:
         """Let the node agent write down how to undo the fault."""
         try:
             after_s = entry.heal_by_s - self._cluster.clock.now_s()
-            self._cluster.nodes.hold(entry.id, undo_commands(fault, self._cluster), after_s)
+            self._cluster.nodes.register_undo(entry.id, undo_commands(fault, self._cluster), after_s)
         except LabError as error:
             del self._open[number]
             close(self._ledger, entry)

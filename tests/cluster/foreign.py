@@ -52,7 +52,7 @@ class Foreign:
     def create(self):
         engine.ensure(FakeProgress())
         install_registry(FakeProgress())
-        host.prepare(cluster.open_main().nodes.ask)  # lab down undoes it
+        host.prepare(cluster.open_main().nodes.transport)  # lab down undoes it
         docker("network", "create", "--subnet", SUBNET, "--gateway", GATEWAY, NAME)
         (self.folder / "kind.json").write_text(json.dumps(_config()))
         create = [cluster.program(), "create", "cluster", "--config", str(self.folder / "kind.json"), "--kubeconfig", str(self.kubeconfig)]

@@ -45,8 +45,8 @@ def test_an_agent_that_somebody_uses_is_not_replaced(cluster: KindCluster, newer
 def test_a_fault_outlives_its_agent_and_who_only_looks_and_is_healed(cluster: KindCluster) -> None:
     broker = ([cluster.core], "java")
     undo: list[dict[str, object]] = []
-    cluster.nodes.noting(undo).signal(*broker, signal.SIGCONT)
-    cluster.nodes.hold("test/0", undo, HOUR_S)
+    cluster.nodes.recording(undo).signal(*broker, signal.SIGCONT)
+    cluster.nodes.register_undo("test/0", undo, HOUR_S)
     try:
         cluster.nodes.signal(*broker, signal.SIGSTOP)
         docker("rm", "--force", AGENT)
@@ -65,6 +65,6 @@ def test_a_container_of_somebody_else_is_out_of_reach(cluster: KindCluster) -> N
     docker("run", "--detach", "--name", name, OTHER_IMAGE, "sleep", "600")
     try:
         with pytest.raises(Unavailable, match="it is not a node of the lab"):
-            cluster.nodes.ask("run", node=Docker().inspect(name)["Id"], argv=["true"], timeout_s=5.0)
+            cluster.nodes.transport("run", node=Docker().inspect(name)["Id"], argv=["true"], timeout_s=5.0)
     finally:
         docker("rm", "--force", name)

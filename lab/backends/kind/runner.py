@@ -43,7 +43,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     world = kind_world.LabWorld(console, experiment, in_sweep=in_sweep)
     guard = Watchdog(WATCHDOG, clock)
     request = Request(experiment, command=command, git=provenance.git(), out=out)
-    first = at_niceness(FIRST, world.cluster.nodes.ask)
+    first = at_niceness(FIRST, world.cluster.nodes.transport)
     try:
         with live_view(console.rich) as view:
             outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, first))

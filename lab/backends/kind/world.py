@@ -86,7 +86,7 @@ class LabWorld:
         for cluster in self._beside:
             if not cluster.exists():
                 doctor.need_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
-        with at_niceness(0, self.cluster.nodes.ask):  # a run has a high priority, but its compilers must not starve the cluster
+        with at_niceness(0, self.cluster.nodes.transport):  # a run has a high priority, but its compilers must not starve the cluster
             _build_parts(self._progress, self.cluster, experiment)
             if not self._in_sweep:
                 calibration.forget_stale(self.cluster.clock.utc())

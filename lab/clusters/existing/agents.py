@@ -1,59 +1,46 @@
-"""Makes the agents on all nodes look like the one agent of kind: sends each order to those that it concerns, and joins their answers."""
+"""Makes the per-node agents of an existing cluster look like kind's single agent."""
 
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from lab.agent.commands import Handlers
+from lab.agent.protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request
 from lab.core.errors import Unavailable
-from lab.core.nodes import ANSWERS_WITHIN_S
-
-Order = Mapping[str, Any]
-AskEach = Callable[[Mapping[str, Order], float], list[Any]]
-"""See `lab.adapters.coordinator.Coordinator.ask`."""
-
-OF_CORE = frozenset({"claim", "utc_s", "machine_cpu", "family"})
-"""Commands that name no node and need one answer. Others that name none go to all."""
-JOINED: Mapping[str, Callable[[list[Any]], Any]] = {
-    "send_signal": sum,
-    "loop": lambda answers: {name: sum(answer[name] for answer in answers) for name in ("running", "used_s")},
-    "counters": lambda answers: {name: text for answer in answers for name, text in answer.items()},
-    **dict.fromkeys(("states", "pods", "consul_agents", "undo_all"), lambda answers: [item for answer in answers for item in answer]),
-}
-"""How the answers of several agents become one; for other orders the first one counts."""
 
 
 class Agents:
-    """An `Call`.
+    """Fans a command out to the node agents that it concerns, and merges their replies. This is a `Transport`.
 
     Args:
-        ask_each: reaches the agents.
-        core: the core node.
-        nodes: all nodes with an agent.
+        send_each: sends each node its request, and returns the replies within a time-out.
+        core: names the core node.
+        nodes: names all nodes that have an agent.
     """
 
-    def __init__(self, ask_each: AskEach, core: str, nodes: Sequence[str]) -> None:
-        self._ask_each = ask_each
+    def __init__(self, send_each: Callable[[Mapping[str, Request], float], list[Any]], core: str, nodes: Sequence[str]) -> None:
+        self._send_each = send_each
         self._core = core
         self._nodes = nodes
 
-    def __call__(self, order: str, *, within_s: float = ANSWERS_WITHIN_S, **words: Any) -> Any:
-        """See `lab.core.nodes.Call`."""
-        orders = self._split({"order": order, **words})
-        if order == "release":
-            with contextlib.suppress(Unavailable):  # an agent that misses it only undoes the fault once more
-                self._ask_each(orders, within_s)
+    def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
+        requests = self._by_node({COMMAND_KEY: command, **params})
+        if command == Handlers.clear_undo.__name__:
+            with contextlib.suppress(Unavailable):  # An agent that misses this command only undoes the fault once more.
+                self._send_each(requests, within_s)
             return None
-        answers = self._ask_each(orders, within_s)
-        return JOINED[order](answers) if order in JOINED else next(iter(answers), None)
+        replies = self._send_each(requests, within_s)
+        merge = COMMANDS[command].merge
+        return merge(replies) if merge else next(iter(replies), None)
 
-    def _split(self, order: Order) -> dict[str, Order]:
-        """The order of each node that it concerns."""
-        if order["order"] == "hold":
-            undoing = [self._split(step) for step in order["orders"]]
-            concerned = dict.fromkeys(node for step in undoing for node in step)
-            return {node: {**order, "orders": [step[node] for step in undoing if node in step]} for node in concerned}
-        if "nodes" in order:
-            return {node: {**order, "nodes": [node]} for node in order["nodes"]}
-        if "node" in order:
-            return {order["node"]: order}
-        return dict.fromkeys([self._core] if order["order"] in OF_CORE else self._nodes, order)
+    def _by_node(self, request: Request) -> dict[str, Request]:
+        """Split a request into one for each node that it concerns."""
+        if request[COMMAND_KEY] == Handlers.register_undo.__name__:
+            steps = [self._by_node(step) for step in request["commands"]]
+            concerned = dict.fromkeys(node for step in steps for node in step)
+            return {node: {**request, "commands": [step[node] for step in steps if node in step]} for node in concerned}
+        if "nodes" in request:
+            return {node: {**request, "nodes": [node]} for node in request["nodes"]}
+        if "node" in request:
+            return {request["node"]: request}
+        return dict.fromkeys([self._core] if COMMANDS[request[COMMAND_KEY]].core_only else self._nodes, request)

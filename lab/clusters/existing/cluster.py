@@ -13,6 +13,7 @@ from lab.adapters.coordinator import COORDINATOR, Coordinator, in_pod
 from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
+from lab.agent.commands import Handlers
 from lab.clusters.existing import manifests
 from lab.clusters.existing.agents import Agents
 from lab.clusters.existing.objects import Installation, fitted
@@ -77,7 +78,9 @@ class ExistingCluster(PlatformCluster):
 
     def cpu_left(self) -> dict[str, dict[str, float]]:
         """For each app node its `cores`, and the `kept_cores` of kubelet and runtime when the pods want all."""
-        return dict(zip(self.app_nodes, in_parallel(self.app_nodes, lambda node: self.nodes.ask("cpu_left", node=node)), strict=True))
+        return dict(
+            zip(self.app_nodes, in_parallel(self.app_nodes, lambda node: self.nodes.send(Handlers.cpu_left, node=node)), strict=True)
+        )
 
     @contextlib.contextmanager
     def forwarded(self) -> Iterator[None]:

@@ -9,6 +9,7 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Object
 from lab.adapters.scoped_kube import KINDS, ScopedKube
+from lab.agent.commands import Handlers
 from lab.clusters.existing import manifests
 from lab.clusters.existing.checks import PART_OF
 from lab.clusters.existing.cluster import ExistingCluster
@@ -146,7 +147,7 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
         if kube.find(f"{KINDS['DaemonSet']}/node-agent"):
             _remove(progress, kube, "the platform's pods to end", f"{RUN},{NAME_LABEL} notin ({','.join(HELPERS)})")
             try:
-                cluster.nodes.ask("remove_files")
+                cluster.nodes.send(Handlers.remove_files)
             except LabError as error:
                 warnings.append(f"/var/lib/cascade-lab may be left on a node: {error.failure}: {error.cause}")
         cluster.close()

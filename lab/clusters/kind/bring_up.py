@@ -59,7 +59,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         Refused: another cluster, not the lab's, has its name.
         Aborted: something did not become ready; the message has the last state.
     """
-    host.prepare(cluster.nodes.ask)
+    host.prepare(cluster.nodes.transport)
     if why := unusable(cluster) or other_runtime(cluster, runtime):
         return renew(progress, cluster, why, runtime)
     if cluster.exists():
@@ -137,7 +137,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main = clusters[0]
         main.docker.remove_network()
         if main.docker.has_agent():
-            host.restore(main.nodes.ask)
+            host.restore(main.nodes.transport)
         main.docker.remove_agent()
 
 

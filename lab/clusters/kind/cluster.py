@@ -14,12 +14,13 @@ from lab.adapters import forwarder, local_processes, shell
 from lab.adapters.clock import NodesClock
 from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
+from lab.agent.commands import Handlers
 from lab.clusters.kind import engine, host, network, node_images
 from lab.clusters.kind.config import SMALL_MAX, Config, main, small
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.core.nodes import CAP_PERIOD_S, Call, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, Nodes, Transport, in_parallel
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime, of_image
 from lab.platform.cluster import ManagedCluster
@@ -42,7 +43,7 @@ class KindCluster(ManagedCluster):
         config: what kind makes.
     """
 
-    def __init__(self, docker: Docker, agent: Call, clock: Clock, config: Config) -> None:
+    def __init__(self, docker: Docker, agent: Transport, clock: Clock, config: Config) -> None:
         self.docker = docker
         self.config = config
         kubeconfig = paths.KUBECONFIG if config.name == CLUSTER else paths.STATE / f"{config.name}.kubeconfig"
@@ -112,7 +113,7 @@ class KindCluster(ManagedCluster):
         for node in self.docker.nodes(self.name):
             self.docker.cap(node.name, 0)
         self._delete_nodes()
-        self.nodes.forget()
+        self.nodes.clear_id_cache()
         self.kubeconfig.unlink(missing_ok=True)
 
     @retry(retry=retry_if_exception_type(LabError), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
@@ -120,7 +121,7 @@ class KindCluster(ManagedCluster):
         nodes = self.docker.nodes(self.name)
         for node in nodes:
             with contextlib.suppress(LabError):  # it matters for few nodes, and the engine's own error says more
-                self.nodes.ask("thaw", node=node.id)
+                self.nodes.send(Handlers.thaw, node=node.id)
         if nodes:
             shell.run(["docker", "rm", "--force", "--volumes", *(node.id for node in nodes)], timeout_s=120)
 

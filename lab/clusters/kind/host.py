@@ -6,8 +6,9 @@ nodes is dropped.
 
 import json
 
+from lab.agent.commands import Handlers
+from lab.agent.protocol import Transport, send
 from lab.core import paths
-from lab.core.nodes import Call
 
 INOTIFY_INSTANCES = 512
 """kind's documentation, known issues, "pod errors due to too many open files"."""
@@ -22,29 +23,32 @@ RECORD = "machine"
 """Name under which the node agent keeps the old values, on that machine."""
 
 
-def _before(ask: Call) -> str:
+def _before(agent: Transport) -> str:
     """The old values, or "" if the lab has not changed them. Earlier versions kept them where `lab` runs."""
     earlier = paths.STATE / "host.json"
-    return str(ask("kept", name=RECORD)) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
+    return send(agent, Handlers.load_text, name=RECORD) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
 
 
-def prepare(ask: Call) -> None:
+def prepare(agent: Transport) -> None:
     """Change limit and route. Idempotent; saves the old values first."""
-    if not _before(ask):
-        before = {"inotify_instances": ask("raise_inotify", at_least=0), "blackhole": ask("has_blackhole", cidr=RANGE)}
-        ask("keep", name=RECORD, text=json.dumps(before))
-    ask("raise_inotify", at_least=INOTIFY_INSTANCES)
-    ask("blackhole", cidr=RANGE, there=True)
+    if not _before(agent):
+        before = {
+            "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),
+            "blackhole": send(agent, Handlers.has_blackhole, cidr=RANGE),
+        }
+        send(agent, Handlers.save_text, name=RECORD, text=json.dumps(before))
+    send(agent, Handlers.raise_inotify, at_least=INOTIFY_INSTANCES)
+    send(agent, Handlers.blackhole, cidr=RANGE, there=True)
 
 
-def restore(ask: Call) -> None:
+def restore(agent: Transport) -> None:
     """Undo `prepare`. Idempotent."""
-    saved = _before(ask)
+    saved = _before(agent)
     if not saved:
         return
     before = json.loads(saved)
-    ask("restore_inotify", instances=before["inotify_instances"])
+    send(agent, Handlers.restore_inotify, instances=before["inotify_instances"])
     if "blackhole" not in before:
-        ask("blackhole", cidr=EARLIER_RANGE, there=False)
+        send(agent, Handlers.blackhole, cidr=EARLIER_RANGE, there=False)
     if not before.get("blackhole"):
-        ask("blackhole", cidr=RANGE, there=False)
+        send(agent, Handlers.blackhole, cidr=RANGE, there=False)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from lab.adapters import local_processes
 from lab.adapters.docker import NodeContainer
+from lab.agent.commands import Handlers
 from lab.clusters.kind import host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -39,7 +40,7 @@ def status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
     left = [] if whole else [*docker.leftovers(), *_files()]
     if not run_is_alive:
         left += [f"container {node.name}" for _, nodes in beside for node in nodes if whole]
-    if not whole and docker.has_agent() and clusters[0].nodes.ask("has_blackhole", cidr=host.RANGE):
+    if not whole and docker.has_agent() and clusters[0].nodes.send(Handlers.has_blackhole, cidr=host.RANGE):
         left.append(f"route blackhole {host.RANGE}")
     if not run_is_alive:
         left += processes()

@@ -11,5 +11,5 @@ from lab.adapters.clock import NodesClock, SystemClock
 @pytest.mark.parametrize(("there_s", "ahead_s"), [(191.0, 90.0), (101.9, 0.0)])
 def test_a_difference_counts_if_the_time_that_the_answer_took_does_not_explain_it(monkeypatch, there_s, ahead_s):
     monkeypatch.setattr("lab.adapters.clock.time", SimpleNamespace(time=cycle([100.0, 102.0]).__next__))
-    clock, before = NodesClock(lambda _: there_s), SystemClock().utc()
+    clock, before = NodesClock(lambda *_, **__: there_s), SystemClock().utc()
     assert clock.ahead_s == ahead_s <= (clock.utc() - before).total_seconds()

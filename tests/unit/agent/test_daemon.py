@@ -15,7 +15,14 @@ from lab.agent.coordinator import Coordinator
 from lab.agent.daemon import Sessions
 from lab.agent.undo import Undo
 
-HOLD = {"id": 1, "to": "one", "order": "hold", "name": "fault", "orders": [{"order": "note", "text": "undone"}], "after_s": 600}
+HOLD = {
+    "id": 1,
+    "to": "one",
+    "order": "register_undo",
+    "name": "fault",
+    "commands": [{"order": "save_text", "text": "undone"}],
+    "after_s": 600,
+}
 
 
 @pytest.fixture
@@ -57,7 +64,7 @@ def agent(coordinator, folder, token="secret", silence_s=60.0):
             super().__init__(owner)
             self.undo, self.claimed = Undo(self.dispatch, owner, folder), Claim(owner, folder)
 
-        def note(self, text):
+        def save_text(self, text):
             notes.put(text)
 
     def serve():
@@ -80,9 +87,9 @@ def holding(coordinator):
 def test_a_fault_is_undone_when_its_session_ends_and_not_when_another_does(coordinator, tmp_path):
     notes = agent(coordinator, tmp_path)
     session, other = holding(coordinator), coordinator("session")
-    ask(other, {"id": 1, "to": "one", "order": "note", "text": "first"})
+    ask(other, {"id": 1, "to": "one", "order": "save_text", "text": "first"})
     other.close()
-    ask(session, {"id": 2, "to": "one", "order": "note", "text": "second"})
+    ask(session, {"id": 2, "to": "one", "order": "save_text", "text": "second"})
     session.close()
     assert [notes.get(timeout=20) for _ in range(3)] == ["first", "second", "undone"]
 

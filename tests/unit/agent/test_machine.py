@@ -27,7 +27,7 @@ print(has_blackhole("198.18.0.0/15"), False)
 
 def test_cpu_time_is_idle_stolen_or_used():
     found = cpu_seconds()
-    assert 0 < found["idle_s"] + found["stolen_s"] <= found["all_s"]
+    assert 0 < found.idle_s + found.stolen_s <= found.all_s
     assert inotify_instances() > 0
 
 

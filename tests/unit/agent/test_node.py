@@ -8,7 +8,7 @@ import pytest
 from lab.agent import nodes
 from lab.agent.commands import Handlers
 from lab.agent.failure import Failed, Gone
-from lab.agent.nodes import Node, thaw
+from lab.agent.nodes import CpuCounters, CpuSettings, Node, thaw
 
 ID = "4f" * 32
 
@@ -46,8 +46,8 @@ def test_counters_and_weights_are_those_of_the_container(tmp_path, lay_out, path
     process(tmp_path, 3, f"0::/docker/{ID}/kubelet.slice/pod1\n", "3\t55\t1")  # the first process of a pod in it
     lay_out(tmp_path, path)
     node = Node(ID, tmp_path / "proc", tmp_path / "cg")
-    assert node.cpu() == {"used_s": 2.5, "periods": 100, "throttled_periods": 40, "pods_used_s": 1.25}
-    assert (node.used_below_s("kubelet.slice"), node.weight("kubelet.slice")) == (1.5, 9600)
+    assert node.cpu() == CpuCounters(used_s=2.5, periods=100, throttled_periods=40, pods_used_s=1.25)
+    assert (node.cgroup_used_s("kubelet.slice"), node.weight("kubelet.slice")) == (1.5, 9600)
     with pytest.raises(Failed, match=r"system\.slice"):
         node.weight("system.slice")
 
@@ -61,9 +61,37 @@ def test_nodes_are_pinned_to_the_allowed_cores_in_turn_and_get_all_of_them_back(
     files = [(tmp_path / allowed).parent / group / "cpuset.cpus" for group in groups]
     for file in (tmp_path / allowed, *files):
         write(file, "2-3,8\n")
-    for number, cores in ((1, "3"), (2, "8"), (3, "2"), (None, "2-3,8")):
+    for number, cores in ((1, "3"), (2, "8"), (3, "2"), (None, "2,3,8")):
         Node(ID, tmp_path / "proc", tmp_path / "cg").pin(number)
         assert {file.read_text() for file in files} == {cores}
+
+
+@pytest.mark.parametrize(
+    ("lay_out", "files"),
+    [
+        (
+            v1,
+            {
+                "cpu/docker/{}/cpu.cfs_quota_us": "-1",
+                "cpu/docker/{}/cpu.cfs_period_us": "100000",
+                "cpuset/docker/{}/cpuset.effective_cpus": "3",
+                "cpuset/docker/cpuset.effective_cpus": "2-3,8",
+            },
+        ),
+        (v2, {"docker/{}/cpu.max": "max 100000", "docker/{}/cpuset.cpus.effective": "3", "cpuset.cpus.effective": "2-3,8"}),
+    ],
+)
+def test_a_cap_is_written_exactly_and_read_back(tmp_path, lay_out, files):
+    lay_out(tmp_path, f"/docker/{ID}")
+    for name, text in files.items():
+        write(tmp_path / "cg" / name.format(ID), f"{text}\n")
+    node = Node(ID, tmp_path / "proc", tmp_path / "cg")
+    assert node.cpu_settings() == CpuSettings(0.0, 0.1, cpus=(3,), machine_cpus=(2, 3, 8))
+    for cap_cores, period_s in ((0.0312, 0.5), (0.0, 0.25)):
+        node.write_cap(cap_cores, period_s)
+        assert node.cpu_settings() == CpuSettings(cap_cores, period_s, (3,), (2, 3, 8))
+    with pytest.raises(ValueError, match="leaves no CPU time"):
+        node.write_cap(1e-9, 0.1)
 
 
 def test_a_node_that_was_restarted_is_looked_up_again(tmp_path, monkeypatch):
@@ -94,7 +122,7 @@ def test_no_order_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypatch
     ours, other, removed = ("1a" * 32, "2b" * 32, "3c" * 32)
     for container, labels in ((ours, {"io.x-k8s.kind.cluster": "cascade-lab-neighbour"}), (other, None)):
         write(tmp_path / container / "config.v2.json", json.dumps({"Config": {"Labels": labels}}))
-    monkeypatch.setattr(nodes, "require_ours", partial(nodes.require_ours, containers=tmp_path))
+    monkeypatch.setattr(nodes, "require_lab_node", partial(nodes.require_lab_node, containers=tmp_path))
     orders = Handlers()
     signal = {"order": "send_signal", "program": "no such program", "number": 0}
     assert orders.dispatch({**signal, "nodes": [ours, removed]}) == 0

@@ -75,5 +75,5 @@ def test_the_java_of_another_team_is_not_the_labs(tmp_path):
 
 
 def test_orders_that_change_a_machine_are_refused():
-    with pytest.raises(Failed, match="does not change the nodes"):
+    with pytest.raises(Failed, match="not allowed on the nodes of an existing cluster"):
         OwnNodeHandlers().dispatch({"order": "pin", "node": "one", "number": 0})

@@ -11,7 +11,7 @@ import pytest
 from lab.adapters import local_processes
 from lab.adapters.clock import SystemClock
 from lab.agent.loops import Loops
-from lab.agent.processes import ConsulAgents, Process, end, family, in_sessions, of_program, pods, shells, used_s
+from lab.agent.processes import ConsulAgents, Process, end, in_sessions, of_program, pods, process_tree, shells, used_s
 
 ONE, OTHER = "1f" * 32, "2e" * 32
 NOBODY = 2**22 + 1
@@ -54,7 +54,7 @@ def test_agents_are_known_by_their_last_name(tmp_path):
     process(tmp_path, 11, words=["consul", "agent", "--node=pod-b"])
     process(tmp_path, 12, words=["python3", "-node=no"])
     process(tmp_path, 13, words=["", ""], comm="consul")
-    assert ConsulAgents(tmp_path).living() == {"pod-a-a3-1", "pod-b"}
+    assert ConsulAgents(tmp_path).running() == {"pod-a-a3-1", "pod-b"}
 
 
 def test_a_new_process_is_checked_again_for_a_while(tmp_path):
@@ -62,19 +62,19 @@ def test_a_new_process_is_checked_again_for_a_while(tmp_path):
     process(tmp_path, 10, words=["java"])
     process(tmp_path, 11, words=["runc", "init"])
     agents = ConsulAgents(tmp_path, lambda: now_s)
-    assert agents.living() == set()
+    assert agents.running() == set()
     process(tmp_path, 11, words=["consul", "agent", "-node=in-time"])
     now_s = 9.0
-    assert agents.living() == {"in-time"}
+    assert agents.running() == {"in-time"}
     process(tmp_path, 10, words=["consul", "agent", "-node=too-late"])
     now_s = 11.0
-    assert agents.living() == {"in-time"}
+    assert agents.running() == {"in-time"}
 
 
 def test_the_family_has_the_children_and_their_words():
     with subprocess.Popen([sys.executable, "-c", "print(); input()", "a-child"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         child.stdout.readline()  # before that the child may still have the command line of this process
-        found, elsewhere = family(os.getpid()), local_processes.family(os.getpid())
+        found, elsewhere = process_tree(os.getpid()), local_processes.process_tree(os.getpid())
         child.communicate(b"\n")
     assert found[child.pid].endswith("a-child")
     assert elsewhere[child.pid][0] == found[child.pid]
@@ -127,11 +127,11 @@ def test_a_loop_runs_until_it_is_ended_and_starts_only_once(group, tmp_path):
             SystemClock().sleep(0.01)
         loops.start(name, [node], script, group)
         (shell,) = loops._started
-        assert loops.running(name) >= 1
+        assert len(loops.pids(name)) >= 1
         assert node.charged == ([(shell.pid, group)] if group else [])
         assert Loops().end(name) == [], "another session can end it"
         assert shell.wait(5) == -signal.SIGKILL
-        assert (loops.running(name), loops.end(name)) == (0, [])
+        assert (len(loops.pids(name)), loops.end(name)) == (0, [])
     finally:
         for started in loops._started:
             started.kill()

@@ -34,7 +34,7 @@ class Session:
 
     def hold(self, loop, after_s=LATER_S, name="a fault"):
         """A fault that is undone by ending a loop."""
-        return self.ask("hold", name=name, orders=[{"order": "end_loop", "name": loop.name}], after_s=after_s)
+        return self.ask("register_undo", name=name, commands=[{"order": "end_loop", "name": loop.name}], after_s=after_s)
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ def test_the_undo_is_on_disk_when_hold_answers_and_gone_after_release(start, loo
     assert session.hold(loop) == {"id": 7, "answer": None}
     (file,) = (tmp_path / "undo").iterdir()
     assert json.loads(file.read_text())["orders"] == [{"order": "end_loop", "name": loop.name}]
-    session.ask("release", name="a fault")
+    session.ask("clear_undo", name="a fault")
     assert list((tmp_path / "undo").iterdir()) == []
 
 
@@ -121,7 +121,7 @@ def test_a_fault_outlives_its_session_until_its_owner_or_undo_all_comes(start, l
 
 
 def test_a_fault_that_cannot_be_undone_holds_up_no_other(tmp_path, monkeypatch):
-    monkeypatch.setattr("lab.agent.undo.TRY_EVERY_S", 0.01)
+    monkeypatch.setattr("lab.agent.undo.RETRY_INTERVAL_S", 0.01)
     silent, undone = threading.Event(), []
 
     def dispatch(order):
@@ -130,46 +130,46 @@ def test_a_fault_that_cannot_be_undone_holds_up_no_other(tmp_path, monkeypatch):
         undone.append(order["order"])
 
     undo = Undo(dispatch, folder=tmp_path)
-    undo.hold("slow", [{"order": "slow"}], 0)
-    undo.overdue()
-    undo.hold("quick", [{"order": "quick"}], 0)
-    undo.hold("healed", [{"order": "never"}], LATER_S)
-    undo.release("healed")
-    undo.overdue()
+    undo.register("slow", [{"order": "slow"}], 0)
+    undo.start_overdue()
+    undo.register("quick", [{"order": "quick"}], 0)
+    undo.register("healed", [{"order": "never"}], LATER_S)
+    undo.clear("healed")
+    undo.start_overdue()
     until_s = time.monotonic() + 10
     while not undone and time.monotonic() < until_s:
         SystemClock().sleep(0.01)
     assert undone == ["quick"]
     silent.set()
-    assert undo.all() == []
+    assert undo.run_all() == []
     assert undone == ["quick", "slow"]
 
 
 def test_what_is_kept_and_counted_on_the_nodes_machine_outlives_a_session(start, tmp_path):
-    start().ask("keep", name="machine", text="as it was")
+    start().ask("save_text", name="machine", text="as it was")
     counters = tmp_path / "undo" / "tally"
     assert start().ask("counters")["answer"] == {}
-    start().ask("forget_counters")
+    start().ask("delete_counters")
     assert counters.stat().st_mode & 0o7777 == 0o1777, "pods of any user write there"
     (counters / "app-1").write_bytes(b"x" * 20_000 + b"end")
     session = start()
-    assert session.ask("kept", name="machine")["answer"] == "as it was"
-    assert session.ask("kept", name="another")["answer"] == ""
+    assert session.ask("load_text", name="machine")["answer"] == "as it was"
+    assert session.ask("load_text", name="another")["answer"] == ""
     assert b64decode(session.ask("counters")["answer"]["app-1"]) == b"x" * 16_381 + b"end"
-    session.ask("forget_counters")
+    session.ask("delete_counters")
     assert list(counters.iterdir()) == []
 
 
 def test_one_owner_has_the_lab_until_its_last_session_ends(start):
     first, again, other = start("one"), start("one"), start("two")
-    assert first.ask("claim", who="process 1")["answer"] == ""
-    assert again.ask("claim", who="process 1")["answer"] == ""
+    assert first.ask("claim", who="process 1")["answer"] is None
+    assert again.ask("claim", who="process 1")["answer"] is None
     assert other.ask("claim", who="process 2")["answer"] == "process 1"
     first.process.communicate(timeout=20)
     assert other.ask("claim", who="process 2")["answer"] == "process 1"
     again.process.kill()
     again.process.wait()
-    assert other.ask("claim", who="process 2")["answer"] == ""
+    assert other.ask("claim", who="process 2")["answer"] is None
     assert start("one").ask("claim", who="process 1")["answer"] == "process 2"
 
 
@@ -185,16 +185,16 @@ def test_a_removed_node_has_nothing_to_undo(tmp_path):
         raise Gone("find the node", "it is not running")
 
     undo = Undo(gone, folder=tmp_path)
-    undo.hold("a fault", [{"order": "run", "node": "removed"}], LATER_S)
-    assert undo.all() == []
+    undo.register("a fault", [{"order": "run", "node": "removed"}], LATER_S)
+    assert undo.run_all() == []
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_program_that_fails_has_not_undone_anything_yet(tmp_path, monkeypatch):
     """A starved API server refuses kubectl for a while."""
-    monkeypatch.setattr("lab.agent.undo.TRY_EVERY_S", 0.0)
+    monkeypatch.setattr("lab.agent.undo.RETRY_INTERVAL_S", 0.0)
     codes = [1, 1, 0]
     undo = Undo(lambda _: (codes.pop(0), "the server is busy"), folder=tmp_path)
-    undo.hold("a fault", [{"order": "run", "argv": ["kubectl", "scale"]}], LATER_S)
-    assert undo.all() == []
+    undo.register("a fault", [{"order": "run", "argv": ["kubectl", "scale"]}], LATER_S)
+    assert undo.run_all() == []
     assert codes == []

@@ -11,9 +11,8 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.order import monotonic, out_of_order, with_lags
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.trust import KUBELET_GROUP
 from lab.checkers.verdict import Verdict, schema_text
-from lab.core.nodes import PODS
+from lab.core.nodes import KUBELET, PODS
 from tests.histories import (
     APP_NODES,
     END,
@@ -37,7 +36,7 @@ SCHEMA = (Path(__file__).parents[3] / "lab/checkers/verdict.schema.json").read_t
 
 
 def prepared(cap_multiple=2.5, pods_weight=96.0):
-    settings = {"caps": {"app_cap_cores": 0.09 * cap_multiple}, "cpu_weights": {PODS: 100 * pods_weight, KUBELET_GROUP: 100}}
+    settings = {"caps": {"app_cap_cores": 0.09 * cap_multiple}, "cpu_weights": {PODS: 100 * pods_weight, KUBELET: 100}}
     return baseline().add(0.1, "phase", phase="prepare", state="end", settings=settings)
 
 

@@ -85,6 +85,6 @@ def test_down_asks_nothing_of_a_node_agent_that_was_never_needed():
     asked = []
     cluster = clusters(FakeDocker())[0]
     cluster.docker.has_agent = lambda: False
-    cluster.nodes.ask = lambda order, **_: asked.append(order)
+    cluster.nodes.transport = lambda order, **_: asked.append(order)
     bring_up.down(FakeProgress(), [cluster])
     assert asked == []

@@ -41,10 +41,10 @@ def test_answers_are_joined(ask, answers, joined):
 def test_each_agent_holds_only_its_own_part_of_an_undo():
     sent, undo = {}, []
     nodes = nodes_answering({}, sent)
-    nodes.noting(undo).end("lab-flap")
-    nodes.noting(undo).signal(["core"], "java", SIGCONT)
-    nodes.hold("run/0", undo, 60)
-    assert {node: [step["order"] for step in order["orders"]] for node, order in sent.items()} == {
+    nodes.recording(undo).end("lab-flap")
+    nodes.recording(undo).signal(["core"], "java", SIGCONT)
+    nodes.register_undo("run/0", undo, 60)
+    assert {node: [step["order"] for step in order["commands"]] for node, order in sent.items()} == {
         "core": ["end_loop", "send_signal"],
         "one": ["end_loop"],
         "two": ["end_loop"],
@@ -53,6 +53,6 @@ def test_each_agent_holds_only_its_own_part_of_an_undo():
 
 def test_a_silent_agent_stops_a_fault_from_being_injected_but_not_from_being_closed():
     nodes = nodes_answering(Unavailable("reach the agent on two", "it is not connected"), {})
-    nodes.release("run/0")
+    nodes.clear_undo("run/0")
     with pytest.raises(Unavailable):
-        nodes.hold("run/0", [{"order": "end_loop", "name": "lab-flap"}], 60)
+        nodes.register_undo("run/0", [{"order": "end_loop", "name": "lab-flap"}], 60)

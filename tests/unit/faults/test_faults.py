@@ -109,7 +109,7 @@ def test_it_acts_and_ends_however_often_it_is_asked(cluster: Any, name: str) -> 
 @every
 def test_the_node_agent_can_undo_it_alone(cluster: Any, agent: Shell, name: str) -> None:
     chosen = fault(name)
-    cluster.nodes.hold("run/0", undo_commands(chosen, cluster), 60.0)
+    cluster.nodes.register_undo("run/0", undo_commands(chosen, cluster), 60.0)
     chosen.inject(cluster)
     agent.undo("run/0")
     assert not chosen.is_active(cluster)

@@ -48,11 +48,11 @@ def test_ledger_and_agent_know_the_way_back_before_the_fault_acts_and_until_it_i
 
 def test_nothing_is_injected_when_the_node_agent_cannot_write_it_down(parts: tuple[Any, Ledger, FaultInjector]) -> None:
     agent, ledger, injector = parts
-    agent.hold = silent
+    agent.register_undo = silent
     with pytest.raises(Aborted, match="timed out; nothing was injected"):
         injector.inject(0, FAULT, 1040.0, 0)
     assert injector.heal_all() == []
-    assert (agent.asked, ledger.open_entries()) == (["hold"], [])
+    assert (agent.asked, ledger.open_entries()) == (["register_undo"], [])
 
 
 @pytest.mark.parametrize("error", [Unavailable("ask the node", "timed out after 8 s"), ValueError("invalid literal for int(): ''")])
