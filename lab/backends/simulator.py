@@ -44,16 +44,16 @@ from lab.sim.fit.kept import newest
 from lab.sim.gossip.pool import GossipPool, Size
 
 COMPILE_ALLOWED_S = 600.0
-"""Chosen: several times as long as it takes on an idle machine."""
+"""Compiling may take this long, which is several times as long as on an idle machine."""
 RUN_ALLOWED_S = 1800.0
-"""Chosen: the largest simulation should take about a minute."""
-FEWER = "fewer agents: --set agents=1000"
+"""A run may take this long; the largest one should take about a minute."""
+FEWER_AGENTS_HINT = "fewer agents: --set agents=1000"
 SIMULATED = "SIMULATED: all figures are from a model, no containers ran."
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """The complete input of a simulated run.
+    """Holds the complete input of a simulated run.
 
     Args:
         experiment: with its seed.
@@ -85,7 +85,7 @@ def run(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged
 
 
 def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, repeat: int) -> dict[Path, Verdict]:
-    """Simulate consecutive seeds on all cores; returns the verdict of each run by its folder.
+    """Simulate consecutive seeds on all cores, and return the verdict of each run by its folder.
 
     Raises:
         Refused, Aborted: as for `run`.
@@ -95,14 +95,14 @@ def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, rep
         seeds = range(experiment.seed, experiment.seed + repeat)
         runs = {folder / f"seed-{seed}": experiment.model_copy(update={"seed": seed}) for seed in seeds}
         calls = {place: partial(_verdict, job, place) for place, job in jobs(runs).items()}
-        verdicts = on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_ALLOWED_S, FEWER)
+        verdicts = on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_ALLOWED_S, FEWER_AGENTS_HINT)
         for line in (SIMULATED, *summary(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
             console.line(line)
         return verdicts
 
 
 def _verdict(job: Job, folder: Path) -> Verdict:
-    """The history is too large to send back from another process."""
+    """Run the job and return only its verdict, because the history is too large to send back from another process."""
     return make(job, folder).verdict
 
 
@@ -115,14 +115,14 @@ def compile_first(console: LabConsole) -> None:
 
 
 def _reporter(step: Step, clock: Clock) -> Passed:
-    """Shows the progress of the simulation, and stops it if it takes too long."""
+    """Return a callback that shows the progress of the simulation and stops it if it takes too long."""
     started_s = clock.now_s()
 
     def passed(at_s: int, end_s: int) -> None:
         step.say(f"{at_s} of {end_s} simulated seconds")
         if clock.now_s() - started_s > RUN_ALLOWED_S:
             saw = f"{at_s} of {end_s} simulated seconds finished within {RUN_ALLOWED_S:.0f} s"
-            raise Aborted("simulate the experiment", saw, FEWER)
+            raise Aborted("simulate the experiment", saw, FEWER_AGENTS_HINT)
 
     return passed
 
@@ -147,7 +147,8 @@ def make(job: Job, folder: Path, passed: Passed | None = None) -> Judged:
 
 
 def make_elsewhere(job: Job, settings: tuple[str, ...]) -> Simulated | LabError:
-    """One run of a sweep, without files. Returns errors instead of raising them, because another machine would fail too.
+    """Simulate one run of a sweep without keeping its files. An error is returned, not raised, because a retry on another machine would
+    fail too.
 
     Raises:
         Refused: this machine has different code.
@@ -167,7 +168,7 @@ def make_elsewhere(job: Job, settings: tuple[str, ...]) -> Simulated | LabError:
 
 
 def digest(folder: Path) -> str:
-    """SHA-256 of a run's history, compressed or not.
+    """Return the SHA-256 of a run's history, compressed or not.
 
     Raises:
         Refused: it has no history.
@@ -180,19 +181,19 @@ def digest(folder: Path) -> str:
 
 
 def _job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> Job:
-    """With the command that repeats the run, and the CPU limit that its components set on the logging sidecars."""
+    """Create a job with the command that repeats the run, and with the CPU limit that its components set on the logging sidecars."""
     command = f"lab run {experiment.name} --world sim --seed {experiment.seed}"
     limits = [cores for component in experiment.components if (cores := sidecar_cores(component)) is not None]
     return Job(experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code())
 
 
 def _simulate_into(folder: Path, job: Job, passed: Passed | None = None) -> None:
-    outcome = simulate(job.experiment, job.costs, job.header, passed)  # raises before the folder exists
+    outcome = simulate(job.experiment, job.costs, job.header, passed)  # An error here leaves no folder.
     make_folder(folder)
     write_experiment(folder, job.experiment)
     write_whole(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")
     if (requests := to_record(folder)) is not None:
-        outcome.events.insert(-1, replace(outcome.events[-1], kind="requests", fields={"rows": requests}))  # before the end
+        outcome.events.insert(-1, replace(outcome.events[-1], kind="requests", fields={"rows": requests}))  # The end event stays last.
     writer, causes = HistoryWriter(folder / HISTORY_FILE, SystemClock()), Causes()
     for event in outcome.events:
         seq = writer.append(event.kind, cause=causes.of(event.kind, event.fields), at_s=event.at_s, **event.fields)
@@ -205,7 +206,7 @@ def warm() -> None:
 
     If several processes need it, one compiles and the others wait. The system releases the lock when a process ends.
     """
-    with (compiled.folder() / "lock").open("w", encoding="utf-8") as held:
-        with suppress(OSError):  # some network file systems have no locks; without one, processes may compile the same at the same time
-            fcntl.flock(held, fcntl.LOCK_EX)
+    with (compiled.folder() / "lock").open("w", encoding="utf-8") as lock:
+        with suppress(OSError):  # Some network file systems have no locks; processes then compile side by side.
+            fcntl.flock(lock, fcntl.LOCK_EX)
         GossipPool(Size(3, 3), Rules(), np.random.default_rng(0)).run(0.1)

@@ -1,1 +1,1 @@
-"""Judges the history of a run, with one file per link of the chain. Pure: the same history gives the same verdict."""
+"""Judges the history of a run, with one file per link of the chain. The same history always gives the same verdict."""

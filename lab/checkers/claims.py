@@ -11,11 +11,11 @@ from lab.checkers.run_times import RunTimes
 from lab.history.history import History
 
 NODES_MIN, EVICTED_MIN, READ_RATIO_MIN, MEMBERS_MIN = 2, 0.25, 10.0, 0.25
-"""Minimum values for a reproduction of the incident."""
+"""A run must reach these values to count as a reproduction of the incident."""
 
 
 class Claims(VerdictPart):
-    """Null if not measured. `met` is true only if all four were measured and reach their minimum."""
+    """These figures compare the run with the incident. Null means not measured; `met` is true only if all four reach their minimum."""
 
     nodes_not_ready_after_release: int
     pods_evicted_share: float = Field(description="share of the pods of the steady phase that were evicted, without their replacements")
@@ -30,10 +30,11 @@ class Claims(VerdictPart):
 
 
 def claims(history: History, times: RunTimes) -> Claims:
-    """Compute the four figures: for nodes and reads since the release, for pods and members since the end of the steady phase."""
-    calm_ms = read_ms_p99(history, times.settled_s, times.steady_end_s)
+    """Compute the four figures. Nodes and reads count from the heal of the last fault, pods and members from the end of the steady
+    phase."""
+    steady_ms = read_ms_p99(history, times.settled_s, times.steady_end_s)
     later_ms = read_ms_p99(history, times.from_release_s, times.end_s)
-    ratio = later_ms / calm_ms if later_ms is not None and calm_ms else None
+    ratio = later_ms / steady_ms if later_ms is not None and steady_ms else None
     shares = [(point.at_s, point.value) for point in gone_share(history, times) if point.value is not None]
     before = max((share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s), default=0.0)
     at_once = max((share - before for at_s, share in shares if times.covers(at_s)), default=None)
@@ -44,7 +45,7 @@ def claims(history: History, times: RunTimes) -> Claims:
     return Claims(
         nodes_not_ready_after_release=nodes,
         pods_evicted_share=evicted,
-        agent_read_ms_p99_steady=calm_ms,
+        agent_read_ms_p99_steady=steady_ms,
         agent_read_ms_p99_after_release=later_ms,
         agent_read_p99_ratio=ratio,
         members_gone_share=gone,

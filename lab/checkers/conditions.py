@@ -12,12 +12,12 @@ from lab.history.history import Event, Sample
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A condition that fires a link.
+    """A threshold on a series fires a link when it is reached.
 
     Args:
         series: samples after the steady phase.
-        bound: met at or above this value.
-        calm: over at or below this value.
+        bound: the condition is met at or above this threshold.
+        calm: the condition is over at or below this value.
         said: description, with `{peak}` for the largest value.
         sustained_s: minimum duration in seconds.
         since: the values are the seconds since the condition started, so its start is computed from them.
@@ -31,7 +31,7 @@ class Condition:
     since: bool = False
 
     def onset_s(self) -> float | None:
-        """Time of its start; None if it was never met."""
+        """Return the time at which the condition started, or None if it was never met."""
         reached = first_reached(self.series, self.bound, self.sustained_s)
         if reached is None:
             return None
@@ -41,33 +41,34 @@ class Condition:
         lasted_s = next(value for value in values(p for p in self.series if (p.at_s, p.target) == reached) if value >= self.bound)
         return at_s - lasted_s
 
-    def words(self) -> str:
+    def describe(self) -> str:
         """Describe what happened."""
         return self.said.format(peak=f"{peak(self.series) or 0:,.0f}")
 
 
 def judged(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
-    """The result of a link that fires when one of `conditions` is met. `calm` is the reason if none is, `fields` are more fields."""
+    """Return the result of a link that fires when one of `conditions` is met. `calm` is the reason if none is met, and `fields` go into
+    the result."""
     met = [(onset_s, condition) for condition in conditions if (onset_s := condition.onset_s()) is not None]
     if not met:
         return link.result("quiet", calm, **fields)
     fired_at_s = round(max(min(onset_s for onset_s, _ in met), times.steady_end_s), 4)
     back_s = latest([back_for_good(condition.series, condition.calm, onset_s) for onset_s, condition in met])
-    reason = "; ".join(condition.words() for _, condition in met)
+    reason = "; ".join(condition.describe() for _, condition in met)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
 
 
 def consecutive_failures(points: Series) -> list[Sample]:
-    """Number of consecutive failures at each request; 0 if it was answered."""
+    """Return the number of consecutive failures at each request, which is 0 if the request was answered."""
     counted: list[Sample] = []
-    row = 0
+    failures = 0
     for point in points:
         if point.asked:
-            row = row + 1 if point.value is None else 0
-            counted.append(Sample(point.at_s, float(row)))
+            failures = failures + 1 if point.value is None else 0
+            counted.append(Sample(point.at_s, float(failures)))
     return counted
 
 
 def unanswered(sample: Event, _: LinkResult) -> bool:
-    """For `Link.shown_if`: did a request get no answer?"""
+    """Return whether the sample is a request that got no answer. The signature fits `Link.shown_if`."""
     return sample["value"] is None and not (sample.get("reason") or "").startswith("not asked")

@@ -14,10 +14,10 @@ GONE = ("failed", "left")
 
 
 def waves(history: History, times: RunTimes) -> dict[str, object]:
-    """Counts after the steady phase; None if the run did not record them.
+    """Return the counts after the steady phase. A count is None if the run did not record it.
 
-    `returns`: members that returned after they were gone; `waves`: most returns of one member; `phantoms`: returns of members without a
-    running process; `false_positive_events`: running members declared failed.
+    `returns` counts how often members came back after they were gone, and `waves` is the most returns of one member. `phantoms` counts
+    returns of members without a running process. `false_positive_events` counts how often a running member was declared failed.
     """
     returned = Counter(str(event["member"]) for event in _returns(history) if times.covers(event.at_s))
     changes = [event for event in history.of("member_change") if times.covers(event.at_s)]

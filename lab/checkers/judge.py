@@ -1,4 +1,4 @@
-"""Judges a history: every link, then the run."""
+"""Judges a history: first every link, then the run as a whole."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -20,7 +20,7 @@ from lab.history.history import History
 
 
 def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
-    """The verdict on a stored run.
+    """Return the verdict on a stored run.
 
     Args:
         history: the events of the run.
@@ -37,12 +37,12 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     doubts = [*trust.doubts(history, times, requests), *limits.doubts(limited)]
     broken = limits.broken(limited)
     wrong_order = out_of_order(links)
-    answer = merge(asked(links, header["experiment"]), doubts, telling=not trust.why_inconclusive(history))
+    answer = merge(hypothesis_links(links, header["experiment"]), doubts, conclusive=not trust.why_inconclusive(history))
     cost = trust.lab_cost(history)
     status, _ = trust.end(history)
-    beside = judge_neighbour(history, times) if times else None
-    sound = status == "completed" and not doubts and not broken and neighbour_as_expected(beside, expected)
-    findings = [*_reasons(links), *_neighbour_reasons(beside, expected), *wrong_order, *_missed(links, expected)] if times else []
+    neighbour = judge_neighbour(history, times) if times else None
+    sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
+    findings = [*_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed(links, expected)] if times else []
     return Verdict.model_validate(
         {
             "experiment": header["experiment"]["name"],
@@ -64,7 +64,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
                 strict_order=monotonic(links),
                 out_of_order=wrong_order,
                 pool=measure(history, times) if times else None,
-                neighbour=beside,
+                neighbour=neighbour,
             ),
         }
     )
@@ -85,15 +85,16 @@ def check_all(history: History, times: RunTimes | None) -> list[LinkResult]:
     return with_lags(sorted(results, key=lambda result: result.link))
 
 
-def asked(links: Sequence[LinkResult], experiment: Mapping[str, Any]) -> list[LinkResult]:
-    """The links that the hypothesis names, or all if it names none."""
+def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any]) -> list[LinkResult]:
+    """Return the links that the hypothesis names, or all if it names none."""
     named = experiment.get("hypothesis_links") or [result.link for result in links]
     return [result for result in links if result.link in named]
 
 
-def merge(links: Sequence[LinkResult], doubts: Sequence[str], *, telling: bool) -> Answer:
-    """The worst verdict wins: deviated, unknown, held. It is unknown if the run proves nothing (`trust.why_inconclusive`)."""
-    if not telling:
+def merge(links: Sequence[LinkResult], doubts: Sequence[str], *, conclusive: bool) -> Answer:
+    """Return the worst verdict of the links: deviated, then unknown, then held. It is unknown if the run proves nothing
+    (`trust.why_inconclusive`)."""
+    if not conclusive:
         return "unknown"
     if any(result.status == "fired" for result in links):
         return "deviated"
@@ -101,14 +102,14 @@ def merge(links: Sequence[LinkResult], doubts: Sequence[str], *, telling: bool) 
 
 
 def as_expected(answer: Answer, links: Sequence[LinkResult], expected: ExpectedVerdict) -> bool:
-    """Is the verdict as expected, and did every expected link fire in order of cause?"""
+    """Return whether the verdict is as expected and every expected link fired in order of cause."""
     fired = {result.link for result in links if result.status == "fired"}
     chain = [result for result in links if result.link in expected.links]
     return answer == expected.verdict and set(expected.links) <= fired and not out_of_order(chain)
 
 
 def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
-    """Is the neighbour's verdict as expected? True if none was expected."""
+    """Return whether the neighbour's verdict is as expected, or True if none was expected."""
     return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
 
 

@@ -19,7 +19,7 @@ from lab.history.history import History, Sample
 
 
 class LimitResult(VerdictPart):
-    """The result for one limit."""
+    """Holds the result for one limit."""
 
     name: str
     status: Literal["kept", "broken", "unknown"]
@@ -31,7 +31,7 @@ class LimitResult(VerdictPart):
 
     @property
     def summary(self) -> str:
-        """Status and value, such as `broken, 1.2 s`."""
+        """Return the status and value, such as `broken, 1.2 s`."""
         return self.status if self.value is None else f"{self.status}, {number(self.value, unit_of(statistic_of(self.series)[0])[0])}"
 
 
@@ -41,12 +41,12 @@ def check_limits(history: History, times: RunTimes | None, requests: Sequence[Lo
 
 
 def doubts(results: Sequence[LimitResult]) -> list[str]:
-    """One sentence for each unknown limit."""
+    """Return one sentence for each unknown limit."""
     return [f"the limit {result.name} is unknown: {result.reason}" for result in results if result.status == "unknown"]
 
 
 def broken(results: Sequence[LimitResult]) -> list[str]:
-    """One sentence for each broken limit."""
+    """Return one sentence for each broken limit."""
     return [f"the limit {result.name} was broken: {result.reason}" for result in results if result.status == "broken"]
 
 
@@ -64,7 +64,7 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
         return result("unknown", None, f"there is no value of {series} {_when(limit)}")
     if series == "requests_failed_ratio":
         statistic = "mean"
-    value = _worst(limit, numbers) if statistic is None else _figure(numbers, statistic)
+    value = _worst(limit, numbers) if statistic is None else _statistic(numbers, statistic)
     unanswered = " (no answer)" if value >= TIMED_OUT_MS.get(series, math.inf) else ""
     sentence = f"{limit.series} was {value:g}{unanswered} {_when(limit)}; allowed is {_allowed(limit)}"
     if _breaks(limit, value):
@@ -76,7 +76,7 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
 
 
 def _span(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:
-    """The period to check, on the run clock."""
+    """Return the period to check, on the run clock."""
     if times is None:
         return None
     if limit.during is not None:
@@ -86,19 +86,19 @@ def _span(limit: Limit, history: History, times: RunTimes | None) -> tuple[float
 
 
 def _points(series: str, history: History, requests: Sequence[LoadRequest]) -> list[Sample]:
-    """The samples of all targets in order of time, without skipped requests."""
+    """Return the samples of all targets in order of time, without skipped requests."""
     if series in REQUESTS:
         return [Sample(event.at_s, event["value"]) for event in samples(requests) if event["series"] == series]
     return waits(history, series) if series in TIMED_OUT_MS else asked(history, series)
 
 
-def _figure(numbers: Sequence[float], statistic: str) -> float:
+def _statistic(numbers: Sequence[float], statistic: str) -> float:
     share = STATISTICS[statistic]
     return fmean(numbers) if share is None else percentile(numbers, share)
 
 
 def _worst(limit: Limit, numbers: Sequence[float]) -> float:
-    """The sample that breaks the limit or is closest to it."""
+    """Return the sample that breaks the limit or is closest to it."""
     low, high = min(numbers), max(numbers)
     if limit.max is None or (limit.min is not None and low < limit.min):
         return low

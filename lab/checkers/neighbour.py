@@ -1,5 +1,5 @@
-"""Judges whether the neighbour, a second cluster without faults, was infected through the gossip pool. Uses the checkers of the first
-cluster.
+"""Judges whether the failure spread through the gossip pool to the neighbour, a second cluster without faults. It uses the checkers of the
+first cluster.
 
 It counts as poisoned if its nodes stay healthy, but its agents see the pool churn (link 5) or answer slowly (link 6). If one of its own
 nodes fails, the trouble of its agents proves nothing about the pool.
@@ -19,67 +19,65 @@ from lab.experiments.neighbour import PREFIX, Found, is_neighbour, mark
 from lab.history.history import Event, History
 
 _WORST: Sequence[Found] = ("poisoned", "unknown", "calm")
-OF_THE_FIRST = ("node", "pod", "member_change", "kube_event", "locust", "accounting")
-"""Events that only concern the first cluster."""
+FIRST_CLUSTER_EVENTS = ("node", "pod", "member_change", "kube_event", "locust", "accounting")
+"""These kinds of events concern only the first cluster."""
 
 
 class NeighbourVerdict(VerdictPart):
-    """The verdict on the neighbour. Fields are null if not measured."""
+    """Holds the verdict on the neighbour. A field is null if it was not measured."""
 
     pool: Literal["shared", "own"]
     condition: Found
     reason: str
     links: list[LinkResult] = Field(description="links 2, 3, 5 and 6 for the neighbour")
-    held_for_failed: int = Field(
-        description="how often a running agent of the neighbour was marked as failed, by a server of the first cluster or an agent of the neighbour"
-    )
+    held_for_failed: int = Field(description="how often a running agent of the neighbour was marked as failed, in either cluster")
     after_the_kills: Pool | None = Field(description="evidence.pool as the neighbour's agents see it; null if no agents were killed")
 
 
 def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | None:
-    """Judge the neighbour, of several the one in the worst state; None if the run had none."""
-    asked: Mapping[str, Any] = history.header["experiment"].get("neighbour") or {}
-    if not asked.get("pods"):
+    """Judge the neighbour, or return None if the run had none. Of several neighbours, the one in the worst state counts."""
+    config: Mapping[str, Any] = history.header["experiment"].get("neighbour") or {}
+    if not config.get("pods"):
         return None
-    verdicts = [_judge(history, times, asked["pool"], number + 1) for number in range(asked.get("clusters", 1))]
+    verdicts = [_judge(history, times, config["pool"], number + 1) for number in range(config.get("clusters", 1))]
     return min(verdicts, key=lambda verdict: _WORST.index(verdict.condition))
 
 
 def _judge(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:
-    its = as_the_neighbours(history, number)
-    links = [check(its, times) for check in (node_starved.check, nodes_not_ready.check, gossip_churn.check, consul_slow.check)]
+    own_history = as_the_neighbours(history, number)
+    links = [check(own_history, times) for check in (node_starved.check, nodes_not_ready.check, gossip_churn.check, consul_slow.check)]
     condition, reason = _condition(links)
     return NeighbourVerdict(
         pool=pool,
         condition=condition,
         reason=reason,
         links=links,
-        held_for_failed=_held_for_failed(history, times) + _held_for_failed(its, times),
-        after_the_kills=measure(its, times),
+        held_for_failed=_false_positives(history, times) + _false_positives(own_history, times),
+        after_the_kills=measure(own_history, times),
     )
 
 
 def as_the_neighbours(history: History, number: int = 1) -> History:
-    """A neighbour's part of the history, with the usual names for its samples and events."""
-    return History([own for event in history.events if (own := _own(event, mark(number))) is not None])
+    """Return a neighbour's part of the history, with the prefix removed from the names of its samples and events."""
+    return History([own for event in history.events if (own := _neighbour_event(event, mark(number))) is not None])
 
 
-def _own(event: Event, its: str) -> Event | None:
+def _neighbour_event(event: Event, prefix: str) -> Event | None:
     if event.kind == "sample":
         series = str(event["series"])
-        return replace(event, fields={**event.fields, "series": series.removeprefix(its)}) if series.startswith(its) else None
-    if event.kind.startswith(its):
-        return replace(event, kind=event.kind.removeprefix(its))
-    return None if event.kind in OF_THE_FIRST or event.kind.startswith(PREFIX) else event
+        return replace(event, fields={**event.fields, "series": series.removeprefix(prefix)}) if series.startswith(prefix) else None
+    if event.kind.startswith(prefix):
+        return replace(event, kind=event.kind.removeprefix(prefix))
+    return None if event.kind in FIRST_CLUSTER_EVENTS or event.kind.startswith(PREFIX) else event
 
 
 def _condition(links: Sequence[LinkResult]) -> tuple[Found, str]:
-    """Checks its own trouble first, then missing data, then the effect of the pool."""
+    """Return the neighbour's state and the reason. Failures of its own nodes come first, then effects of the pool, then missing data."""
     by_link = {result.link: result for result in links}
     if own := [by_link[link] for link in (2, 3) if by_link[link].status == "fired"]:
         return "unknown", f"its own nodes had trouble: {_describe(own)}"
-    if ill := [by_link[link] for link in (5, 6) if by_link[link].status == "fired"]:
-        return "poisoned", f"it had no fault and its nodes stayed Ready, but {_describe(ill)}"
+    if affected := [by_link[link] for link in (5, 6) if by_link[link].status == "fired"]:
+        return "poisoned", f"it had no fault and its nodes stayed Ready, but {_describe(affected)}"
     if unseen := [result for result in links if result.status == "unknown"]:
         return "unknown", _describe(unseen)
     return "calm", "its nodes stayed Ready, its agents saw no churn and answered as before"
@@ -89,8 +87,8 @@ def _describe(results: Sequence[LinkResult]) -> str:
     return "; ".join(f"link {result.link} ({result.title}): {result.reason}" for result in results)
 
 
-def _held_for_failed(history: History, times: RunTimes) -> int:
-    """How often a running agent of the neighbour was marked as failed."""
+def _false_positives(history: History, times: RunTimes) -> int:
+    """Count how often a running agent of the neighbour was marked as failed."""
     return sum(
         event["state"] == "failed" and bool(event.get("living")) and is_neighbour(str(event["member"]))
         for event in history.of("member_change")

@@ -11,7 +11,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 
 TOLERANCE_S = 5.0
-"""Seconds that an effect may be measured before its cause. Chosen: two sampling intervals and a probe's time-out."""
+"""An effect may be measured this many seconds before its cause, which allows for two sampling intervals and a probe's time-out."""
 
 
 def with_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
@@ -27,10 +27,10 @@ def with_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
 
 
 def out_of_order(results: Sequence[LinkResult]) -> list[str]:
-    """One sentence for each link that fired before all of its fired causes (`TOLERANCE_S`).
+    """Return one sentence for each link that fired before all of its fired causes (`TOLERANCE_S`).
 
-    A link without any fired cause is not reported: something else caused it, such as a flood without an outage. Nor is a link whose evidence
-    names the `faults` that caused it directly.
+    A link without any fired cause is not reported: something else caused it, such as a flood without an outage. Nor is a link whose
+    evidence names the `faults` that caused it directly.
     """
     fired = {result.link: result.fired_at_s for result in results if result.fired_at_s is not None}
     by_faults = {result.link for result in results if result.evidence.get("faults")}
@@ -45,7 +45,7 @@ def out_of_order(results: Sequence[LinkResult]) -> list[str]:
 
 
 def monotonic(results: Sequence[LinkResult]) -> bool:
-    """Did the links also fire in the order of their numbers? This is stricter than the order of cause."""
+    """Return whether the links also fired in the order of their numbers, which is stricter than the order of cause."""
     times = [result.fired_at_s for result in sorted(results, key=lambda result: result.link) if result.fired_at_s is not None]
     return all(later >= earlier - TOLERANCE_S for earlier, later in itertools.pairwise(times))
 

@@ -15,25 +15,25 @@ from lab.checkers.series import asked, between, by_target, percentile, read, val
 from lab.core.agents import member
 from lab.history.history import Event, History
 
-MORE = 1
-"""Members that may change in a window, beyond the steady state's maximum, while the pool still counts as calm. Chosen: a large pool always
-flaps a little."""
-WHOLE_SHARE = 0.9
-"""Share of the steady members that must be present for calm. Chosen: an almost empty pool has no changes either."""
+EXTRA_CHANGES_MAX = 1
+"""The pool still counts as calm if this many more members change in a window than in the steady state, because a large pool always flaps
+a little."""
+PRESENT_SHARE_MIN = 0.9
+"""A calm pool must have this share of its steady members, because an almost empty pool has no changes either."""
 CALM_S = 30.0
-"""Seconds that the calm must last. Chosen: longer than a pause between two waves."""
+"""The pool must stay calm for this many seconds, which is longer than the pause between two waves."""
 AT_SERVER, AT_ANY, AT_HEALTHY = "gossip_false_positives", "gossip_fp", "gossip_fp_minus"
-"""Running members marked as failed: as seen by one server, by random agents, and by healthy agents."""
+"""These series count running members that are marked as failed, as seen by one server, by random agents, and by healthy agents."""
 MISSING = "gossip_missing"
 LAST_S = 60.0
-"""Length of the last part of the run, in seconds. Chosen: has at least twelve samples."""
+"""The figures for the end of a run cover this many seconds, which gives at least twelve samples."""
 HANDOFF = "gossip_handoff_dropped"
 GAP_S_MAX = 15.0
-"""Maximum seconds for which a sample counts until the next one. Chosen: interval and time-out of the slowest probe."""
+"""A sample counts for at most this many seconds, which is the interval plus the time-out of the slowest probe."""
 
 
 class MemberTime(VerdictPart):
-    """Running members that were marked as failed, or not known as alive, after the last kill."""
+    """Counts running members that were marked as failed, or not known as alive, after the last kill."""
 
     peak: float
     member_s: float = Field(description="member-seconds: number of members times duration")
@@ -41,7 +41,7 @@ class MemberTime(VerdictPart):
 
 
 class Latency(VerdictPart):
-    """Latencies in milliseconds; requests without an answer count with their time-out."""
+    """Holds latencies in milliseconds. A request without an answer counts with its time-out."""
 
     p50: float
     p99: float
@@ -50,15 +50,16 @@ class Latency(VerdictPart):
 
 
 class Pool(VerdictPart):
-    """How the pool recovered. Times ending in `_at_s` are on the run clock."""
+    """Shows how the pool recovered. Times ending in `_at_s` are on the run clock."""
 
     last_kill_at_s: float
     watched_s: float = Field(description="duration of the run after the last kill")
     calm_after_s: float | None = Field(
-        description="seconds from the last kill until the pool was calm: as few members change or are wrongly marked as failed as in the steady state, and at least nine tenths are present; null if it was never calm for 30 s"
+        description="seconds from the last kill until the pool was calm: as few members change or are false_positives marked as failed "
+        "as in the steady state, and at least nine tenths are present; null if it was never calm for 30 s"
     )
     restless_until_s: float | None = Field(
-        None, description="seconds from the last kill to the last sign of unrest, a lower bound for calm_after_s; null if not measured"
+        None, description="seconds from the last kill to the last sign of instability, a lower bound for calm_after_s; null if not measured"
     )
     phantoms: int = Field(description="returns of members without a running process, because they were replaced or their pod was deleted")
     phantom_members: int = Field(description="distinct members among the phantoms")
@@ -69,11 +70,12 @@ class Pool(VerdictPart):
     false_positives_at_healthy: MemberTime | None = Field(description="FP-: as healthy random agents see it; null if not measured")
     missing: MemberTime | None = Field(
         None,
-        description="running agents that one server does not know as alive; null if not measured. Shows trouble that false positives miss when the pool is almost empty",
+        description="running agents that one server does not know as alive; null if not measured. "
+        "Shows trouble that false positives miss when the pool is almost empty",
     )
     handoff_dropped: int | None = Field(
         None,
-        description="messages that agents dropped because their hand-off queue was full, since the end of the steady phase; null if not measured",
+        description="messages that agents dropped because their hand-off queue was full, after the steady phase; null if not measured",
     )
     agent_reads_steady: Latency | None
     agent_reads_after: Latency | None
@@ -88,20 +90,20 @@ class Pool(VerdictPart):
 
 
 def measure(history: History, times: RunTimes) -> Pool | None:
-    """Compute the figures; None if no agents were killed or the killing never ended."""
+    """Compute the figures, or return None if no agents were killed or the fault was never healed."""
     ends = [event.at_s for event in history.of("fault") if event["fault"] in KILLERS and event["change"] == "healed"]
     if not ends or max(ends) >= times.end_s:
         return None
     killed_s = max(ends)
     watched_s = round(times.end_s - killed_s, 3)
-    restless_s = _restless_until_s(history, times, killed_s)
+    unstable_s = _unstable_until_s(history, times, killed_s)
     phantoms, refuted = returns(history, killed_s, times.end_s)
     returned = Counter(str(event["member"]) for event in phantoms)
     return Pool(
         last_kill_at_s=killed_s,
         watched_s=watched_s,
-        calm_after_s=None if restless_s is None or restless_s > watched_s - CALM_S else restless_s,
-        restless_until_s=restless_s,
+        calm_after_s=None if unstable_s is None or unstable_s > watched_s - CALM_S else unstable_s,
+        restless_until_s=unstable_s,
         phantoms=returned.total(),
         phantom_members=len(returned),
         waves=max(returned.values(), default=0),
@@ -122,7 +124,7 @@ def measure(history: History, times: RunTimes) -> Pool | None:
 
 
 def returns(history: History, begin_s: float, end_s: float) -> tuple[list[Event], list[Event]]:
-    """Members that returned in this period: those known to be dead, and the others.
+    """Return the events of members that came back in this period, in two lists: those known to be dead, and the others.
 
     A member is dead if it had no running process. If the run did not record that, it is dead if its replacement has joined or its pod was
     deleted.
@@ -151,21 +153,23 @@ def returns(history: History, begin_s: float, end_s: float) -> tuple[list[Event]
     return phantoms, others
 
 
-def _restless_until_s(history: History, times: RunTimes, killed_s: float) -> float | None:
-    """Seconds from the last kill to the last sign of unrest; None if no members were recorded."""
+def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> float | None:
+    """Return the seconds from the last kill to the last sign of instability, or None if no members were recorded."""
     changes = [(event.at_s, str(event["member"])) for event in history.of("member_change") if event.at_s <= times.end_s]
     seen = between(read(history, "members_alive"), killed_s, times.end_s)
     size = steady_pool(history, times)
     if not seen or not size:
         return None
     usual = max((members_changed(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
-    restless = [at_s for at_s, _ in changes if at_s > killed_s and members_changed(changes, at_s) > usual + MORE]
-    wrongly = read(history, AT_SERVER)
-    slack = max((point.value or 0 for point in between(wrongly, times.settled_s, times.steady_end_s)), default=0) + WRONGLY_FAILED
-    restless += [point.at_s for point in between(wrongly, killed_s, times.end_s) if point.value is not None and point.value > slack]
-    restless += [point.at_s for point in seen if point.value is not None and point.value < WHOLE_SHARE * size]
-    restless += [point.at_s for point in seen[-1:] if point.value is None]  # a missing sample does not prove calm
-    return round(max(restless, default=killed_s) - killed_s, 3)
+    unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and members_changed(changes, at_s) > usual + EXTRA_CHANGES_MAX]
+    false_positives = read(history, AT_SERVER)
+    slack = max((point.value or 0 for point in between(false_positives, times.settled_s, times.steady_end_s)), default=0) + WRONGLY_FAILED
+    unstable_at_s += [
+        point.at_s for point in between(false_positives, killed_s, times.end_s) if point.value is not None and point.value > slack
+    ]
+    unstable_at_s += [point.at_s for point in seen if point.value is not None and point.value < PRESENT_SHARE_MIN * size]
+    unstable_at_s += [point.at_s for point in seen[-1:] if point.value is None]  # A missing sample does not prove calm.
+    return round(max(unstable_at_s, default=killed_s) - killed_s, 3)
 
 
 def _member_time(history: History, series: str, begin_s: float, end_s: float) -> MemberTime | None:
@@ -179,7 +183,7 @@ def _member_time(history: History, series: str, begin_s: float, end_s: float) ->
 
 
 def _dropped(history: History, times: RunTimes) -> int | None:
-    """Increase of the nodes' counters since the steady phase."""
+    """Return how much the nodes' counters of dropped messages grew since the steady phase."""
     grown: list[float] = []
     for points in by_target(read(history, HANDOFF)).values():
         counts = [(point.at_s, point.value) for point in points if point.value is not None and point.at_s <= times.end_s]
@@ -189,7 +193,7 @@ def _dropped(history: History, times: RunTimes) -> int | None:
 
 
 def _throttled(history: History, begin_s: float, end_s: float) -> float | None:
-    """Nodes with agents are those with samples from agents' logs."""
+    """Return the mean throttled share of the nodes that run agents, which are those with samples from agents' logs."""
     nodes = set(history.targets(HANDOFF))
     shares = values(point for point in between(read(history, "node_throttled_ratio"), begin_s, end_s) if point.target in nodes)
     return round(fmean(shares), 3) if shares else None

@@ -1,7 +1,7 @@
-"""The users' requests of a run, from the raw data, because the load generator rounds its own percentiles.
+"""Summarizes the users' requests of a run from the raw data, because the load generator rounds its own percentiles.
 
-All figures, limits and exports mean the same: the pages that users ask for, in every load profile, without the requests that make the flood.
-One that fails or gets no answer is the slowest there is, and counts with the time-out.
+All figures, limits and exports count the users' page requests in every load profile, without those of the synthetic log burst.
+A request that fails or gets no answer counts with the time-out.
 """
 
 from collections.abc import Iterator, Sequence
@@ -21,11 +21,12 @@ PHASES = {
     "recovery": "in the recovery phase",
     "after_steady": "after the steady phase",
 }
-"""The times for which users' requests are summarized, in words."""
+"""Users' requests are summarized for these periods. The values are their names in reports."""
 
 
 class ProfileSummary(VerdictPart):
-    """Some of the requests. In the percentiles (nearest rank), one that failed or got no answer counts with the time-out of 10 s."""
+    """Summarizes a subset of the requests. In the percentiles (nearest rank), a request that failed or got no answer counts with the
+    time-out of 10 s."""
 
     n: int
     failed: int
@@ -34,18 +35,18 @@ class ProfileSummary(VerdictPart):
 
 
 class RequestSummary(VerdictPart):
-    """All requests of a run."""
+    """Summarizes all requests of a run."""
 
     n: int
     failed: int
-    profiles: dict[str, ProfileSummary] = Field(default_factory=dict, description="by load profile, with the requests that make the flood")
+    profiles: dict[str, ProfileSummary] = Field(default_factory=dict, description="by load profile, including the synthetic log burst")
     users: dict[str, ProfileSummary] = Field(
         default_factory=dict, description="the users' requests by phase, and `after_steady` for all phases after the steady one"
     )
 
 
 def summary(requests: Sequence[LoadRequest], history: History, times: RunTimes | None) -> RequestSummary:
-    """Counts and percentiles by profile, and of the users' requests by phase."""
+    """Return counts and percentiles by profile, and of the users' requests by phase."""
     profiles = sorted({request.profile for request in requests})
     by_phase = {
         name: [request for request in requests if request.by_user and period[0] <= request.at_s < period[1]]
@@ -61,7 +62,7 @@ def summary(requests: Sequence[LoadRequest], history: History, times: RunTimes |
 
 
 def samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
-    """The users' requests as samples of the two series in `lab.core.series.REQUESTS`."""
+    """Yield the users' requests as samples of the two series in `lab.core.series.REQUESTS`."""
     for request in requests:
         if request.by_user:
             common = {"target": "users", "reason": "no answer" if request.failed else None}
@@ -70,7 +71,8 @@ def samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
 
 
 def span(history: History, times: RunTimes, phase: str) -> tuple[float, float] | None:
-    """Start and end of one of `PHASES` on the run clock; None if it never began. The steady phase starts when the load has settled."""
+    """Return the start and end of one of `PHASES` on the run clock, or None if it never began. The steady phase starts when the load has
+    settled."""
     own = {"steady": (times.settled_s, times.steady_end_s), "after_steady": (times.steady_end_s, times.end_s)}
     return own.get(phase) or history.phase(phase)
 

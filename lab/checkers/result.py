@@ -1,4 +1,4 @@
-"""One link of the chain: what the lab keeps about it, and the result of its check."""
+"""Defines a link of the chain and the result of its check."""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
@@ -10,17 +10,17 @@ from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
 
 Status = Literal["fired", "quiet", "unknown", "unmeasured"]
-"""unknown: the measurement failed; unmeasured: this run has no such measurement."""
+"""A link is unknown if its measurement failed, and unmeasured if the run has no such measurement."""
 
 
 class VerdictPart(BaseModel):
-    """Base class of all data in verdict.json."""
+    """All data in verdict.json derives from this class."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
 class SteadyRange(VerdictPart):
-    """The normal range of a measure: 1st and 99th percentile of `n` samples of the steady phase."""
+    """Holds the normal range of a measure: the 1st and 99th percentile of `n` samples of the steady phase."""
 
     low: float
     high: float
@@ -28,7 +28,7 @@ class SteadyRange(VerdictPart):
 
 
 class LinkResult(VerdictPart):
-    """The result for one link. Times are seconds on the run clock, and null if the link did not fire."""
+    """Holds the result for one link. Times are seconds on the run clock, and null if the link did not fire."""
 
     link: int
     title: str
@@ -49,7 +49,7 @@ class LinkResult(VerdictPart):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Link:
-    """All that the lab keeps about one link.
+    """Declares one link of the chain.
 
     Args:
         number: in experiment files, verdicts and exports.
@@ -77,5 +77,5 @@ class Link:
     describe: Callable[[LinkResult, RunTimes], str] | None = lambda result, _: f"{result.title} ({result.reason})"
 
     def result(self, status: Status, reason: str, **fields: Any) -> LinkResult:
-        """A result with the title, measure and unit of the link."""
+        """Return a result with the title, measure and unit of the link."""
         return LinkResult(link=self.number, title=self.title, status=status, measure=self.measure, unit=self.unit, reason=reason, **fields)

@@ -1,4 +1,4 @@
-"""The times of a run that the checkers need."""
+"""Reads from a history the times that the checkers need."""
 
 from dataclasses import dataclass
 
@@ -7,13 +7,13 @@ from lab.history.history import History
 
 SETTLE_S_MAX = 15.0
 SETTLE_SHARE = 1 / 3
-"""This share of the steady phase, at most `SETTLE_S_MAX` seconds, is not part of the steady range. Chosen: on a busy host the load
-generator needs 12 s until its first request."""
+"""The steady range leaves out this share of the steady phase, at most `SETTLE_S_MAX` seconds, because on a busy host the load generator
+needs 12 s until its first request."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunTimes:
-    """Moments on the run clock, in seconds.
+    """Holds the main moments of a run, in seconds on the run clock.
 
     Args:
         begin_s: start of the steady phase.
@@ -33,7 +33,7 @@ class RunTimes:
 
     @classmethod
     def of(cls, history: History) -> "RunTimes | None":
-        """The times of `history`; None without a complete steady phase."""
+        """Return the times of `history`, or None if it has no complete steady phase."""
         steady = history.phase("steady")
         if steady is None or history.first("phase", phase="steady", state="end") is None:
             return None
@@ -41,22 +41,22 @@ class RunTimes:
         return cls(steady[0], settled_s, steady[1], _release_s(history), _flood_end_s(history), max(_end_s(history), steady[1]))
 
     def covers(self, at_s: float) -> bool:
-        """Is this moment judged: after the steady phase, and not after the end?"""
+        """Return whether this moment is judged, which means that it lies between the end of the steady phase and the end of the run."""
         return self.steady_end_s <= at_s <= self.end_s
 
     @property
     def from_release_s(self) -> float:
-        """The release, or the end of the steady phase if there was none."""
+        """Return the time at which the last fault was healed, or the end of the steady phase if there was no fault."""
         return self.steady_end_s if self.release_s is None else self.release_s
 
 
 def settled_at_s(begin_s: float, end_s: float) -> float:
-    """When the load has settled in a steady phase with these times."""
+    """Return the time at which the load has settled in a steady phase with this start and end."""
     return begin_s + min(SETTLE_S_MAX, SETTLE_SHARE * (end_s - begin_s))
 
 
 def has_kafka(history: History) -> bool:
-    """Does the experiment have Kafka and logs? Without them links 0 and 1 cannot fire."""
+    """Return whether the experiment has Kafka and logs. Without them links 0 and 1 cannot fire."""
     return bool(history.header["experiment"].get("workload", {}).get("logging", True))
 
 

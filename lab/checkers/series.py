@@ -15,34 +15,34 @@ from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
 
 STEADY_MIN = 5
-"""Minimum number of samples for a steady range. Chosen: with fewer, one odd sample has too much weight."""
+"""A steady range needs this many samples; with fewer, one outlier has too much weight."""
 
 MISSING_MAX = 0.5
-"""Largest share of missing samples after the steady phase with which a link can still be called quiet."""
+"""A link can be called quiet only if at most this share of its samples after the steady phase is missing."""
 
-BACK_N = 3
-"""Good samples needed at the end for a recovery. Chosen: a single one may be chance; more would miss a late recovery."""
+RECOVERY_SAMPLES = 3
+"""A recovery needs this many good samples at the end. A single one may be chance, and more would miss a late recovery."""
 
 
 _TARGET = attrgetter("target")
 
 
 Series = Sequence[Sample]
-"""Samples of one or more targets, in order of time."""
+"""A series holds the samples of one or more targets, in order of time."""
 
 
 def read(history: History, name: str) -> list[Sample]:
-    """All samples of the series `name`."""
+    """Return all samples of the series `name`."""
     return history.samples(name)
 
 
 def asked(history: History, name: str) -> list[Sample]:
-    """The samples of a series without the requests that its probe skipped."""
+    """Return the samples of a series without the requests that its probe skipped."""
     return [point for point in read(history, name) if point.asked]
 
 
 def by_target(series: Series) -> defaultdict[str, list[Sample]]:
-    """The samples of each target, in order of name; none for any other target."""
+    """Group the samples by target, sorted by name. An unknown target has an empty list."""
     return defaultdict(list, {name: list(points) for name, points in groupby(sorted(series, key=_TARGET), key=_TARGET)})
 
 
@@ -52,7 +52,7 @@ def censored(points: Iterable[Sample], timeout_ms: float, *, refused: bool = Fal
     Args:
         points: latencies in ms.
         timeout_ms: the probe's time-out, if the reason does not name it ("timed out after 10 s").
-        refused: also those that failed at once: for a figure of how fast answers are, none is the slowest.
+        refused: also give the time-out to requests that failed at once, so that failures cannot improve a latency figure.
     """
 
     def counted(point: Sample) -> Sample:
@@ -65,37 +65,37 @@ def censored(points: Iterable[Sample], timeout_ms: float, *, refused: bool = Fal
 
 
 def waits(history: History, name: str) -> list[Sample]:
-    """The latencies of a series in ms; a request without an answer counts with the time-out of its probe."""
+    """Return the latencies of a series in ms; a request without an answer counts with the time-out of its probe."""
     return censored(asked(history, name), TIMED_OUT_MS[name], refused=True)
 
 
 def between(points: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:
-    """Points with begin_s <= at_s < end_s."""
+    """Return the samples with begin_s <= at_s < end_s."""
     return [point for point in points if begin_s <= point.at_s < end_s]
 
 
 def steady(series: Series, times: RunTimes) -> list[Sample]:
-    """Samples of the steady phase after the load has settled."""
+    """Return the samples of the steady phase after the load has settled."""
     return between(series, times.settled_s, times.steady_end_s)
 
 
 def after(series: Series, times: RunTimes) -> list[Sample]:
-    """Samples after the steady phase, up to the end of the run."""
+    """Return the samples after the steady phase, up to the end of the run."""
     return between(series, times.steady_end_s, times.end_s + 1e-6)
 
 
 def values(series: Iterable[Sample]) -> list[float]:
-    """All present values of all targets."""
+    """Return the values of all samples that are not missing."""
     return [point.value for point in series if point.value is not None]
 
 
 def quantile(series: Series, share: float) -> float | None:
-    """The `percentile` of the present values; None if there are none."""
+    """Return the `percentile` of the values that are not missing, or None if there are none."""
     return percentile(numbers, share) if (numbers := values(series)) else None
 
 
 def steady_range(series: Series, times: RunTimes) -> SteadyRange | None:
-    """The range in the steady phase; None with fewer than `STEADY_MIN` values."""
+    """Return the range in the steady phase, or None if it has fewer than `STEADY_MIN` values."""
     numbers = values(steady(series, times))
     if len(numbers) < STEADY_MIN:
         return None
@@ -103,7 +103,7 @@ def steady_range(series: Series, times: RunTimes) -> SteadyRange | None:
 
 
 def percentile(numbers: Sequence[float], share: float) -> float:
-    """Percentile by nearest rank, which is always a measured value.
+    """Return the percentile by nearest rank, which is always a measured value.
 
     Raises:
         ValueError: no numbers, or a share outside (0, 1].
@@ -114,17 +114,17 @@ def percentile(numbers: Sequence[float], share: float) -> float:
 
 
 def peak(series: Series) -> float | None:
-    """The largest value; None if all are missing."""
+    """Return the largest value, or None if all are missing."""
     return max(values(series), default=None)
 
 
 def seen_enough(series: Series) -> bool:
-    """True if there are samples and at most `MISSING_MAX` of them are missing."""
+    """Return whether there are samples and at most `MISSING_MAX` of them are missing."""
     return bool(series) and len(values(series)) >= (1 - MISSING_MAX) * len(series)
 
 
 def stretches(points: Iterable[Sample], bound: float, sustained_s: float) -> list[tuple[float, float]]:
-    """Periods (first, last) of at least `sustained_s` in which every present value reaches `bound`.
+    """Return the periods (first, last) of at least `sustained_s` in which every present value reaches `bound`.
 
     Missing samples are ignored. With `sustained_s` 0, one sample is enough.
     """
@@ -134,13 +134,13 @@ def stretches(points: Iterable[Sample], bound: float, sustained_s: float) -> lis
 
 
 def windows(series: Series, window_s: float) -> Iterator[Series]:
-    """For each sample, those of the last `window_s` seconds up to it."""
+    """Yield for each sample the samples of the last `window_s` seconds up to it."""
     for end, last in enumerate(series, 1):
         yield series[bisect_right(series, last.at_s - window_s, key=attrgetter("at_s")) : end]
 
 
 def failing_share(answers: Series, window_s: float, window_n: int, failed_n: int) -> list[Sample]:
-    """Share of failed requests in the last `window_s` seconds, at each sample.
+    """Return the share of failed requests in the last `window_s` seconds, at each sample.
 
     Args:
         answers: samples in order of time.
@@ -157,31 +157,31 @@ def failing_share(answers: Series, window_s: float, window_n: int, failed_n: int
 
 
 def seconds_since(series: Series, is_good: Callable[[float | None], bool]) -> list[Sample]:
-    """At each sample, the seconds since the last good value, or since the first sample."""
+    """Return for each sample the seconds since the last good value, or since the first sample."""
     last_good: Iterable[Sample] = accumulate(series, lambda good, point: point if is_good(point.value) else good)
     return [Sample(point.at_s, point.at_s - good.at_s) for point, good in zip(series, last_good, strict=True)]
 
 
 def first_reached(series: Series, bound: float, sustained_s: float) -> tuple[float, str] | None:
-    """Time and name of the first target that reached `bound` for `sustained_s`; None if none did."""
+    """Return the time and name of the first target that reached `bound` for `sustained_s`, or None if none did."""
     onsets = [(at_s, target) for target, points in by_target(series).items() for at_s, _ in stretches(points, bound, sustained_s)]
     return min(onsets, default=None)
 
 
 def back_for_good(series: Series, bound: float, fired_at_s: float) -> float | None:
-    """Time from which on every target stays at or below `bound`; None if this never happens.
+    """Return the time from which every target stays at or below `bound`, or None if that never happens.
 
     A target whose last samples are missing has not recovered.
     """
     tails = (tail(points, fired_at_s, lambda value: value <= bound) for points in by_target(series).values())
-    return latest([good[0].at_s if len(good) >= BACK_N else None for good in tails])
+    return latest([good[0].at_s if len(good) >= RECOVERY_SAMPLES else None for good in tails])
 
 
 def tail(series: Series, since_s: float, fits: Callable[[float], bool]) -> list[Sample]:
-    """The samples at the end, from `since_s` on, whose values are all present and fit."""
+    """Return the samples at the end, from `since_s` on, whose values are all present and fit."""
     return list(takewhile(lambda point: point.at_s >= since_s and point.value is not None and fits(point.value), reversed(series)))[::-1]
 
 
 def latest(moments: Sequence[float | None]) -> float | None:
-    """The last of these moments; None if there are none, or if one of them never came."""
+    """Return the latest of these moments, or None if the list is empty or contains None."""
     return None if None in moments else max((at_s for at_s in moments if at_s is not None), default=None)

@@ -1,4 +1,4 @@
-"""The verdict of a run, as stored in verdict.json."""
+"""Defines the verdict of a run, as it is stored in verdict.json."""
 
 import json
 from typing import Any, Literal
@@ -20,7 +20,7 @@ RunStatus = Literal["completed", "aborted", "interrupted"]
 
 
 class ExpectedVerdict(VerdictPart):
-    """The result that the experiment expects."""
+    """Holds the result that the experiment expects."""
 
     verdict: Literal["held", "deviated"]
     links: list[int]
@@ -28,7 +28,7 @@ class ExpectedVerdict(VerdictPart):
 
 
 class Metastable(VerdictPart):
-    """Did the bad state outlast its cause? `verdict` is null if unknown."""
+    """Says whether the failure outlasted its cause. `verdict` is null if that is unknown."""
 
     verdict: bool | None
     reason: str
@@ -39,7 +39,7 @@ class Metastable(VerdictPart):
 
 
 class Evidence(VerdictPart):
-    """The figures behind the verdict."""
+    """Holds the figures behind the verdict."""
 
     claims: Claims | None
     strict_order: bool = Field(description="the links also fired in the order of their numbers")
@@ -49,7 +49,7 @@ class Evidence(VerdictPart):
 
 
 class Verdict(VerdictPart):
-    """The verdict of one run. Times are seconds on the run clock."""
+    """Holds the verdict of one run. Times are seconds on the run clock."""
 
     schema_version: Literal[1] = 1
     experiment: str
@@ -57,7 +57,8 @@ class Verdict(VerdictPart):
     verdict: Answer
     expected: ExpectedVerdict
     as_expected: bool = Field(
-        description="true if the run completed without doubts, verdict, links, their order and the neighbour are as expected, and no limit was broken"
+        description="true if the run completed without doubts, verdict, links, their order and the neighbour are as expected, "
+        "and no limit was broken"
     )
     reasons: list[str]
     warnings: list[str]
@@ -73,7 +74,7 @@ class Verdict(VerdictPart):
     evidence: Evidence
 
     def to_json(self) -> str:
-        """Serialize for verdict.json."""
+        """Return the text of verdict.json."""
         return json.dumps(self.model_dump(mode="json"), indent=2, ensure_ascii=False) + "\n"
 
     @classmethod
@@ -86,12 +87,12 @@ class Verdict(VerdictPart):
         return cls.model_validate_json(text)
 
     def link(self, number: int) -> LinkResult:
-        """The result of one link; unmeasured if the run was judged before the lab had it."""
+        """Return the result of one link. It is unmeasured if the stored verdict does not have the link."""
         missing = LINKS[number].result("unmeasured", "the run was judged without it")
         return next((result for result in self.links if result.link == number), missing)
 
 
 def schema_text() -> str:
-    """The JSON Schema of verdict.json, as published in verdict.schema.json."""
+    """Return the JSON Schema of verdict.json, as published in verdict.schema.json."""
     schema = {"$schema": "https://json-schema.org/draft/2020-12/schema", **Verdict.model_json_schema(mode="serialization")}
     return json.dumps(schema, indent=2) + "\n"

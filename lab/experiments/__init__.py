@@ -1,1 +1,1 @@
-"""Experiments: the files that come with the lab, the model of one, and its reader."""
+"""Defines and loads experiments. The folder builtin/ has those that come with the lab."""

@@ -9,18 +9,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from lab.core.durations import seconds
-from lab.experiments.fields import Schema, fault_schema, resolved, whole_schema
+from lab.experiments.fields import Schema, experiment_schema, fault_schema, resolved
 
 _TRUTH = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _DURATION = ["number", "string"]
 
 
-def typed(tree: Mapping[str, Any]) -> dict[str, Any]:
+def coerce(tree: Mapping[str, Any]) -> dict[str, Any]:
     """Convert an experiment in which all scalars are text.
 
     An empty group or list counts as missing, because people comment out everything below `faults:`.
     """
-    return dict(_value(tree, whole_schema()))
+    return dict(_value(tree, experiment_schema()))
 
 
 def _value(value: Any, part: Schema) -> Any:
@@ -42,14 +42,14 @@ def _scalar(text: str, schema: Schema) -> Any:
     if kind == "boolean":
         return _TRUTH.get(text.strip().casefold(), text)
     if kind == "integer" and number is not None and number.is_integer():
-        return int(text) if text.strip().isdecimal() else int(number)  # a float has 15 digits
+        return int(text) if text.strip().isdecimal() else int(number)  # A float would keep only 15 digits.
     if kind == _DURATION and number is None:
         number = seconds(text)
     return number if kind in ("number", _DURATION) and number is not None else text
 
 
 def _choice(text: str, choices: list[Any]) -> Any:
-    """Ignores letter case, and accepts `true` for `on`, which YAML 1.1 programs write."""
+    """Return the choice that `text` names, ignoring letter case. `true` means `on`, because YAML 1.1 programs write it that way."""
     word = text.strip().casefold()
     if "on" in choices:
         word = {"true": "on", "false": "off"}.get(word, word)

@@ -1,4 +1,4 @@
-"""The Consul settings of an experiment: version and gossip encryption."""
+"""Defines the Consul settings of an experiment: version and gossip encryption."""
 
 from typing import Annotated, Literal
 
@@ -12,21 +12,23 @@ ConsulVersion = Literal["1.2.2", "1.2.2-newgossip", "1.2.3", "1.22.3"]
 of 1.2.3."""
 
 LIMITS_CONNECTIONS: frozenset[ConsulVersion] = frozenset({"1.22.3"})
-"""Versions from 1.6.3 on, which by default limit a client address to 200 connections."""
+"""Consul limits a client address to 200 connections by default from version 1.6.3 on."""
 
 Encryption = Literal["off", "on", "on-without-verify", "same-key-everywhere"]
-"""Encryption at the start of a run. With the last one, a remedy that deploys agents with a new key gives them the old key again."""
+"""A run starts with one of these modes. With same-key-everywhere, a remedy that deploys agents with a new key gives them the old key
+again."""
 
 DEFAULT_VERSION: ConsulVersion = "1.2.2"
 
 
 class Consul(Strict):
-    """The Consul of servers and agents."""
+    """Configures Consul's servers and agents."""
 
     version: Annotated[ConsulVersion, NOT_SIMULATED] = Field(
         DEFAULT_VERSION, description="version of servers and agents; all but the default are built on first use"
     )
     encryption: Annotated[Encryption, Traits(simulated=False, needs_kind="its keys are stored for the local lab")] = Field(
         "off",
-        description="gossip encryption from the start; without verify, unencrypted gossip is accepted too; same-key-everywhere is the control arm, in which redeployed agents keep the old key",
+        description="gossip encryption at the start; on-without-verify also accepts unencrypted gossip; "
+        "same-key-everywhere is a control, in which redeployed agents keep the old key",
     )

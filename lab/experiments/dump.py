@@ -15,17 +15,17 @@ from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.experiments.experiment import NAME, Experiment
 from lab.experiments.fields import Location
-from lab.experiments.load import SCHEMA, check, put_all, read
-from lab.experiments.yaml_source import as_written
+from lab.experiments.load import SCHEMA, apply_overrides, read, validate
+from lab.experiments.yaml_source import text_parser
 
 MARK = "# yaml-language-server: $schema="
-"""First line that tells an editor's YAML language server which schema to use."""
+"""This first line tells an editor's YAML language server which schema to use."""
 WIDTH = 120
 
 
 def draft(target: Path, base: str, overrides: Sequence[str]) -> str:
-    """The text of a new experiment at `target`: a copy of `base` with the new name and the given changes. A changed line loses its comment,
-    which explains the old value.
+    """Return the text of a new experiment at `target`: a copy of `base` with the new name and the overrides. A changed line loses its
+    comment, which explains the old value.
 
     Args:
         target: path of the new file; the experiment is named after it (`name_of`).
@@ -38,11 +38,11 @@ def draft(target: Path, base: str, overrides: Sequence[str]) -> str:
     source = read(base)
     tree = source.tree()
     tree["name"] = name_of(target)
-    changed = put_all(tree, overrides)
-    check(tree, changed, source.name)
+    changed = apply_overrides(tree, overrides)
+    validate(tree, changed, source.name)
     for location in changed:
         _uncomment(tree, location)
-    text = _dumped(tree, as_written())
+    text = _to_yaml(tree, text_parser())
     body = text.split("\n", 1)[1] if text.startswith(MARK) else text
     return f"{MARK}{schema_for(target)}\n{body}"
 
@@ -57,7 +57,7 @@ def _uncomment(tree: Any, location: Location) -> None:
 
 
 def name_of(target: Path) -> str:
-    """The experiment's name: its file's name, with hyphens for characters that a name cannot have.
+    """Return the experiment's name: its file's name, with hyphens for characters that a name cannot have.
 
     Raises:
         Refused: the file name has no letter to begin with.
@@ -70,7 +70,7 @@ def name_of(target: Path) -> str:
 
 
 def write_new(target: Path, text: str) -> None:
-    """Write a new file; never overwrites one.
+    """Write a new file. An existing file is never overwritten.
 
     Raises:
         Refused: it exists, or cannot be written.
@@ -87,18 +87,18 @@ def write_new(target: Path, text: str) -> None:
 
 
 def resolved(experiment: Experiment) -> str:
-    """The experiment with every default filled in, as YAML that can be run again from any folder of this machine."""
-    return f"{MARK}{SCHEMA}\n{_dumped(experiment.model_dump(mode='json'), YAML())}"
+    """Return the experiment with every default filled in, as YAML that can be run again from any folder of this machine."""
+    return f"{MARK}{SCHEMA}\n{_to_yaml(experiment.model_dump(mode='json'), YAML())}"
 
 
 def schema_for(target: Path) -> str:
-    """Path from `target` to the schema, for editors: relative within the checkout, which may be moved; otherwise absolute."""
+    """Return the path from `target` to the schema, for editors: relative within the checkout, which may be moved; otherwise absolute."""
     if target.resolve().is_relative_to(project()):
         return os.path.relpath(SCHEMA, target.resolve().parent)
     return str(SCHEMA)
 
 
-def _dumped(tree: object, yaml: YAML) -> str:
+def _to_yaml(tree: object, yaml: YAML) -> str:
     yaml.width = WIDTH
     yaml.indent(mapping=2, sequence=4, offset=2)
     out = io.StringIO()

@@ -1,4 +1,4 @@
-"""The data model of an experiment. It is loaded from YAML, validated before anything starts, and stored with the run."""
+"""Defines the data model of an experiment, which is loaded from YAML, validated before anything starts, and stored with the run."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -22,7 +22,7 @@ from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
 
 LINES_PER_REQUEST = 20
-"""Default of the app (manifests/workload/app.yaml)."""
+"""This is the app's default (manifests/workload/app.yaml)."""
 NAME = r"^[a-z][a-z0-9-]{0,40}$"
 
 
@@ -34,11 +34,11 @@ def _existing_link(link: int, info: ValidationInfo) -> int:
 
 
 Link = Annotated[int, AfterValidator(_existing_link)]
-"""The number of a link. `lab.experiments.load` names those of the chain."""
+"""A link is given by its number. `lab.experiments.load` passes the valid numbers as the context."""
 
 
 class Workload(Strict):
-    """Pods and user traffic. `requests_per_s` and `flood_lines_per_s` are totals over all pods."""
+    """Configures the pods and the user traffic. `requests_per_s` and `flood_lines_per_s` are totals over all pods."""
 
     pods: Annotated[int, Traits(simulated=True, calibration=True)] = Field(
         50, ge=1, le=5000, description="workload pods on all app nodes together; more than 110 only with --context"
@@ -67,7 +67,7 @@ class Workload(Strict):
         0,
         ge=0,
         le=2000,
-        description="open blocking queries for the app's instances from clients outside the cluster; each change of the service wakes all of them",
+        description="blocking queries on the app's Consul service, from outside the cluster; each change wakes all of them",
     )
     requests_per_s: Annotated[float, Traits(simulated=True, calibration=True)] = Field(
         10, gt=0, le=2000, description="steady requests per second, sent without waiting for answers"
@@ -76,22 +76,22 @@ class Workload(Strict):
         LINES_PER_REQUEST,
         ge=1,
         le=2000,
-        description="log lines that the app writes for each request; while Kafka is away, they wait in the pods",
+        description="log lines that the app writes for each request; while Kafka is down, they pile up in the pods",
     )
     flood_lines_per_s: Annotated[float, SIMULATED] = Field(
         0,
         ge=0,
         le=50_000,
-        description="log lines per second that the load generator orders in the flood phase, on top of those for requests; 0 for none",
+        description="synthetic log burst: lines per second in the flood phase, on top of those for requests; 0 for none",
     )
     through: Annotated[Literal["pods", "balancer"], SIMULATED] = Field(
         "pods",
-        description="how requests reach the pods: pods (a NodePort, any ready pod), or balancer (the pods that Consul reports as healthy)",
+        description="route of requests: pods (a NodePort, to any ready pod) or balancer (to the pods that are healthy in Consul)",
     )
 
 
 class Shape(Strict):
-    """CPU caps that let a small machine behave like large hosts; see the fidelity statement."""
+    """Configures the CPU caps that let a small machine behave like large hosts."""
 
     cap_multiple: Annotated[float, SIMULATED] = Field(
         2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its measured steady use"
@@ -100,52 +100,59 @@ class Shape(Strict):
         CAP_PERIOD_S,
         ge=CAP_PERIOD_S,
         le=1,
-        description="the cap of an app node holds on average over this time; the longer it is, the closer the kernel keeps to pods_weight, and the longer a full node stands still",
+        description="CFS period of an app node's cap; with a longer one the kernel keeps closer to pods_weight, "
+        "and a throttled node stalls longer",
     )
     pods_weight: Annotated[float, SIMULATED] = Field(
         96,
         ge=1,
         le=100,
-        description="CPU weight of all pods of an app node, as a multiple of that of its system services: 96 as on 96 cores with cgroup v1, 37.5 as on 96 cores with cgroup v2",
+        description="CPU weight of all pods of an app node, as a multiple of that of its system services: "
+        "96 as on 96 cores with cgroup v1, 37.5 as on 96 cores with cgroup v2",
     )
     pinned: Annotated[bool, SIMULATED] = Field(
         default=False,
-        description="run each app node on one core, so that pods_weight counts as on a host whose cores are all busy; otherwise kubelet and runtime also use this machine's idle cores",
+        description="run each app node on one core, so that pods_weight counts as on a host whose cores are all busy; "
+        "otherwise kubelet and runtime also use this machine's idle cores",
     )
     runtime: Annotated[Runtime, Traits(simulated=False, needs_kind="it replaces the nodes")] = Field(
         DEFAULT_RUNTIME,
-        description="container runtime of the app nodes: containerd, or dockerd (one Docker daemon per node, as in the incident; its node image is built on first use, and the cluster is recreated)",
+        description="container runtime of the app nodes: containerd, or dockerd (one Docker daemon per node, as in the incident; "
+        "its node image is built on first use, and the cluster is recreated)",
     )
     core_cap_cores: Annotated[float, SIMULATED] = Field(
         0.4,
         gt=0,
         le=16,
-        description="CPU cap of the core node (Kafka, Consul servers, Vault, balancer) in cores; raised to 2.5 times its idle use if the host has the CPU",
+        description="CPU cap of the core node (Kafka, Consul servers, Vault, balancer) in cores; "
+        "raised to 2.5 times its idle use if the host has the CPU",
     )
 
 
 class Expected(Strict):
-    """The expected result of a run."""
+    """States the expected result of a run."""
 
     verdict: Annotated[Literal["held", "deviated"], SIMULATED]
     links: Annotated[list[Link], SIMULATED] = Field(default_factory=list, description="links that must fire, in this order")
     neighbour: Annotated[Wanted, SIMULATED] = Field(
         "unasked",
-        description="expected state of the neighbour: calm, poisoned (it stays Ready, and links 5 or 6 fire at its agents), or unasked",
+        description="state of the neighbour: calm, poisoned (it stays Ready, but link 5 or 6 fires there), or unasked (any)",
     )
 
 
 @dataclass(frozen=True, slots=True)
 class _Origin:
-    """Where the values of an experiment came from. Experiments with equal values are equal whatever their origin."""
+    """Records where the values of an experiment came from. Experiments with equal values are equal whatever their origin."""
 
     user_set: frozenset[str] = field(default=frozenset(), compare=False)
 
 
 class Experiment(Strict):
-    """One experiment. Phases: steady, outage, flood, recovery."""
+    """An experiment has four phases: steady, outage, flood and recovery."""
 
-    name: Annotated[str, SIMULATED] = Field(pattern=NAME, description="small letters, digits and hyphens, at most 41; begins with a letter")
+    name: Annotated[str, SIMULATED] = Field(
+        pattern=NAME, description="lower-case letters, digits and hyphens, at most 41; begins with a letter"
+    )
     title: Annotated[str, SIMULATED]
     hypothesis: Annotated[str, SIMULATED]
     hypothesis_links: Annotated[list[Link], SIMULATED] = Field(
@@ -156,7 +163,9 @@ class Experiment(Strict):
     steady_s: Annotated[Duration, SIMULATED] = Field(
         45, ge=10, le=3600, description="seconds of steady state measured before the timeline starts"
     )
-    outage_s: Annotated[Seconds, SIMULATED] = Field(0, description="length of the outage phase, in which the faults are active")
+    outage_s: Annotated[Seconds, SIMULATED] = Field(
+        0, description="length of the outage phase; a fault that ends with the phase follows when --set changes this"
+    )
     flood_s: Annotated[Seconds, SIMULATED] = Field(0, description="length of the flood phase, which starts when the outage ends")
     recovery_s: Annotated[Seconds, SIMULATED] = Field(120, description="length of the recovery phase; at least metastable_after_s")
     recovery_ends_early: Annotated[bool, SIMULATED] = Field(
@@ -164,7 +173,7 @@ class Experiment(Strict):
     )
     metastable_after_s: Annotated[Seconds, SIMULATED] = Field(
         60,
-        description="the run counts as metastable if the steady state is not back this long after Kafka is healthy and the flood is over",
+        description="the run is metastable if the steady state is not back this long after Kafka's return and the flood's end",
     )
     workload: Workload = Workload()
     shape: Shape = Shape()
@@ -181,17 +190,17 @@ class Experiment(Strict):
     remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(default_factory=list, description="remedies to apply during the run")
     components: Annotated[list[str], SIMULATED] = Field(
         default_factory=list,
-        description="folders with a kustomization.yaml of kind Component, applied to the lab's manifests in this order from the start of the run: your own remedy",
+        description="your own remedies: folders with a kustomize Component, applied in this order before the run starts",
     )
     limits: Annotated[list[Limit], SIMULATED] = Field(
         default_factory=list,
-        description="limits on what is measured; a broken limit fails the run by its name, whatever the verdict on the chain",
+        description="thresholds on measured series, such as SLOs; a broken limit fails the run, whatever the verdict",
     )
     expected: Expected
     _origin: _Origin = PrivateAttr(_Origin())
 
     @model_validator(mode="after")
-    def _phases_are_long_enough(self) -> "Experiment":
+    def _check_consistency(self) -> "Experiment":
         for number, spec in enumerate(self.faults):
             if spec.heal_at_s > self.outage_s:
                 raise ValueError(f"faults.{number}.heal_at_s ({spec.heal_at_s:g}) must not be after outage_s ({self.outage_s:g})")
@@ -199,7 +208,8 @@ class Experiment(Strict):
                 raise ValueError(f"faults.{number}.pods_high ({spec.pods_high}) must be workload.pods ({self.workload.pods})")
         for number, (earlier, later) in _overlapping(self.faults):
             raise ValueError(
-                f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before the heal of the {later.fault} before it ({earlier.heal_at_s:g})"
+                f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before "
+                f"the heal of the {later.fault} before it ({earlier.heal_at_s:g})"
             )
         for number, remedy in enumerate(self.remedies):
             if remedy.heal_at_s > self.outage_s + self.flood_s + self.recovery_s:
@@ -207,14 +217,14 @@ class Experiment(Strict):
         if self.workload.shipper == "docker-fluentd" and self.shape.runtime != "dockerd":
             raise ValueError(f"workload.shipper (docker-fluentd) needs shape.runtime dockerd: {self.shape.runtime} has no logging drivers")
         if not self.workload.logging:
-            self._needs_no_kafka()
-        self._neighbour_can_be_there()
-        self._limits_fit_the_phases()
+            self._check_without_kafka()
+        self._check_neighbour()
+        self._check_limit_times()
         if self.recovery_s < self.metastable_after_s:
             raise ValueError(f"recovery_s ({self.recovery_s:g}) must be at least metastable_after_s ({self.metastable_after_s:g})")
         return self
 
-    def _needs_no_kafka(self) -> None:
+    def _check_without_kafka(self) -> None:
         if self.workload.flood_lines_per_s:
             raise ValueError(f"workload.flood_lines_per_s ({self.workload.flood_lines_per_s:g}) must be 0 without workload.logging")
         if self.workload.shipper != DEFAULT_SHIPPER:
@@ -223,7 +233,7 @@ class Experiment(Strict):
             if spec.target == "broker":
                 raise ValueError(f"faults.{number}.fault ({spec.fault}) needs workload.logging, because Kafka does not run without it")
 
-    def _neighbour_can_be_there(self) -> None:
+    def _check_neighbour(self) -> None:
         if self.expected.neighbour != "unasked" and not self.neighbour.pods:
             raise ValueError(f"expected.neighbour ({self.expected.neighbour}) needs a neighbour: neighbour.pods is 0")
         if self.neighbour.shares_the_pool and (self.consul.encryption != "off" or self.remedies):
@@ -231,7 +241,7 @@ class Experiment(Strict):
         if self.neighbour.shares_the_pool and self.workload.gossip_slowdown > 1:
             raise ValueError("neighbour.pool (shared) needs workload.gossip_slowdown 1: its agents gossip at normal speed")
 
-    def _limits_fit_the_phases(self) -> None:
+    def _check_limit_times(self) -> None:
         lasts_s = {"outage": self.outage_s, "flood": self.flood_s, "recovery": self.recovery_s}
         for number, limit in enumerate(self.limits):
             if limit.during is not None and lasts_s.get(limit.during, self.steady_s) == 0:
@@ -242,7 +252,7 @@ class Experiment(Strict):
                 raise ValueError(f"limits.{number}.name ({limit.name}) is used twice")
 
     @model_validator(mode="after")
-    def _limits_are_measured(self, info: ValidationInfo) -> "Experiment":
+    def _check_limit_series(self, info: ValidationInfo) -> "Experiment":
         """Refuse a limit that this experiment could not judge. Stored runs are read without a context, and keep theirs."""
         runtime, shipper = self.shape.runtime, self.workload.shipper
         needs = (
@@ -258,7 +268,7 @@ class Experiment(Strict):
 
     @property
     def user_set(self) -> frozenset[str]:
-        """The paths of the values that the user chose, such as `shape.cap_multiple`. The lab may adapt the others to the machine.
+        """Return the paths of the values that the user chose, such as `shape.cap_multiple`. The lab may adapt the others to the machine.
 
         They are the overridden values and, in a user's own file, those that differ from `cascade`. They survive `model_copy`, but are not
         stored with the run.
@@ -273,12 +283,12 @@ class Experiment(Strict):
 
     @property
     def actions(self) -> list[Action]:
-        """The faults, then the remedies. The timeline refers to them by their index here."""
+        """Return the faults, then the remedies. The timeline refers to them by their index here."""
         return [*self.faults, *self.remedies]
 
 
 def _overlapping(faults: Sequence[Fault]) -> Iterator[tuple[int, tuple[Fault, Fault]]]:
-    """Index and pair of faults of the same kind that overlap: healing one would end both."""
+    """Yield the index and pair of faults of the same kind that overlap, because healing one would end both."""
     numbered = sorted(enumerate(faults), key=lambda item: item[1].inject_at_s)
     last: dict[str, Fault] = {}
     for number, spec in numbered:

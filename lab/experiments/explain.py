@@ -13,7 +13,7 @@ from lab.faults.table import FAULTS
 
 
 def explain(error: ValidationError, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> list[str]:
-    """One sentence for each error.
+    """Return one sentence for each error.
 
     Args:
         error: from the validation of the experiment.
@@ -26,7 +26,7 @@ def explain(error: ValidationError, written: Mapping[str, Any], tree: CommentedM
 
 def _sentence(detail: Any, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> str:
     message = str(detail["msg"]).removeprefix("Value error, ")
-    location, kind = _place(detail["loc"], str(detail["type"]))
+    location, kind = _file_location(detail["loc"], str(detail["type"]))
     location = location or tuple(int(key) if key.isdecimal() else key for key in message.split(" ", 1)[0].split("."))
     set_by = [text for keys, text in changed.items() if keys == location[: len(keys)]]
     if detail["type"] == "extra_forbidden":
@@ -35,7 +35,7 @@ def _sentence(detail: Any, written: Mapping[str, Any], tree: CommentedMap, chang
     field = ".".join(str(key) for key in location)
     if detail["type"] == "extra_forbidden":
         names = sorted(schema_at(location[:-1], kind).get("properties", {}))
-        message = f"unknown field{_near(str(location[-1]), names)}; allowed: {', '.join(names)}"
+        message = f"unknown field{_suggestion(str(location[-1]), names)}; allowed: {', '.join(names)}"
     elif detail["type"] in {"missing", "union_tag_not_found"}:
         message = f"the field is missing{_allowed(location, kind)}"
     elif detail["type"] != "value_error":
@@ -44,15 +44,15 @@ def _sentence(detail: Any, written: Mapping[str, Any], tree: CommentedMap, chang
     return f"{where}: {message}" if message.startswith(field) else f"{where}: {field}: {message}"
 
 
-def _near(name: str, names: list[str]) -> str:
-    """A suggestion: the closest field allowed there, otherwise a field of that name elsewhere."""
+def _suggestion(name: str, names: list[str]) -> str:
+    """Suggest the closest field that is allowed there, or else a field of that name elsewhere."""
     near = next(iter(difflib.get_close_matches(name.casefold(), names, 1)), "")
     near = near or next((field.path for field in fields() if field.path.rpartition(".")[2] == name.casefold()), "")
     return f", did you mean {near}?" if near else ""
 
 
 def _given(written: Any, location: Location) -> str:
-    """The value as written in the file."""
+    """Return the value as written in the file."""
     for key in location:
         try:
             written = written[key]
@@ -65,13 +65,13 @@ def _given(written: Any, location: Location) -> str:
 
 
 def _in_seconds(detail: Any, given: str) -> str:
-    """Explains a time with a unit that is out of bounds: `1h30m` does not show that it is more than 3600."""
+    """Explain a time with a unit that is out of bounds, because `1h30m` does not show that it is more than 3600."""
     wrong = {"less_than_equal": "too long", "greater_than_equal": "too short"}.get(detail["type"])
     return f" ({detail['input']:g} seconds, {wrong})" if wrong and given[-1:].isalpha() else ""
 
 
 def _line(tree: Any, location: Location) -> int:
-    """1-based line of the deepest part of `location` that is in the file."""
+    """Return the 1-based line of the deepest part of `location` that is in the file."""
     line = 1
     branch = tree
     for key in location:
@@ -83,8 +83,8 @@ def _line(tree: Any, location: Location) -> int:
     return line
 
 
-def _place(location: Location, wrong: str) -> tuple[Location, str]:
-    """Location in the file, and the type of the fault there; pydantic reports the type as an extra level of the path."""
+def _file_location(location: Location, wrong: str) -> tuple[Location, str]:
+    """Return the location in the file, and the type of the fault there; pydantic reports the type as an extra level of the path."""
     kind = str(location[2]) if len(location) > 2 and location[0] == "faults" else ""
     place = (*location[:2], *location[3:]) if kind else location
     return ((*place, "fault") if wrong.startswith("union_tag") else place), kind

@@ -1,6 +1,6 @@
 """Describes each field of an experiment: allowed values, default, purpose.
 
-Read from the published schema, so that errors, completion, documentation and editors agree.
+The descriptions come from the published schema, so that errors, completion, documentation and editors agree.
 """
 
 import functools
@@ -13,13 +13,13 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.links import FILES
 
 Location = tuple[int | str, ...]
-"""The path of a field: `("faults", 0, "heal_at_s")`."""
+"""A location is the path of a field, such as `("faults", 0, "heal_at_s")`."""
 Schema = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class FieldWords:
-    """One field of an experiment.
+    """Describes one field of an experiment.
 
     Args:
         path: as in `--set`, such as `workload.pods`; without a file, the number of a fault is `N`.
@@ -37,27 +37,27 @@ class FieldWords:
 
 
 def fields(faults: Sequence[str] = ()) -> list[FieldWords]:
-    """Every field in the order of the schema, with those of each fault in `faults` under its number."""
-    return list(_below((), whole_schema(), faults))
+    """Return every field in the order of the schema, with those of each fault in `faults` under its number."""
+    return list(_fields_under((), experiment_schema(), faults))
 
 
 def fault_fields(fault: str) -> list[FieldWords]:
-    """The fields of one kind of fault, under the number `N`."""
-    return list(_below(("faults", "N"), fault_schema(fault), ()))
+    """Return the fields of one kind of fault, under the number `N`."""
+    return list(_fields_under(("faults", "N"), fault_schema(fault), ()))
 
 
 def remedy_fields() -> list[FieldWords]:
-    """The fields of a remedy, under the number `N`; there is only one kind."""
-    return list(_below(("remedies", "N"), schema_at(("remedies", 0)), ()))
+    """Return the fields of a remedy, under the number `N`; there is only one kind."""
+    return list(_fields_under(("remedies", "N"), schema_at(("remedies", 0)), ()))
 
 
 def limit_fields() -> list[FieldWords]:
-    """The fields of a limit, under the number `N`."""
-    return list(_below(("limits", "N"), schema_at(("limits", 0)), ()))
+    """Return the fields of a limit, under the number `N`."""
+    return list(_fields_under(("limits", "N"), schema_at(("limits", 0)), ()))
 
 
 def allowed_at(location: Location, fault: str = "") -> str:
-    """The allowed values in words; "" if there is no such field.
+    """Return the allowed values in words, or "" if there is no such field.
 
     Args:
         location: path of the field.
@@ -67,7 +67,7 @@ def allowed_at(location: Location, fault: str = "") -> str:
 
 
 def is_text(location: Location) -> bool:
-    """Does the field accept any text?"""
+    """Return whether the field accepts any text."""
     return allowed_at(location).startswith("text")
 
 
@@ -87,26 +87,26 @@ def allowed(schema: Schema) -> str:
         "integer": f"a whole number{_bounds(schema)}",
         "number": f"a number{_bounds(schema)}",
         "boolean": "true or false",
-        "['number', 'string']": f"a number of seconds{_bounds(schema)}, or a time such as 90s or 5m",
+        "['number', 'string']": f"a number of seconds{_bounds(schema)}, or a time such as {_example_times(schema)}",
         "null": "null",
         "string": f"text that matches {schema['pattern']}" if "pattern" in schema else "text",
     }
     return plain.get(str(kind)) or f"the fields {', '.join(schema.get('properties', {})) or 'of a fault, such as fault: pause-broker'}"
 
 
-def _below(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldWords]:
+def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldWords]:
     for name, raw in node.get("properties", {}).items():
         part = resolved(raw)
         if "properties" in part:
-            yield from _below((*location, name), part, faults)
+            yield from _fields_under((*location, name), part, faults)
             continue
-        yield _words(".".join(map(str, (*location, name))), name, node)
+        yield _describe(".".join(map(str, (*location, name))), name, node)
         if name == "faults":
             for number, kind in enumerate(faults):
-                yield from _below((*location, name, number), fault_schema(kind), ())
+                yield from _fields_under((*location, name, number), fault_schema(kind), ())
 
 
-def _words(path: str, name: str, owner: Schema) -> FieldWords:
+def _describe(path: str, name: str, owner: Schema) -> FieldWords:
     part = resolved(owner["properties"][name])
     default = "" if name in owner.get("required", ()) else _yaml(part.get("default", []))
     choices = [_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
@@ -114,8 +114,8 @@ def _words(path: str, name: str, owner: Schema) -> FieldWords:
 
 
 def schema_at(location: Location, fault: str = "") -> Schema:
-    """The schema of a field, as for `allowed_at`; empty if there is no such field."""
-    node = whole_schema()
+    """Return the schema of a field, which is empty if there is no such field. The arguments are those of `allowed_at`."""
+    node = experiment_schema()
     for key in location:
         node = resolved(node.get("items", {}) if isinstance(key, int) else node.get("properties", {}).get(key, {}))
         node = fault_schema(fault) if "oneOf" in node else node
@@ -123,8 +123,8 @@ def schema_at(location: Location, fault: str = "") -> Schema:
 
 
 @functools.cache
-def whole_schema() -> Schema:
-    """The schema of an experiment, with the numbers of the links."""
+def experiment_schema() -> Schema:
+    """Return the schema of an experiment, with the numbers of the links."""
     schema = Experiment.model_json_schema()
     for owner, name in ((schema, "hypothesis_links"), (schema["$defs"]["Expected"], "links")):
         owner["properties"][name]["items"] = {"enum": list(FILES), "type": "integer"}
@@ -132,22 +132,29 @@ def whole_schema() -> Schema:
 
 
 def schema_text() -> str:
-    """The published JSON Schema, `lab/experiments/experiment.schema.json`; a test checks that the file is up to date."""
-    return json.dumps({"$schema": "https://json-schema.org/draft/2020-12/schema", **whole_schema()}, indent=2) + "\n"
+    """Return the published JSON Schema, `lab/experiments/experiment.schema.json`; a test checks that the file is up to date."""
+    return json.dumps({"$schema": "https://json-schema.org/draft/2020-12/schema", **experiment_schema()}, indent=2) + "\n"
 
 
 def fault_schema(kind: str) -> Schema:
-    """The schema of this kind of fault; without fields if it is unknown."""
-    reference = whole_schema()["properties"]["faults"]["items"]["discriminator"]["mapping"].get(kind)
+    """Return the schema of this kind of fault; without fields if it is unknown."""
+    reference = experiment_schema()["properties"]["faults"]["items"]["discriminator"]["mapping"].get(kind)
     return {"properties": {}} if reference is None else resolved({"$ref": reference})
 
 
 def resolved(part: Schema) -> Schema:
-    """`part` with its `$ref` resolved; keys next to the reference take precedence."""
+    """Return `part` with its `$ref` resolved; keys next to the reference take precedence."""
     if "$ref" not in part:
         return part
-    named: Schema = whole_schema()["$defs"][part["$ref"].rpartition("/")[2]]
+    named: Schema = experiment_schema()["$defs"][part["$ref"].rpartition("/")[2]]
     return {**named, **{key: value for key, value in part.items() if key != "$ref"}}
+
+
+def _example_times(schema: Schema) -> str:
+    """Return up to two times with units that are within the bounds of the field."""
+    times_s = {"90s": 90, "5m": 300, "30s": 30, "500ms": 0.5}
+    fitting = [text for text, time_s in times_s.items() if schema.get("minimum", 0) <= time_s <= schema.get("maximum", time_s)]
+    return _or(fitting[:2])
 
 
 def _bounds(schema: Schema) -> str:
@@ -163,5 +170,5 @@ def _or(words: Sequence[str]) -> str:
 
 
 def _yaml(value: object) -> str:
-    """The value as written after `--set field=`: JSON, but plain words without quotes."""
+    """Return the value as written after `--set field=`: JSON, but plain words without quotes."""
     return value if isinstance(value, str) else json.dumps(value)

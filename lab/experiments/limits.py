@@ -1,4 +1,4 @@
-"""The limits that an experiment file can set on what is measured."""
+"""Defines the limits that an experiment file can set on measured series."""
 
 import difflib
 import math
@@ -16,10 +16,10 @@ Moment = Annotated[Duration, Field(ge=0, le=14_400)]
 
 
 def _in_unit(value: Any, info: ValidationInfo) -> Any:
-    """The number in the unit of the series: `2 s` is 2000 for `consul_read_ms`."""
+    """Return the number in the unit of the series: `2 s` is 2000 for `consul_read_ms`."""
     if not isinstance(value, str):
         return value
-    if "series" not in info.data:  # wrong itself, and the only error to tell
+    if "series" not in info.data:  # The series is invalid, and that is the only error to report.
         return None
     series, _ = statistic_of(info.data["series"])
     units = unit_of(series)[1]
@@ -37,15 +37,16 @@ Bound = Annotated[
 
 
 class Limit(Strict):
-    """A limit on a series or on the users' requests. A run that breaks it is not as expected."""
+    """Sets a threshold on a series or on the users' requests. A run that breaks it is not as expected."""
 
     name: str = Field(min_length=1, description="name in the verdict, the report and JUnit, such as users' p99")
     series: str = Field(
-        description=f"what is measured, such as consul_read_ms or request_latency_ms; add _{', _'.join(STATISTICS)} to limit that figure; without it every sample must be within the limit"
+        description=f"what is measured, such as consul_read_ms or request_latency_ms; "
+        f"add _{', _'.join(STATISTICS)} to limit that statistic; without it every sample must be within the limit"
     )
     max: Bound = Field(
         None,
-        description="the largest value allowed, in the unit at the end of the series' name, or with a unit, such as 500ms or 5 %; give max, min or both",
+        description="the largest value allowed, in the series' unit or with a unit such as 500ms or 5 %; give max, min or both",
     )
     min: Bound = Field(None, description="the smallest value allowed")
     during: Phase | None = Field(None, description="the phase to check; null: everything after the steady phase")
@@ -54,7 +55,7 @@ class Limit(Strict):
 
     @field_validator("series")
     @classmethod
-    def _is_known(cls, name: str) -> str:
+    def _check_series(cls, name: str) -> str:
         series, _ = statistic_of(name)
         measured = {**REQUESTS, **HELP}
         if series in measured:
@@ -67,7 +68,7 @@ class Limit(Strict):
         raise ValueError(f"there is no series {name}{meant}; known, also with {endings}: {', '.join(measured)}")
 
     @model_validator(mode="after")
-    def _says_what_counts(self, info: ValidationInfo) -> "Limit":
+    def _check_bounds(self, info: ValidationInfo) -> "Limit":
         if self.max is None and self.min is None:
             raise ValueError(f"{self.name} needs max or min")
         if self.max is not None and self.min is not None and self.min > self.max:
@@ -76,16 +77,16 @@ class Limit(Strict):
             raise ValueError(f"{self.name} has both during and from_s or to_s; use one of them")
         if self.from_s is not None and self.to_s is not None and self.to_s <= self.from_s:
             raise ValueError(f"{self.name} has a to_s ({self.to_s:g}) that is not after its from_s ({self.from_s:g})")
-        if info.context:  # stored runs are read without
+        if info.context:  # Stored runs are read without a context.
             for bound in (self.max, self.min):
-                self._can_be_reached(bound)
+                self._check_reachable(bound)
             is_ratio = "%" in unit_of(statistic_of(self.series)[0])[1]
             if not self.min and (self.max is None or (is_ratio and self.max == 1)):
                 possible = "never below 0; did you mean max?" if self.max is None else "from 0 to 1, so 1 % is 0.01"
                 raise ValueError(f"{self.name} can never be broken: {self.series} is {possible}")
         return self
 
-    def _can_be_reached(self, bound: float | None) -> None:
+    def _check_reachable(self, bound: float | None) -> None:
         """Refuse a value that the series cannot have: such a limit never breaks, or always."""
         series, _ = statistic_of(self.series)
         if bound is None:

@@ -1,4 +1,6 @@
-"""The links of the chain that an experiment can name, in order of cause. To add one, add its number and its file in `lab.checkers.links` here."""
+"""Lists the links that an experiment can name, in order of cause. To add one, add its number and its module in `lab.checkers.links`
+here.
+"""
 
 FILES = {
     0: "broker_away",

@@ -15,13 +15,13 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
 from lab.core.errors import Refused
 from lab.core.paths import given
-from lab.experiments.coerce import typed
+from lab.experiments.coerce import coerce
 from lab.experiments.dependents import dependents
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain
 from lab.experiments.fields import Location, allowed_at, is_text
 from lab.experiments.links import FILES
-from lab.experiments.yaml_source import PARSER_ERRORS, as_written, decode, parse, plain
+from lab.experiments.yaml_source import PARSER_ERRORS, decode, parse, plain, text_parser
 
 FOLDER = Path(__file__).resolve().parent
 EXPERIMENTS = {path.stem: path for path in sorted((FOLDER / "builtin").glob("*.yaml"))}
@@ -30,14 +30,14 @@ ALIASES = {"ordered-flood": "log-burst"}
 """These former names still work. An experiment keeps the name by which it was loaded, so its folders and stored sweeps still match."""
 
 SCHEMA = FOLDER / "experiment.schema.json"
-"""The published schema (`lab.experiments.fields.schema_text`)."""
+"""This file is the published schema (`lab.experiments.fields.schema_text`)."""
 
-ENDINGS = (".yaml", ".yml", ".json")
+EXTENSIONS = (".yaml", ".yml", ".json")
 
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """An experiment as it was written, read once: a pipe cannot be read again, and a file may be edited in the meantime.
+    """Holds the text of an experiment. It is read only once, because a pipe cannot be read again and a file may be edited in the meantime.
 
     Args:
         name: shown in messages.
@@ -48,7 +48,7 @@ class Written:
     text: str
 
     def tree(self) -> CommentedMap:
-        """Its fields, with comments and line numbers.
+        """Parse the text, keeping comments and line numbers.
 
         Raises:
             Refused: it is not YAML with fields.
@@ -64,8 +64,8 @@ def load_experiment(source: str | Written, overrides: Sequence[str] = ()) -> Exp
     """
     written = read(source) if isinstance(source, str) else source
     tree = written.tree()
-    changed = put_all(tree, overrides)
-    experiment = check(tree, changed, written.name)
+    changed = apply_overrides(tree, overrides)
+    experiment = validate(tree, changed, written.name)
     values = dict(_leaves(experiment.model_dump()))
     user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
     if not is_builtin(written.name):
@@ -94,12 +94,12 @@ def _leaves(value: object, path: Location = ()) -> Iterator[tuple[Location, obje
         yield path, value
 
 
-def check(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Experiment:
-    """The experiment that `tree` holds.
+def validate(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Experiment:
+    """Validate `tree` and return the experiment.
 
     Args:
         tree: as parsed.
-        changed: what `put_all` changed, for the messages.
+        changed: what `apply_overrides` changed, for the messages.
         name: shown in messages.
 
     Raises:
@@ -107,12 +107,12 @@ def check(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Exp
     """
     written = plain(tree)
     try:
-        return Experiment.model_validate(typed(written), context={"links": FILES})
+        return Experiment.model_validate(coerce(written), context={"links": FILES})
     except ValidationError as error:
         wrong = explain(error, written, tree, changed)
         raise Refused(
             f"use the experiment {name}",
-            "\n         ".join(wrong),  # each mistake below the first, which follows "  cause: "
+            "\n         ".join(wrong),  # This aligns each error with the first, which follows "  cause: ".
             "correct the fields; for an example: lab experiments show cascade",
         ) from error
 
@@ -136,7 +136,7 @@ def read(name_or_path: str) -> Written:
     try:
         if path.is_dir():
             files = [str(path / name) for name in _experiment_files(path)]
-            raise Refused(what, "it is a folder", f"choose a file: {_some(files) or 'lab experiments new mine.yaml writes one'}")
+            raise Refused(what, "it is a folder", f"choose a file: {_first_few(files) or 'lab experiments new mine.yaml writes one'}")
         return Written(name_or_path, decode(path.read_bytes(), what))
     except FileNotFoundError as error:
         raise _unknown(name_or_path, path) from error
@@ -145,31 +145,31 @@ def read(name_or_path: str) -> Written:
 
 
 def _unknown(name: str, path: Path) -> Refused:
-    """With a suggestion from the known names and the files in that folder."""
+    """Return the error for an unknown name, with a suggestion from the built-in names and the files in that folder."""
     choices = f"one of {', '.join(sorted(EXPERIMENTS))}, or the path of a file"
-    near = _near(path.stem, [*EXPERIMENTS, *_experiment_files(path.parent)])
+    near = _most_similar(path.stem, [*EXPERIMENTS, *_experiment_files(path.parent)])
     hint = f"did you mean {near if near in EXPERIMENTS else path.parent / near}? " if near else ""
     return Refused(f"find the experiment {name}", "no experiment and no file has this name", f"{hint}{choices}")
 
 
 def _experiment_files(folder: Path) -> list[str]:
     try:
-        return sorted(path.name for path in folder.iterdir() if path.suffix.casefold() in ENDINGS)
+        return sorted(path.name for path in folder.iterdir() if path.suffix.casefold() in EXTENSIONS)
     except OSError:
         return []
 
 
-def _some(names: Sequence[str]) -> str:
+def _first_few(names: Sequence[str]) -> str:
     return ", ".join([*names[:5], *(["..."] if len(names) > 5 else [])])
 
 
-def _near(stem: str, names: Iterable[str]) -> str:
-    """The nearest name; letter case and ending make no difference."""
+def _most_similar(stem: str, names: Iterable[str]) -> str:
+    """Return the most similar name, ignoring letter case and file extension."""
     stems = {Path(name).stem.casefold(): name for name in names}
     return next((stems[name] for name in difflib.get_close_matches(stem.casefold(), stems, 1)), "")
 
 
-def put_all(tree: CommentedMap, overrides: Sequence[str]) -> dict[Location, str]:
+def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Location, str]:
     """Apply each `a.b=value` to `tree`, and return the changed locations, each with the override that changed it.
 
     Values that depend on a changed one follow it (`lab.experiments.dependents`), unless an override names them too. A value that the
@@ -180,57 +180,57 @@ def put_all(tree: CommentedMap, overrides: Sequence[str]) -> dict[Location, str]
     """
     changed: dict[Location, str] = {}
     named: set[Location] = set()
-    before = typed(plain(tree))
+    before = coerce(plain(tree))
     for override in overrides:
-        keys = _put(tree, override)
-        for (group, index, name), value in dependents(before, typed(plain(tree))).items():
+        keys = _apply_override(tree, override)
+        for (group, index, name), value in dependents(before, coerce(plain(tree))).items():
             if (group, index, name) not in named or keys in named:
                 tree[group][index][name] = f"{value:.12g}"
                 changed[group, index, name] = override
         named.add(keys)
         changed[keys] = override
-        before = typed(plain(tree))
+        before = coerce(plain(tree))
     return changed
 
 
 def location(field: str) -> Location:
-    """The location of a field; `faults[0].heal_at_s` is `faults.0.heal_at_s`."""
+    """Return the location of a field; `faults[0].heal_at_s` is `faults.0.heal_at_s`."""
     keys = re.sub(r"\[(\d+)\]", r".\1", field.strip()).split(".")
     return tuple(int(key) if key.isdecimal() else key for key in keys)
 
 
-def _put(tree: CommentedMap, override: str) -> Location:
+def _apply_override(tree: CommentedMap, override: str) -> Location:
     field, equals, text = override.partition("=")
     keys = location(field)
     if not equals or not field.strip():
         raise Refused(f"use --set {override}", f"it is not FIELD=VALUE{_allowed(keys)}", "write it as --set workload.pods=40")
-    value = _set_value(text, keys, override)
+    value = _parse_value(text, keys, override)
     branch: Any = tree
     for key, below in pairwise(keys):
         if isinstance(branch, CommentedMap) and branch.get(key) is None:
             branch[key] = CommentedSeq() if isinstance(below, int) else CommentedMap()
-        branch = _step(branch, key, override)
+        branch = _child(branch, key, override)
     if not isinstance(branch, CommentedMap):
-        _step(branch, keys[-1], override)
+        _child(branch, keys[-1], override)
     branch[keys[-1]] = value
     return keys
 
 
-def _set_value(text: str, keys: Location, override: str) -> Any:
+def _parse_value(text: str, keys: Location, override: str) -> Any:
     """Parse the value as YAML. For a text field, an unquoted value is taken literally, with its colons and hashes."""
     if is_text(keys) and text.strip()[:1] not in ("'", '"'):
         return text.strip()
     wrong = f"{text:.60} is not YAML" if text.strip() else "the value is missing"
     try:
         if text.strip():
-            return as_written().load(text)
+            return text_parser().load(text)
     except PARSER_ERRORS:
-        if is_text(keys):  # only its first word is in quotes
+        if is_text(keys):  # Only the first word of the text is in quotes.
             return text.strip()
     raise Refused(f"use --set {override}", f"{override.partition('=')[0]}: {wrong}{_allowed(keys)}", "write it as --set workload.pods=40")
 
 
-def _step(branch: Any, key: int | str, override: str) -> Any:
+def _child(branch: Any, key: int | str, override: str) -> Any:
     if isinstance(branch, CommentedMap) and key in branch:
         return branch[key]
     if isinstance(branch, CommentedSeq) and isinstance(key, int) and key < len(branch):

@@ -1,4 +1,4 @@
-"""Settings and names of the neighbour: a second, small cluster that gets no faults.
+"""Defines the settings and names of the neighbour, a second, small cluster that gets no faults.
 
 In the incident the agents of all clusters were in one gossip pool, so the trouble of one cluster reached all others.
 """
@@ -11,25 +11,25 @@ from lab.core.strict import Strict
 from lab.experiments.traits import SIMULATED, Traits
 
 PREFIX = "neighbour"
-"""Prefixes of its pods and gossip members (`neighbour-`), and of its series and events in the history (`neighbour_`)."""
+"""The names of the neighbour's pods and gossip members start with `neighbour-`, those of its series and events with `neighbour_`."""
 Wanted = Literal["calm", "poisoned", "unasked"]
 Found = Literal["calm", "poisoned", "unknown"]
-"""Its expected and observed states."""
+"""`Wanted` is the expected state of the neighbour, and `Found` the observed one."""
 
 
 class Neighbour(Strict):
-    """The neighbour of a run: a kind cluster with one control plane and one app node, which exists during the run."""
+    """Configures the neighbour, a kind cluster with one control plane and one app node that exists during the run."""
 
     pods: Annotated[int, Traits(simulated=False, needs_kind="it creates a second cluster")] = Field(
         0,
         ge=0,
         le=30,
-        description="workload pods of a second, small cluster, each with the app and a Consul agent, without sidecars; 0 for no second cluster",
+        description="pods of a second, small cluster, each with the app and a Consul agent but no logger; 0 for no such cluster",
     )
     # The other fields have no effect while `pods` is 0, so every back end accepts them.
     pool: Annotated[Literal["shared", "own"], SIMULATED] = Field(
         "shared",
-        description="gossip pool of its agents: shared (with the first cluster, as in the incident), or own (with its own Consul server; the control arm)",
+        description="gossip pool of its agents: shared (with the first cluster, as in the incident) or own (the control)",
     )
     clusters: Annotated[int, SIMULATED] = Field(1, ge=1, le=3, description="number of such clusters")
     cap_cores: Annotated[float, SIMULATED] = Field(
@@ -38,15 +38,15 @@ class Neighbour(Strict):
 
     @property
     def shares_the_pool(self) -> bool:
-        """Do its agents join the first cluster's gossip pool?"""
+        """Return whether the neighbour's agents join the first cluster's gossip pool."""
         return self.pods > 0 and self.pool == "shared"
 
 
 def is_neighbour(member: str) -> bool:
-    """Does this member belong to the neighbour?"""
+    """Return whether this gossip member belongs to the neighbour."""
     return member.startswith(f"{PREFIX}-")
 
 
 def mark(number: int) -> str:
-    """What the names of a neighbour's series and events begin with, by its number from 1."""
+    """Return the prefix of the series and events of the neighbour with this number, counted from 1."""
     return f"{PREFIX}{number if number > 1 else ''}_"

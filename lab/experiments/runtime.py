@@ -1,4 +1,4 @@
-"""The container runtimes of app nodes, with everything that differs between them."""
+"""Defines the container runtimes of app nodes, with everything that differs between them."""
 
 from dataclasses import dataclass, replace
 from typing import Final, Literal
@@ -11,7 +11,7 @@ DEFAULT_RUNTIME: Runtime = "containerd"
 
 @dataclass(frozen=True, slots=True)
 class NodeRuntime:
-    """A container runtime on an app node.
+    """Describes a container runtime on an app node.
 
     Args:
         name: name in experiments.
@@ -56,7 +56,8 @@ DOCKERD: Final = NodeRuntime(
     ("docker", "load"),
     ("docker", "image", "list", "--format", "{{.Repository}}:{{.Tag}}"),
 )
-"""Docker's daemon with containerd, as in clusters of 2019. cri-dockerd replaces the Docker client that the kubelet had at that time."""
+"""This is Docker's daemon with containerd, as in clusters of 2019. cri-dockerd replaces the Docker client that the kubelet had at that
+time."""
 
 DOCKERD_FLUENTD: Final = replace(
     DOCKERD,
@@ -71,13 +72,13 @@ RUNTIMES: Final = (CONTAINERD, DOCKERD, DOCKERD_FLUENTD)
 
 
 def runtime_for(name: Runtime, shipper: Shipper) -> NodeRuntime:
-    """The runtime for the settings of an experiment."""
+    """Return the runtime for the settings of an experiment."""
     if name == "containerd":
         return CONTAINERD
     return DOCKERD_FLUENTD if shipper == "docker-fluentd" else DOCKERD
 
 
 def of_image(image: str) -> NodeRuntime:
-    """The runtime of a node with this image (`NAME:TAG`); containerd for unknown images."""
+    """Return the runtime of a node with this image (`NAME:TAG`), or containerd for an unknown image."""
     name = image.rpartition(":")[0]
     return next((runtime for runtime in RUNTIMES if runtime.image == name), CONTAINERD)

@@ -9,7 +9,7 @@ from pydantic import BaseModel
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Traits:
-    """The annotation that every field must have, as in `pods: Annotated[int, Traits(simulated=True, calibration=True)]`.
+    """Every field must have this annotation, as in `pods: Annotated[int, Traits(simulated=True, calibration=True)]`.
 
     Args:
         simulated: the simulator accepts any value. If False, it accepts only the default.
@@ -29,7 +29,7 @@ NOT_SIMULATED = Traits(simulated=False)
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A field of an experiment with its value. `path` is written as for `--set`."""
+    """Holds a field of an experiment with its value. `path` is written as for `--set`."""
 
     path: str
     value: Any

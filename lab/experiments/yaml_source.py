@@ -1,7 +1,7 @@
 """Parses an experiment file into fields with line numbers. Accepts the encodings and line ends that editors on all systems write.
 
-Every scalar stays text until `lab.experiments.coerce` converts it by the type of its field. So a title never becomes a date, nor a version a
-number.
+Every scalar stays text until `lab.experiments.coerce` converts it by the type of its field. So a title never becomes a date, nor a version
+a number.
 """
 
 import json
@@ -19,22 +19,22 @@ from lab.core.errors import Refused
 EXAMPLE = "for an example: lab experiments show cascade"
 _TEMPLATE = re.compile(r"(?m)^ *(?:- +)?(?:[\w.-]+: +)?(?P<template>\{\{.*?\}\}|\{%.*?%\}|<%.*?%>)")
 PARSER_ERRORS = (YAMLError, ValueError, TypeError, LookupError, AttributeError, RuntimeError)
-"""What ruamel.yaml raises for invalid YAML, including errors of its own."""
-_KEPT = ("map", "seq", "null", "merge")
+"""ruamel.yaml raises these for invalid YAML, some of them because of its own bugs."""
+_RESOLVED_TAGS = ("map", "seq", "null", "merge")
 
 
-class _AsWritten(VersionedResolver):
+class _TextResolver(VersionedResolver):
     """Keeps every plain scalar as text."""
 
     def resolve(self, kind: Any, value: Any, implicit: Any) -> Any:
         tag = super().resolve(kind, value, implicit)
-        return tag if str(tag).rpartition(":")[2] in _KEPT else self.DEFAULT_SCALAR_TAG
+        return tag if str(tag).rpartition(":")[2] in _RESOLVED_TAGS else self.DEFAULT_SCALAR_TAG
 
 
-def as_written() -> YAML:
-    """A YAML parser that keeps scalars as text, and comments for writing."""
+def text_parser() -> YAML:
+    """Return a YAML parser that keeps scalars as text, and comments for writing."""
     yaml = YAML()
-    yaml.Resolver = _AsWritten
+    yaml.Resolver = _TextResolver
     yaml.preserve_quotes = True
     return yaml
 
@@ -57,7 +57,7 @@ def decode(raw: bytes, what: str) -> str:
             what, f"line {line} is not UTF-8 text", "save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml"
         ) from error
     text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").replace("\u00a0", " ")
-    if text.lstrip().startswith("```"):  # copied from Markdown with its code fence
+    if text.lstrip().startswith("```"):  # The text was copied from Markdown with its code fence.
         text = re.sub(r"(?m)^```.*$", "#", text)
     # YAML allows tabs outside of the indentation, but the parser does not.
     return re.sub(r"(?m)(?<=\S)[ \t]+|^[ \t]+$", lambda blanks: " " * len(blanks[0]), text)
@@ -78,7 +78,7 @@ def parse(text: str, what: str) -> CommentedMap:
         cause = f"line {line}: {match['template']} is a template that was not filled in"
         raise Refused(what, cause, "replace it by a value, or pass one: --set workload.pods=40")
     try:
-        trees = [tree for tree in as_written().load_all(text) if tree is not None]
+        trees = [tree for tree in text_parser().load_all(text) if tree is not None]
     except MarkedYAMLError as error:
         raise _refusal(error, text, what) from error
     except PARSER_ERRORS as error:
@@ -93,7 +93,7 @@ def parse(text: str, what: str) -> CommentedMap:
 
 
 def plain(node: Any) -> Any:
-    """A parsed file without its comments: dicts, lists, text and None. Surrogate pairs, as JSON writes them, are decoded."""
+    """Return a parsed file without its comments: dicts, lists, text and None. Surrogate pairs, as JSON writes them, are decoded."""
     if isinstance(node, Mapping):
         return {str(plain(key)): plain(value) for key, value in node.items()}
     if isinstance(node, list | set | tuple):
@@ -116,7 +116,7 @@ def _refusal(error: MarkedYAMLError, text: str, what: str) -> Refused:
 
 
 def _cause(line: str, problem: str, *, begins: bool) -> tuple[str, str]:
-    """Why the parser stopped at this line, and what to do: the parser's own words describe its state, not the mistake."""
+    """Return why the parser stopped at this line, and what to do. The parser's own message describes its state, not the mistake."""
     if "\t" in line[: len(line) - len(line.lstrip())]:
         return (
             "the line is indented with a tab, and YAML allows only spaces",

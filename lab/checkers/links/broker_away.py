@@ -8,24 +8,24 @@ from lab.checkers.series import Series, after, back_for_good, peak, read, second
 from lab.history.history import History
 
 CONSECUTIVE = 2
-"""Consecutive unanswered requests that fire the link. Chosen: a busy host can lose a single answer."""
+"""This many consecutive unanswered requests fire the link, because a busy host can lose a single answer."""
 SILENCE_S = 5
-"""Minimum duration in seconds. Chosen: a broker on a starved node can be silent for 2 s; a relevant outage takes much longer."""
+"""The broker must be silent for this many seconds. On a starved node it can be silent for 2 s; a real outage takes much longer."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires at the first of `CONSECUTIVE` unanswered metadata requests over `SILENCE_S`; a missing sample counts as unanswered."""
+    """The link fires at the first of `CONSECUTIVE` unanswered metadata requests over `SILENCE_S`; a missing sample counts as unanswered."""
     if not has_kafka(history):
         return LINK.result("quiet", "this experiment runs without Kafka")
-    asked = read(history, "kafka_answer_ms")
-    silence = seconds_since(asked, lambda answer_ms: answer_ms is not None)
+    probes = read(history, "kafka_answer_ms")
+    silence = seconds_since(probes, lambda answer_ms: answer_ms is not None)
     usual = steady_range(silence, times)
     later = after(silence, times)
     if usual is None or not values(later):
         return LINK.result("unknown", "too few kafka_answer_ms samples")
-    answers_ms = steady_range(asked, times)
+    answers_ms = steady_range(probes, times)
     evidence = {"answer_ms_steady": answers_ms.model_dump() if answers_ms else None}
-    fired_at_s = _fired_at_s(after(asked, times))
+    fired_at_s = _fired_at_s(after(probes, times))
     common = {"steady": usual, "peak": peak(later), "evidence": evidence}
     if fired_at_s is None:
         return LINK.result("quiet", "the broker answered the whole time", **common)
@@ -35,12 +35,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def answered_at_s(history: History, since_s: float) -> float | None:
-    """Time of the broker's first answer from `since_s` on; None if there was none."""
+    """Return the time of the broker's first answer from `since_s` on, or None if there was none."""
     return next((point.at_s for point in read(history, "kafka_answer_ms") if point.value is not None and point.at_s >= since_s), None)
 
 
-def _fired_at_s(asked: Series) -> float | None:
-    rows = (list(row) for silent, row in groupby(asked, key=lambda point: point.value is None) if silent)
+def _fired_at_s(probes: Series) -> float | None:
+    rows = (list(row) for silent, row in groupby(probes, key=lambda point: point.value is None) if silent)
     return next((row[0].at_s for row in rows if len(row) >= CONSECUTIVE and row[-1].at_s - row[0].at_s >= SILENCE_S), None)
 
 

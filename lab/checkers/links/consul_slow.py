@@ -27,33 +27,34 @@ from lab.core.words import number
 from lab.history.history import History, Sample
 
 WINDOW_S = 20
-"""Length of the window in seconds. Chosen: has about 30 reads, and is much shorter than the flood."""
+"""The sliding window is this many seconds long, so it has about 30 reads and is much shorter than the flood."""
 WINDOW_N = 10
-"""Minimum number of reads in a window for a p99."""
-AT_LEAST = 3
-"""Minimum number of slow reads that count. Chosen: on a busy host, single reads are ten times slower without a cascade."""
-TIMES = 10
-"""Chosen: ten times the steady p99 is clearly slow."""
+"""A window needs this many reads for a p99."""
+SLOW_READS_MIN = 3
+"""At least this many reads must be slow, because on a busy host single reads are ten times slower without a cascade."""
+SLOW_FACTOR = 10
+"""The link fires at this multiple of the steady p99, which is clearly slow."""
 MS_MIN = 250
-"""Chosen: users do not notice less, and a node that has used up its CPU cap stands still for up to 100 ms. Grows with `shape.cap_period_s`."""
-BACK_TIMES = 3
-"""The link has recovered below this multiple of the steady p99. Chosen: the p99 of 30 reads varies by a factor of two."""
+"""The threshold is at least this many ms, because users do not notice less and a throttled node stalls for up to 100 ms. It grows with
+`shape.cap_period_s`."""
+RECOVERED_FACTOR = 3
+"""The link has recovered below this multiple of the steady p99, because the p99 of 30 reads varies by a factor of two."""
 FAILED_SHARE = 0.2
-"""Share of failed reads (refused, no leader) in a window that fires the link. Chosen: a fifth of the users get errors."""
+"""The link fires if this share of the reads in a window fails (refused, or no leader), so that a fifth of the users get errors."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when the window's p99 reaches `TIMES` the steady one and `MS_MIN`, or when `FAILED_SHARE` of its reads fail."""
+    """The link fires when the window's p99 reaches `SLOW_FACTOR` the steady one and `MS_MIN`, or when `FAILED_SHARE` of its reads fail."""
     reads = censored(asked(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
-    calm = values(steady(reads, times))
-    if len(calm) < WINDOW_N:
-        return LINK.result("unknown", f"only {len(calm)} answered reads in the steady phase, {WINDOW_N} are needed")
-    usual = SteadyRange(low=percentile(calm, 0.01), high=high(calm), n=len(calm))
+    steady_ms = values(steady(reads, times))
+    if len(steady_ms) < WINDOW_N:
+        return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_N} are needed")
+    usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
     p99 = after(sliding(reads), times)
-    failing = after(failing_share(reads, WINDOW_S, WINDOW_N, AT_LEAST), times)
-    common = {"steady": usual, "peak": peak(p99), "evidence": _evidence(history, times, calm)}
-    least_ms, longer_ms = _standstill(history)
-    bound = max(TIMES * (usual.high - longer_ms), least_ms)
+    failing = after(failing_share(reads, WINDOW_S, WINDOW_N, SLOW_READS_MIN), times)
+    common = {"steady": usual, "peak": peak(p99), "evidence": _evidence(history, times, steady_ms)}
+    least_ms, longer_ms = _throttling_allowance_ms(history)
+    bound = max(SLOW_FACTOR * (usual.high - longer_ms), least_ms)
     slow_s = [point.at_s for point in p99 if point.value is not None and point.value >= bound]
     failed_s = [point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE]
     onsets = [*slow_s[:1], *failed_s[:1]]
@@ -61,45 +62,46 @@ def check(history: History, times: RunTimes) -> LinkResult:
         if len(failing) < WINDOW_N:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
         return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms", **common)
-    back_s = back_for_good(p99, max(BACK_TIMES * usual.high, least_ms / 2), min(onsets))
+    back_s = back_for_good(p99, max(RECOVERED_FACTOR * usual.high, least_ms / 2), min(onsets))
     served_s = back_for_good(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
     reason = (
-        f"the p99 over {WINDOW_S} s, reached by at least {AT_LEAST} reads, rose to {peak(p99) or 0:,.0f} ms; "
+        f"the p99 over {WINDOW_S} s, reached by at least {SLOW_READS_MIN} reads, rose to {peak(p99) or 0:,.0f} ms; "
         f"in the steady state it was {usual.high:,.0f} ms"
     )
-    if not slow_s:  # the p99 of the others would look fine
+    if not slow_s:  # The p99 of the answered reads would look fine.
         reason = f"up to {100 * (peak(failing) or 0):.0f} % of the reads within {WINDOW_S} s got no answer"
         common["peak"] = TIMED_OUT_MS["agent_read_ms"]
     return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=latest([back_s, served_s]), **common)
 
 
-def _standstill(history: History) -> tuple[float, float]:
-    """The least that counts as slow, and how much longer than usual a healthy node can stand still, in ms: that is the lab's cap, not Consul."""
+def _throttling_allowance_ms(history: History) -> tuple[float, float]:
+    """Return the lowest threshold, and the extra time for which the CPU cap can stall a healthy node, both in ms. Such a stall is not
+    Consul's fault."""
     period_s = history.header["experiment"].get("shape", {}).get("cap_period_s", CAP_PERIOD_S)
     return MS_MIN * period_s / CAP_PERIOD_S, 1000 * (period_s - CAP_PERIOD_S)
 
 
-def high(numbers: Sequence[float]) -> float:
-    """The p99, but at most a value that `AT_LEAST` of the numbers reach."""
-    rank = min(math.ceil(0.99 * len(numbers)), len(numbers) - AT_LEAST + 1)
+def capped_p99(numbers: Sequence[float]) -> float:
+    """Return the p99, capped at the `SLOW_READS_MIN`-th largest number."""
+    rank = min(math.ceil(0.99 * len(numbers)), len(numbers) - SLOW_READS_MIN + 1)
     return sorted(numbers)[max(rank, 1) - 1]
 
 
 def sliding(reads: Series) -> list[Sample]:
-    """`high` over the last `WINDOW_S` seconds at each read; missing with fewer than `WINDOW_N` values."""
+    """Return `capped_p99` over the last `WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_N` values."""
     latencies = ((window[-1].at_s, values(window)) for window in windows(reads, WINDOW_S))
-    return [Sample(at_s, high(numbers) if len(numbers) >= WINDOW_N else None, "too few reads") for at_s, numbers in latencies]
+    return [Sample(at_s, capped_p99(numbers) if len(numbers) >= WINDOW_N else None, "too few reads") for at_s, numbers in latencies]
 
 
 def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
-    """The p99 of reads through pods' own agents in this period. Those without an answer count with their time-out."""
+    """Return the p99 of reads through the pods' own agents in this period. A read without an answer counts with its time-out."""
     return quantile([point for point in waits(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
 
 
-def _evidence(history: History, times: RunTimes, calm: Sequence[float]) -> dict[str, object]:
+def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
     reads = after(asked(history, "agent_read_ms"), times)
     return {
-        "p99_ms_steady": percentile(calm, 0.99),
+        "p99_ms_steady": percentile(steady_ms, 0.99),
         "p99_ms_after": read_ms_p99(history, times.steady_end_s, times.end_s),
         "p99_ms_after_release": read_ms_p99(history, times.from_release_s, times.end_s),
         "reads_after": len(reads),

@@ -10,16 +10,16 @@ from lab.checkers.series import Series, after, back_for_good, peak, quantile, re
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History
 
-ROW = 2
-"""Consecutive failures that fire the link. Chosen: users retry once, and two failures in a row are not chance."""
+CONSECUTIVE = 2
+"""This many consecutive failures fire the link, because users retry once and two failures in a row are not chance."""
 DEPLOYS_MIN = 3
-"""Minimum number of deploys in the steady phase. Chosen: the shortest one has six."""
+"""The steady phase must have this many deploys; the shortest one has six."""
 FAILED = "failed at "
-"""Prefix of a failed deploy's reason (lab/probes/deploys.py), followed by the step and a colon."""
+"""The reason of a failed deploy starts with this text, followed by the step and a colon (lab/probes/deploys.py)."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when `ROW` deploys in a row fail at any step."""
+    """The link fires when `CONSECUTIVE` deploys in a row fail at any step."""
     started = [point for point in read(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILED)]
     before, later = steady(started, times), after(started, times)
     if len(before) < DEPLOYS_MIN or not later or not values(before):
@@ -27,13 +27,13 @@ def check(history: History, times: RunTimes) -> LinkResult:
     usual = SteadyRange(low=0, high=max(values(consecutive_failures(before))), n=len(before))
     failed, steps = consecutive_failures(later), _steps(later)
     common = {"steady": usual, "peak": peak(failed), "evidence": _evidence(before, later)}
-    reached = next((place for place, point in enumerate(failed) if point.value == ROW), None)
+    reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE), None)
     if reached is None:
-        some = f"{steps.total()} of {len(later)} deploys failed, but never {ROW} in a row"
+        some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE} in a row"
         return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
     reason = f"up to {peak(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
-    first_s = failed[reached - ROW + 1].at_s
+    first_s = failed[reached - CONSECUTIVE + 1].at_s
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=back_for_good(failed, 0, first_s), **common)
 
 

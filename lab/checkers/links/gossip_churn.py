@@ -13,21 +13,21 @@ from lab.faults.table import ACTS
 from lab.history.history import History, Sample
 
 KILLERS = {name for name, act in ACTS.items() if act.agents_lost}
-"""Faults that take agents from the pool; their heal ends that."""
+"""These faults remove agents from the pool until they are healed."""
 
 WINDOW_S = 20
-"""Length of the window in seconds. Chosen: about as long as a false suspicion lasts, and much shorter than the flood."""
+"""The sliding window is this many seconds long, about as long as a false suspicion lasts and much shorter than the flood."""
 SHARE = 0.10
-"""Share of the pool that must change within the window, or be gone at the same time. Chosen: above normal flapping, below the loss of one
-node in five."""
+"""This share of the pool must change within the window, or be gone at the same time. It is above normal flapping and below the loss of
+one node in five."""
 MEMBERS_MIN = 4
-"""Minimum number of members. Chosen: two flapping members are a tenth of a small pool."""
+"""At least this many members must change, because two flapping members are already a tenth of a small pool."""
 SUSTAINED_S = 2
-"""Minimum duration in seconds. Chosen: more than one sample."""
+"""The churn must last this many seconds, which is more than one sample."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when `SHARE` of the steady pool changes within `WINDOW_S`, or is gone at the same time, beyond the steady state."""
+    """The link fires when `SHARE` of the steady pool changes within `WINDOW_S`, or is gone at the same time, beyond the steady state."""
     churn, gone = churn_share(history, times), gone_share(history, times)
     usual = steady_range(churn, times)
     later = after(churn, times)
@@ -46,7 +46,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
         distinct = len(gone_members(history, times))
         if faults := _killers_before(history, min(onsets)):
             evidence["faults"] = faults
-        reason = f"{distinct} members failed or left, in a pool of {pool}; up to {100 * (peak(later) or 0):.0f} % of it changed within {WINDOW_S} s"
+        reason = f"{distinct:,} members failed or left, in a pool of {pool:,}; "
+        reason += f"up to {100 * (peak(later) or 0):.0f} % of it changed within {WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not seen_enough(later):
         return LINK.result("unknown", "more than half of the member samples are missing", **common)
@@ -55,7 +56,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
-    """Share of the steady pool that changed state in the last `WINDOW_S`, at each sample."""
+    """Return the share of the steady pool that changed state in the last `WINDOW_S`, at each sample."""
     pool = max(1, steady_pool(history, times))
     changes = sorted((event.at_s, str(event["member"])) for event in history.of("member_change"))
     alive = read(history, "members_alive")
@@ -63,24 +64,24 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
 
 
 def members_changed(changes: Sequence[tuple[float, str]], at_s: float) -> int:
-    """Distinct members that changed in the window before `at_s`; `changes` are in order of time."""
+    """Count the distinct members that changed in the window before `at_s`. `changes` must be in order of time."""
     first, last = (bisect.bisect_right(changes, moment_s, key=itemgetter(0)) for moment_s in (at_s - WINDOW_S, at_s))
     return len({name for _, name in changes[first:last]})
 
 
 def gone_members(history: History, times: RunTimes) -> set[str]:
-    """Distinct members that failed or left after the steady phase."""
+    """Return the distinct members that failed or left after the steady phase."""
     return {str(event["member"]) for event in history.of("member_change") if times.covers(event.at_s) and event["state"] in GONE}
 
 
 def steady_pool(history: History, times: RunTimes) -> int:
-    """Median number of members alive in the steady phase; 0 without samples."""
+    """Return the median number of members alive in the steady phase, or 0 without samples."""
     alive = values(steady(read(history, "members_alive"), times))
     return int(median_low(alive)) if alive else 0
 
 
 def gone_share(history: History, times: RunTimes) -> list[Sample]:
-    """Failed and left members as a share of the steady pool, at each sample. Above 1 if replacements were lost too."""
+    """Return the failed and left members as a share of the steady pool, at each sample. It exceeds 1 if replacements were lost too."""
     pool = max(1, steady_pool(history, times))
     leavers = read(history, "members_left") or [Sample(0.0, 0.0)]
     shares = []
@@ -92,7 +93,7 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
 
 
 SAME_SAMPLE_S = 0.5
-"""Readings within this time belong to one sample. Chosen: half of the shortest interval."""
+"""Readings within this time belong to one sample; it is half of the shortest interval."""
 
 
 def _killers_before(history: History, at_s: float) -> list[str]:
@@ -101,20 +102,20 @@ def _killers_before(history: History, at_s: float) -> list[str]:
 
 
 def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: float, fired_at_s: float) -> float | None:
-    """When few members change, and no more are wrongly marked as failed than in the steady state.
+    """Return the time from which few members change and no more are false_positives marked as failed than in the steady state.
 
     The number of failed members does not matter: Consul lists them for 72 h (reconnect_timeout).
     """
-    wrongly = read(history, "gossip_false_positives")
+    false_positives = read(history, "gossip_false_positives")
     moments = [back_for_good(churn, bound, fired_at_s)]
-    if values(after(wrongly, times)):
-        slack = max(values(steady(wrongly, times)), default=0.0) + WRONGLY_FAILED
-        moments.append(back_for_good(after(wrongly, times), slack, fired_at_s))
+    if values(after(false_positives, times)):
+        slack = max(values(steady(false_positives, times)), default=0.0) + WRONGLY_FAILED
+        moments.append(back_for_good(after(false_positives, times), slack, fired_at_s))
     return latest(moments)
 
 
 WRONGLY_FAILED = 2.0
-"""Members wrongly marked as failed that still count as calm. Chosen: one or two flap in a steady run, too."""
+"""The pool still counts as calm with this many false positives, because one or two members also flap in a steady run."""
 
 
 def _evidence(history: History, times: RunTimes, pool: int) -> dict[str, object]:
@@ -131,7 +132,7 @@ def _evidence(history: History, times: RunTimes, pool: int) -> dict[str, object]
 
 
 def _describe(result: LinkResult, _: RunTimes) -> str:
-    """With their replacements, more members can be gone than the pool had."""
+    """Describe the churn. With their replacements, more members can be gone than the pool had."""
     gone, pool = result.evidence["members_gone"], result.evidence["pool"]
     return f"{gone} of {pool} gossip members failed or left" if gone <= pool else f"{gone} gossip members and replacements failed or left"
 

@@ -9,18 +9,18 @@ from lab.checkers.series import Series, after, failing_share, peak, quantile, re
 from lab.history.history import History, Sample
 
 AGE_S = 15
-"""Chosen: five times the normal delay of a change."""
+"""A configuration is stale after this many seconds, which is five times the normal delay of a change."""
 LOST_SHARE = 0.5
-"""Share of lost backends that fires the link. Chosen: one lost node in five is 0.2; half is an outage for the users."""
+"""The link fires if this share of the backends is lost. One lost node in five is 0.2; half is an outage for the users."""
 LOST_S = 4
-"""Chosen: three samples; a reload alone loses no backends."""
+"""The loss must last this many seconds (three samples). A reload alone loses no backends."""
 WINDOW_S, WINDOW_N, FAILED_N, FAILED_SHARE = 20, 10, 3, 0.2
-"""Share of failed requests through the balancer that fires the link. Chosen: a fifth, at least three requests, as for Consul's reads (link
-6)."""
+"""The link fires if a fifth of the requests in a window fail, and at least three, as for Consul's reads (link 6)."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when the configuration is `AGE_S` old, when `LOST_SHARE` of the backends do not answer, or when requests through it fail."""
+    """The link fires when the configuration is `AGE_S` old, when `LOST_SHARE` of the backends do not answer, or when requests through it
+    fail."""
     age = read(history, "lb_config_age_s")
     later = after(age, times)
     usual = steady_range(age, times)
@@ -38,7 +38,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def _lost(history: History, times: RunTimes) -> list[Sample]:
-    """Missing share of the steady backends at each sample; at least 0."""
+    """Return the share of the steady backends that is missing at each sample, never below 0."""
     live = read(history, "lb_backends_live")
     backends = quantile(steady(live, times), 0.5)
     if not backends:
@@ -63,7 +63,8 @@ def _evidence(history: History, times: RunTimes) -> dict[str, object]:
 
 
 def _per_min(counted: Series) -> float | None:
-    """Renderings per minute between the first and last sample; ignores those before a restart of the balancer."""
+    """Return the renderings per minute between the first and last sample. A restart of the balancer, which resets the counter, counts as
+    0."""
     counts = [(point.at_s, point.value) for point in counted if point.value is not None]
     if len(counts) < 2 or counts[-1][0] <= counts[0][0]:
         return None
@@ -72,7 +73,7 @@ def _per_min(counted: Series) -> float | None:
 
 
 def _describe(result: LinkResult, _: RunTimes) -> str:
-    """The first thing that went wrong, which users may not have noticed."""
+    """Describe the first condition that was met, which users may not have noticed."""
     first = result.reason.partition(";")[0]
     return first.replace("its ", "the load balancer's ").replace("through it", "through the load balancer")
 

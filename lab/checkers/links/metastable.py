@@ -11,12 +11,12 @@ from lab.history.history import History
 
 NUMBER = 10
 EFFECTS = tuple(link for link in range(3, 100) if link != NUMBER)
-"""Numbers of the links that must recover, also of those that may be added. Links 0 to 2 show the outage, the flood and its load."""
+"""These links must recover, including any that are added later. Links 0 to 2 only show the outage, the flood and its load."""
 
 
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
-    """Fires when a link from 3 on has not recovered `metastable_after_s` after Kafka answers and the flood is over."""
-    if times.release_s is None and _was_injured(history):
+    """The link fires when a link from 3 on has not recovered `metastable_after_s` after Kafka answers and the flood is over."""
+    if times.release_s is None and _had_fault(history):
         return LINK.result("unknown", "no fault was healed before the run ended")
     if times.release_s is None and history.first("locust", profile="flood") is None:
         return LINK.result("quiet", "there was no fault and no flood to recover from")
@@ -41,9 +41,8 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
 
 
 def cause_gone_s(history: History, times: RunTimes) -> float | None:
-    """Time when Kafka answered again and the flood was over; None if the broker never answered. Without Kafka, the time of the last
-    heal.
-    """
+    """Return the time at which Kafka answered again and the flood was over, or None if the broker never answered. Without Kafka, return
+    the time of the last heal."""
     released_s = times.from_release_s
     if not has_kafka(history):
         return released_s
@@ -51,8 +50,8 @@ def cause_gone_s(history: History, times: RunTimes) -> float | None:
     return None if answered_s is None else max(answered_s, times.flood_end_s or 0.0)
 
 
-def _was_injured(history: History) -> bool:
-    """Was any fault injected? Ignores remedies, which have the same kind of events."""
+def _had_fault(history: History) -> bool:
+    """Return whether any fault was injected. Remedies have the same kind of events, but do not count."""
     faults = {fault["fault"] for fault in history.header["experiment"].get("faults", [])}
     return any(event["fault"] in faults for event in history.of("fault"))
 

@@ -10,11 +10,11 @@ from lab.core.words import counted
 from lab.history.history import History
 
 NAMED_MAX = 10
-"""Maximum number of nodes named in a sentence. Chosen: enough for all nodes of the lab; a simulated cluster has thousands."""
+"""A sentence names at most this many nodes. That covers all nodes of the lab; a simulated cluster has thousands."""
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
+class ReadyInterval:
     """A node was in one state (True, False, Unknown) from `begin_s` to `end_s`."""
 
     begin_s: float
@@ -23,7 +23,7 @@ class Stretch:
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when a node that was Ready stops being so.
+    """The link fires when a node that was Ready stops being so.
 
     A single node fires the link at once, because Kubernetes already waits for a grace period (12 s here).
     """
@@ -38,44 +38,44 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if not lost:
         return LINK.result("quiet", f"all {len(by_node)} nodes stayed Ready", **common)
     fired_at_s = min(bad[0].begin_s for bad in lost.values())
-    reason = f"{len(lost)} of {len(by_node)} nodes became not Ready: {named(list(lost))}"
+    reason = f"{len(lost):,} of {len(by_node):,} nodes became not Ready: {named(list(lost))}"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(lost, times), **common)
 
 
 def lost_since(history: History, times: RunTimes, since_s: float) -> list[str]:
-    """Nodes that were not Ready at any time since `since_s`."""
+    """Return the nodes that were not Ready at any time since `since_s`."""
     return [
         node for node, states in stretches(history, times.end_s).items() if any(s.ready != "True" and s.end_s > since_s for s in states)
     ]
 
 
-def _ready_in_steady(states: list[Stretch], times: RunTimes) -> bool:
-    return any(stretch.ready == "True" and stretch.begin_s < times.steady_end_s for stretch in states)
+def _ready_in_steady(states: list[ReadyInterval], times: RunTimes) -> bool:
+    return any(interval.ready == "True" and interval.begin_s < times.steady_end_s for interval in states)
 
 
-def _lost(states: list[Stretch], since_s: float) -> list[Stretch]:
-    return [stretch for stretch in states if stretch.ready != "True" and stretch.begin_s >= since_s]
+def _lost(states: list[ReadyInterval], since_s: float) -> list[ReadyInterval]:
+    return [interval for interval in states if interval.ready != "True" and interval.begin_s >= since_s]
 
 
-def _most_at_once(lost: dict[str, list[Stretch]]) -> float:
-    bad = [stretch for stretches_of in lost.values() for stretch in stretches_of if stretch.begin_s < stretch.end_s]
-    begins, ends = sorted(stretch.begin_s for stretch in bad), sorted(stretch.end_s for stretch in bad)
+def _most_at_once(lost: dict[str, list[ReadyInterval]]) -> float:
+    bad = [interval for intervals in lost.values() for interval in intervals if interval.begin_s < interval.end_s]
+    begins, ends = sorted(interval.begin_s for interval in bad), sorted(interval.end_s for interval in bad)
     return float(max((bisect.bisect_right(begins, at_s) - bisect.bisect_right(ends, at_s) for at_s in begins), default=0))
 
 
-def _evidence(lost: dict[str, list[Stretch]], times: RunTimes) -> dict[str, object]:
+def _evidence(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> dict[str, object]:
     since_s = times.from_release_s
-    after_release = [node for node, bad in lost.items() if any(stretch.end_s > since_s for stretch in bad)]
+    after_release = [node for node, bad in lost.items() if any(interval.end_s > since_s for interval in bad)]
     return {"nodes": sorted(lost), "nodes_after_release": after_release}
 
 
-def _recovered_at_s(lost: dict[str, list[Stretch]], times: RunTimes) -> float | None:
-    last_s = max(stretch.end_s for bad in lost.values() for stretch in bad)
+def _recovered_at_s(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> float | None:
+    last_s = max(interval.end_s for bad in lost.values() for interval in bad)
     return None if last_s >= times.end_s else last_s
 
 
-def stretches(history: History, end_s: float) -> dict[str, list[Stretch]]:
-    """The states of each node up to `end_s`, sorted by name; equal consecutive states are merged."""
+def stretches(history: History, end_s: float) -> dict[str, list[ReadyInterval]]:
+    """Return the states of each node up to `end_s`, sorted by name; equal consecutive states are merged."""
     changes: dict[str, list[tuple[float, str]]] = {}
     for event in history.of("node"):
         states = changes.setdefault(event["node"], [])
@@ -85,14 +85,14 @@ def stretches(history: History, end_s: float) -> dict[str, list[Stretch]]:
 
 
 def named(nodes: Sequence[str]) -> str:
-    """List the names; of very many only the first, and the number of others."""
+    """Join the names. A long list is cut after `NAMED_MAX` names, followed by the number of the others."""
     more = len(nodes) - NAMED_MAX
     return ", ".join([*nodes[:NAMED_MAX], *([f"and {more:,} more"] if more > 0 else [])])
 
 
-def _join(changes: list[tuple[float, str]], end_s: float) -> list[Stretch]:
+def _join(changes: list[tuple[float, str]], end_s: float) -> list[ReadyInterval]:
     ends = [at_s for at_s, _ in changes[1:]] + [end_s]
-    return [Stretch(begin_s, until_s, ready) for (begin_s, ready), until_s in zip(changes, ends, strict=True)]
+    return [ReadyInterval(begin_s, until_s, ready) for (begin_s, ready), until_s in zip(changes, ends, strict=True)]
 
 
 LINK = Link(

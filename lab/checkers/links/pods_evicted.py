@@ -6,12 +6,12 @@ from lab.checkers.series import after, peak, quantile, read, steady, steady_rang
 from lab.history.history import History
 
 EVICTION_REASONS = ("DeletionByTaintManager", "TaintManagerEviction", "Evicted", "NodeLost", "NodeControllerEviction")
-RUNNING_BACK = 0.95
-"""Share of the steady number of pods that counts as recovered. Chosen: two of 50 pods may just be restarting."""
+RECOVERED_SHARE = 0.95
+"""The link has recovered when this share of the steady pods runs, because two of 50 pods may just be restarting."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires at the first evicted pod: in the lab only a lost node causes evictions."""
+    """The link fires at the first evicted pod, because in the lab only a lost node causes evictions."""
     counted = read(history, "evictions_total")
     if not values(after(counted, times)) and history.first("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
@@ -27,12 +27,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("quiet", "no pod was evicted", **common)
     before = peak(steady(counted, times)) or 0
     fired_at_s = min([*names.values(), *(point.at_s for point in after(counted, times) if (point.value or 0) > before)])
-    reason = f"{total} pods were evicted, replacements included; {pods} ran in the steady state"
+    reason = f"{total:,} pods were evicted, replacements included; {pods:,} ran in the steady state"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(history, times, fired_at_s), **common)
 
 
 def evicted(history: History, times: RunTimes) -> dict[str, float]:
-    """Time of eviction of each pod evicted after the steady phase."""
+    """Return the time of eviction of each pod evicted after the steady phase."""
     first: dict[str, float] = {}
     for event in history.of("pod"):
         if times.covers(event.at_s) and (event["change"] == "evicting" or event.get("reason") in EVICTION_REASONS):
@@ -41,7 +41,7 @@ def evicted(history: History, times: RunTimes) -> dict[str, float]:
 
 
 def evicted_share(history: History, times: RunTimes) -> float:
-    """Share of the pods of the steady phase that were evicted, without evicted replacements."""
+    """Return the share of the pods of the steady phase that were evicted, without evicted replacements."""
     names = evicted(history, times)
     before = {event["pod"] for event in history.of("pod") if event.at_s < times.steady_end_s}
     total = len(before & names.keys()) if before else max(len(names), _counted(history, times))
@@ -49,7 +49,7 @@ def evicted_share(history: History, times: RunTimes) -> float:
 
 
 def pods_in_steady(history: History, times: RunTimes) -> int:
-    """Number of pods in the steady phase: the median sample, otherwise the number in the experiment."""
+    """Return the number of pods in the steady phase: the median sample, or without samples the number in the experiment."""
     running = quantile(steady(read(history, "pods_running"), times), 0.5)
     return int(history.header["experiment"]["workload"]["pods"] if running is None else running)
 
@@ -61,12 +61,12 @@ def _counted(history: History, times: RunTimes) -> int:
 
 
 def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> float | None:
-    """Time from which on as many pods run as in the steady phase, without later evictions; None if this never happens."""
+    """Return the time from which as many pods run as in the steady phase and none is evicted, or None if that never happens."""
     running = read(history, "pods_running")
     usual = steady_range(running, times)
     if usual is None:
         return None
-    back = tail(after(running, times), fired_at_s, lambda pods: pods >= RUNNING_BACK * usual.low)
+    back = tail(after(running, times), fired_at_s, lambda pods: pods >= RECOVERED_SHARE * usual.low)
     return max([back[0].at_s, *evicted(history, times).values()]) if back else None
 
 

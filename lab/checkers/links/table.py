@@ -1,4 +1,4 @@
-"""The links of the chain: each is a file here, which ends with its record, and a line in `lab.experiments.links`."""
+"""Lists the links of the chain. Each link is a module in this package that defines `LINK`, and has a line in `lab.experiments.links`."""
 
 from importlib import import_module
 
@@ -6,4 +6,3 @@ from lab.checkers.result import Link
 from lab.experiments.links import FILES
 
 LINKS: dict[int, Link] = {number: import_module(f"lab.checkers.links.{name}").LINK for number, name in FILES.items()}
-"""The links by number."""

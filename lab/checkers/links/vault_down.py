@@ -8,15 +8,16 @@ from lab.experiments.vault import ACTIVE
 from lab.history.history import History
 
 SILENCE_S = 6
-"""Chosen: longer than a missed sample, and shorter than a failover, which waits for Consul's lock delay of 15 s."""
+"""The link fires after this many seconds without an active instance. That is longer than a missed sample, and shorter than a failover,
+which waits for Consul's lock delay of 15 s."""
 SEALED_S = 2
-"""Chosen: two samples. Only a restart or Vault itself seals it."""
+"""An instance must be sealed for this many seconds (two samples). Only a restart or Vault itself seals it."""
 LOGINS = 3
-"""Consecutive failed logins that fire the link. Chosen: they go to all instances in turn, so one bad instance is not enough."""
+"""This many consecutive failed logins fire the link. Logins go to all instances in turn, so one bad instance is not enough."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when no instance is active for `SILENCE_S`, an unsealed instance becomes sealed, or `LOGINS` in a row fail."""
+    """The link fires when no instance is active for `SILENCE_S`, an unsealed instance becomes sealed, or `LOGINS` in a row fail."""
     health = read(history, "vault_health_code")
     silence = seconds_since(health, lambda code: code == ACTIVE)
     later = after(silence, times)
@@ -32,11 +33,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
 def _conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
     sealed = read(history, "vault_sealed")
     always = {point.target for point in steady(sealed, times) if point.value}
-    opened = [point for point in sealed if point.target not in always]
+    unsealed_before = [point for point in sealed if point.target not in always]
     failed = consecutive_failures(read(history, "vault_login_ms"))
     return [
         Condition(silence, SILENCE_S, SILENCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
-        Condition(after(opened, times), 1, 0, "an instance was sealed", SEALED_S),
+        Condition(after(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S),
         Condition(after(failed, times), LOGINS, 0, "up to {peak} logins in a row failed"),
     ]
 
@@ -53,7 +54,7 @@ def _evidence(history: History, times: RunTimes) -> dict[str, object]:
 
 
 def _describe(result: LinkResult, _: RunTimes) -> str:
-    """Vault was only down if a login failed."""
+    """Describe the failure. Vault only counts as down if a login failed."""
     first = result.reason.partition(";")[0].replace("an instance", "a Vault instance").replace("no instance", "no Vault instance")
     return "Vault was down" if result.evidence["logins_failed_after"] else first
 

@@ -4,11 +4,11 @@ title: Kafka comes and goes, and each time it is back every logger ships
 hypothesis: >-
   While Kafka comes and goes four times in 80 s and after it is back for good, nodes stay Ready, pods stay where they are,
   and Consul answers as fast as before.
-hypothesis_links: [3, 4, 6]   # not the others: the Kafka outage and the flood are the injected cause
+hypothesis_links: [3, 4, 6]   # The outage and the log burst are injected, so their links do not count.
 seed: 20190115
 
-# Load, shape and flood are the same as in cascade, but Kafka is down four times for 15 s instead of once for 40 s.
-# The flood is ordered, and such a flood does harm without any fault: lab run flood-only
+# This is log-burst, except that Kafka is down four times for 15 s instead of once for 40 s.
+# The synthetic log burst of 7,000 lines a second does harm even without a fault: lab run flood-only
 steady_s: 40
 outage_s: 80
 flood_s: 45
@@ -30,8 +30,8 @@ faults:
   - fault: flap-broker
     inject_at_s: 0
     heal_at_s: 80
-    away_s: 15      # three times the 5 s of silence that count as an outage
-    back_s: 5       # enough for a burst from every logger, but not for its complete backlog
+    away_s: 15      # This is three times the 5 s of silence that count as an outage.
+    back_s: 5       # Every logger can send a burst, but not its whole backlog.
 
 expected:
   verdict: deviated

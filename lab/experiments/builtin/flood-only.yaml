@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../experiment.schema.json
 name: flood-only
-title: Log lines are ordered as in log-burst, without an outage before
+title: A synthetic log burst as in log-burst, without the outage
 hypothesis: >-
   A burst of log lines alone, met by a Kafka that never went away, leaves nodes Ready, pods in place and Consul fast.
 seed: 20190115
 
-# Control experiment: shows which failures come from the volume of the flood, and not from the backlog of an outage.
+# This control shows which failures come from the volume of the flood, and not from the backlog of an outage.
 steady_s: 40
 outage_s: 40
 flood_s: 45

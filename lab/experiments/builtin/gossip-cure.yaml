@@ -6,7 +6,7 @@ hypothesis: >-
   old ones do not have, the pool stays as calm as without any kill, and Consul answers as fast as before.
 seed: 20190115
 
-# Like gossip-poison, but with half of the agents, so that the redeployment can finish within the run.
+# This is like gossip-poison, but with half of the agents, so that the redeployment can finish within the run.
 # Control arms:
 #   --set remedies=[]                                  no remedy
 #   --set remedies.0.key=unchanged                     redeployment without a new key
@@ -22,11 +22,11 @@ workload:
   pods: 10
   agents_per_pod: 10
   logging: false
-  requests_per_s: 5     # steady user traffic; nothing is logged
+  requests_per_s: 5
   through: balancer
 
 shape:
-  cap_multiple: 2.5     # chosen: with this little CPU the pool does not recover on its own; with 2.75 it mostly does
+  cap_multiple: 2.5     # With this little CPU the pool does not recover on its own; with 2.75 it mostly does.
   core_cap_cores: 0.4
 
 consul:
@@ -36,13 +36,13 @@ consul:
 faults:
   - fault: kill-agents
     inject_at_s: 0
-    heal_at_s: 35       # kills at 0, 15 and 30 s
+    heal_at_s: 35       # Agents are killed at 0, 15 and 30 s.
     share: 0.5
     every_s: 15
 
 remedies:
   - remedy: redeploy-agents
-    inject_at_s: 60     # 30 s after the last kill, when dead members begin to return
+    inject_at_s: 60     # Dead members begin to return 30 s after the last kill.
     heal_at_s: 225
     key: new
     share_at_once: 0.5

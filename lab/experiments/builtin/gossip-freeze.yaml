@@ -2,7 +2,7 @@
 name: gossip-freeze
 title: Consul agents freeze for 25 s, twice, while others are killed; no Kafka
 hypothesis: >-
-  When agents that stood still for 25 s wake up, in a pool in which others die and join meanwhile, none of them throws away news of the pool, and
+  When agents resume after a freeze of 25 s, while others die and join, none of them drops gossip messages, and
   the pool is as calm as before within a minute.
 seed: 20190115
 
@@ -19,12 +19,12 @@ workload:
   pods: 10
   agents_per_pod: 10
   logging: false
-  requests_per_s: 5     # steady user traffic; nothing is logged
+  requests_per_s: 5
   through: balancer
 
 shape:
-  cap_multiple: 3       # chosen: resumed agents catch up within seconds; with 1.5 they would also starve
-  core_cap_cores: 0.4   # as for gossip-poison
+  cap_multiple: 3       # Resumed agents catch up within seconds; with 1.5 they would also starve.
+  core_cap_cores: 0.4
 
 consul:
   version: 1.2.2
@@ -32,15 +32,15 @@ consul:
 
 faults:
   - fault: kill-agents
-    inject_at_s: 3      # after the first freeze, because starting a fault in a starved node takes too long
-    heal_at_s: 50       # kills at 3, 18, 33 and 48 s, which cause gossip messages
+    inject_at_s: 3      # The freeze comes first, because starting a fault on a starved node takes too long.
+    heal_at_s: 50       # The kills at 3, 18, 33 and 48 s cause gossip messages.
     share: 0.3
     every_s: 15
   - fault: pause-agents
     inject_at_s: 0
-    heal_at_s: 58       # two freezes of 25 s
+    heal_at_s: 58       # There are two freezes of 25 s.
     share: 0.4
-    away_s: 25          # chosen: long enough to fill an agent's queue
+    away_s: 25          # This is long enough to fill an agent's queue.
     back_s: 5
 
 expected:

@@ -1,27 +1,27 @@
 # yaml-language-server: $schema=../experiment.schema.json
 name: log-burst
-title: What volume of log lines can the nodes take? It is ordered after a short outage
+title: What volume of log lines can the nodes take? A synthetic log burst follows a short outage
 hypothesis: >-
-  7,000 ordered log lines a second after an outage of 40 s leave nodes Ready, pods in place and Consul fast.
-hypothesis_links: [3, 4, 6]   # not the others: the Kafka outage and the flood are the injected cause
+  7,000 synthetic log lines a second after an outage of 40 s leave nodes Ready, pods in place and Consul fast.
+hypothesis_links: [3, 4, 6]   # The outage and the log burst are injected, so their links do not count.
 seed: 20190115
 
 # Without the outage: lab run flood-only. To find the volume: --vary workload.flood_lines_per_s=2000,4000,7000
-steady_s: 40      # chosen: gives 40 samples per series
+steady_s: 40      # This gives 40 samples per series.
 outage_s: 40
-flood_s: 45       # chosen: a starved node loses its pods after 30 s
+flood_s: 45       # A starved node loses its pods after 30 s.
 recovery_s: 90
 metastable_after_s: 60
 
 workload:
-  pods: 25                # chosen: 2 slow cores can run them with some spare CPU
-  watches: 450            # chosen: harmless in the steady state, but in the cascade they take down Vault and the deploys
-  requests_per_s: 10      # steady user traffic; its log lines come on top of those of the flood
+  pods: 25                # Two slow cores can run them with some spare CPU.
+  watches: 450            # They are harmless at first, but in the cascade they take down Vault and the deploys.
+  requests_per_s: 10      # The log lines of these requests come on top of the burst.
   flood_lines_per_s: 7000
   through: balancer
 
 shape:
-  cap_multiple: 1.5     # chosen: with more, the first node is lost too late
+  cap_multiple: 1.5     # With more, the first node is lost too late.
   core_cap_cores: 0.3
 
 faults:

@@ -2,15 +2,14 @@
 name: partition
 title: Packets to Kafka are dropped for a moment, then for long, then every second one
 hypothesis: >-
-  While the network takes Kafka away for a planned moment, then for 40 s, then loses every second packet to it, and after it is whole again,
+  While the network takes Kafka away for a planned moment, then for 40 s, then loses every second packet to it, and after it is repaired,
   nodes stay Ready, pods stay where they are, and Consul answers as fast as before.
-hypothesis_links: [3, 4, 6]   # not the others: the Kafka outage and the flood are the injected cause
+hypothesis_links: [3, 4, 6]   # The outage and the log burst are injected, so their links do not count.
 seed: 20190115
 
-# The published course of the incident: a planned blip became an outage of hours (40 s here, as in cascade), then Kafka was reachable now
-# and then. The broker is running the whole time, but its packets are lost. So the loggers reconnect one by one, over about 10 s, not all at
-# once as after a freeze.
-# The flood is ordered, and such a flood does harm without any fault: lab run flood-only
+# This follows the published incident: a planned blip became an outage of hours (40 s here), then Kafka was reachable intermittently.
+# The broker runs the whole time, but its packets are lost, so the loggers reconnect one by one over about 10 s, not all at once.
+# Load and caps are those of log-burst. Its 7,000 synthetic lines a second do harm even without a fault: lab run flood-only
 steady_s: 40
 outage_s: 90
 flood_s: 45
@@ -29,13 +28,13 @@ shape:
   core_cap_cores: 0.3
 
 faults:
-  - fault: partition-broker     # the planned blip
+  - fault: partition-broker     # This is the planned blip.
     inject_at_s: 0
     heal_at_s: 8
-  - fault: partition-broker     # the unplanned outage
+  - fault: partition-broker     # This is the unplanned outage.
     inject_at_s: 20
     heal_at_s: 60
-  - fault: partition-broker     # reachable now and then
+  - fault: partition-broker     # Kafka is reachable intermittently.
     inject_at_s: 60
     heal_at_s: 90
     loss_ratio: 0.5

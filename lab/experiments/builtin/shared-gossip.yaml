@@ -2,7 +2,7 @@
 name: shared-gossip
 title: Two clusters share a gossip pool, and agents are killed in one of them
 hypothesis: >-
-  When half of the large cluster's agents are killed without a farewell, three times in 45 s, a second cluster to which nothing is done stays calm:
+  When half of the large cluster's agents are killed without leaving, three times in 45 s, a second cluster without faults stays calm:
   its nodes stay Ready, its agents see no churn, and Consul answers them as fast as before.
 seed: 20190115
 
@@ -19,12 +19,12 @@ workload:
   pods: 10
   agents_per_pod: 6
   logging: false
-  requests_per_s: 5     # steady user traffic; nothing is logged
+  requests_per_s: 5
   through: balancer
 
 shape:
-  cap_multiple: 2.0     # chosen: most of 2 cores, without the neighbour and the core node
-  core_cap_cores: 0.4   # three servers of a pool of 68, Vault and the balancer
+  cap_multiple: 2.0     # This uses what the neighbour and the core node leave of 2 cores.
+  core_cap_cores: 0.4   # The core node runs three servers of a pool of 68, Vault and the balancer.
 
 consul:
   version: 1.2.2
@@ -38,7 +38,7 @@ neighbour:
 faults:
   - fault: kill-agents
     inject_at_s: 0
-    heal_at_s: 50       # kills at 0, 20 and 40 s
+    heal_at_s: 50       # Agents are killed at 0, 20 and 40 s.
     share: 0.5
     every_s: 20
 

@@ -11,7 +11,7 @@ seed: 20190115
 #
 # This takes longer than cascade, because a kubelet reports its node as not Ready only after 3 minutes without a list of containers.
 steady_s: 20
-outage_s: 255         # 45 s until the churn, 3 minutes, and time for the evictions
+outage_s: 255         # This covers 45 s until the churn, those 3 minutes, and the evictions.
 recovery_s: 90
 metastable_after_s: 60
 
@@ -22,15 +22,15 @@ workload:
 
 shape:
   runtime: dockerd
-  cap_multiple: 3.5   # chosen: the nodes must not be short of CPU, and more does not fit on 2 cores
+  cap_multiple: 3.5   # The nodes must not be short of CPU, and more does not fit on 2 cores.
   core_cap_cores: 0.3
 
 faults:
   - fault: pause-broker
     inject_at_s: 0
     heal_at_s: 255
-  - fault: churn-pods   # like normal deployments: two pods of each node are replaced
-    inject_at_s: 45     # by then every container's log waits for the collector
+  - fault: churn-pods   # Two pods of each node are replaced, as in a normal deployment.
+    inject_at_s: 45     # By then every container's log is blocked on the collector.
     heal_at_s: 255
     pods_low: 5
     pods_high: 15

@@ -11,7 +11,7 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import after, peak, read
 from lab.cli.example_command import RECORDED
-from lab.experiments.fields import whole_schema
+from lab.experiments.fields import experiment_schema
 from lab.experiments.links import FILES
 from lab.history.history import History
 from lab.report.exports.stored import Stored
@@ -47,9 +47,9 @@ LINK = Link(
 def added(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setitem(FILES, LINK.number, "disks_fill_up")
     monkeypatch.setitem(LINKS, LINK.number, LINK)
-    whole_schema.cache_clear()
+    experiment_schema.cache_clear()
     yield
-    whole_schema.cache_clear()
+    experiment_schema.cache_clear()
 
 
 @pytest.fixture
