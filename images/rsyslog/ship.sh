@@ -19,4 +19,4 @@ mkdir -p "$WORK"
 STATS="${TALLY_DIR:-/var/lib/cascade-lab/tally}/$name.$(date +%s)"
 : >"$STATS" # for all to read; rsyslog itself would make it its own user's alone
 export STATS CONF="${CONF:-/etc/shipper}"
-exec rsyslogd -n -i NONE -f "$CONF/$1.conf"
+exec rsyslog-shipper -n -i NONE -f "$CONF/$1.conf"

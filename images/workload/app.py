@@ -1,10 +1,10 @@
-"""The pod's work: a page over HTTP, and a file of log lines that tells of it.
+"""The app serves a page over HTTP and writes log lines for each request.
 
-One connection, one request, one thread: a NodePort then spreads requests over the pods, and the program starts in 20 ms of CPU.
-Writing is cheap here and shipping is dear in the logger, as in real pods.
+It serves one request per connection in one thread, so a NodePort spreads requests over the pods, and a start takes 20 ms of CPU.
+As in real pods, writing a line is cheap and shipping it is expensive.
 
     GET /              a page; logs LINES_PER_REQUEST lines
-    GET /log?lines=N   logs N lines, at most LINES_MAX: the flood
+    GET /log?lines=N   logs N lines, at most LINES_MAX, for a synthetic log burst
     GET /count         {"pod": ..., "written": ...}
     GET /healthz       ok
 """
@@ -21,53 +21,56 @@ import time
 import tally
 
 LINES_PER_REQUEST = int(os.environ.get("LINES_PER_REQUEST", "20"))
-"""Chosen: a page of a service that calls a few others logs some tens of lines; raise it for more backlog per request."""
+"""A service that calls a few others logs some tens of lines per page."""
 
 LINES_MAX = 50_000
-"""Chosen: 10 MB, one write of about 30 ms; more would hold up the health check."""
+"""Writing these 10 MB takes about 30 ms; more would delay the health check."""
 
 LINE_BYTES = 200
-"""Chosen: a usual access-log line in JSON."""
+"""An access log line in JSON typically has this size."""
 
 HEAD_BYTES_MAX = 8192
-CLIENT_TIMEOUT_S = 2.0  # chosen: one silent client may not hold up the others for longer
+CLIENT_TIMEOUT_S = 2.0  # A silent client must not block the others for longer.
 PORT = int(os.environ.get("PORT", "8080"))
 FILLER = "served from memory; upstreams: catalog, cart, price; " * 8
 
 
 class LogFile:
-    """The log, appended to with one write per request, and the tally, which follows it."""
+    """Appends to the log with one write per request, and keeps the tally up to date."""
 
     def __init__(self) -> None:
-        self.words = tally.opened()
+        self.counters = tally.open_counters()
         path = os.path.join(tally.LOG_DIR, "app.log")
         self.file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
-        self.size, self.written = self._recovered()
+        self.size, self.written = self._recover()
         self._count()
         self.head = f'{{"pod": "{tally.POD}", "seq": '
 
-    def _recovered(self) -> tuple[int, int]:
-        """Size and last sequence number after a restart: the file knows best; half a line at its end is cut off."""
+    def _recover(self) -> tuple[int, int]:
+        """Return the size and last sequence number of the file, after cutting off an incomplete last line."""
         size = os.fstat(self.file).st_size
         start = max(0, size - 64 * 1024)
         lines = os.pread(self.file, size - start, start)
-        whole = lines.rfind(b"\n") + 1
-        if start + whole < size:
-            os.ftruncate(self.file, start + whole)
-        if not whole:
+        end = lines.rfind(b"\n") + 1
+        if start + end < size:
+            os.ftruncate(self.file, start + end)
+        if not end:
             return 0, 0
-        last = lines[lines.rfind(b"\n", 0, whole - 1) + 1 : whole]
-        return start + whole, int(last.split(b'"seq": ', 1)[1].split(b",", 1)[0])
+        last = lines[lines.rfind(b"\n", 0, end - 1) + 1 : end]
+        return start + end, int(last.split(b'"seq": ', 1)[1].split(b",", 1)[0])
 
     def _count(self) -> None:
-        self.words[tally.WRITTEN_BYTES] = self.size
-        self.words[tally.WRITTEN_LINES] = self.written
+        self.counters[tally.WRITTEN_BYTES] = self.size
+        self.counters[tally.WRITTEN_LINES] = self.written
 
     def log(self, count: int, message: str) -> None:
-        """Append `count` lines, whole or not at all."""
-        head = self.head
-        tail = f', "at": {time.time():.6f}, "message": "{message} {FILLER}'[: LINE_BYTES - len(head) - 9] + '"}\n'
-        text = "".join([f"{head}{seq}{tail}" for seq in range(self.written + 1, self.written + count + 1)]).encode()
+        """Append all `count` lines, or none.
+
+        Each message starts with `line:POD:SEQ:`. No log format escapes these characters, so the lab finds them in any envelope.
+        """
+        head, middle = self.head, f', "at": {time.time():.6f}, "message": "line:{tally.POD}:'
+        tail = ":" + f" {message} {FILLER}"[: max(0, LINE_BYTES - len(head) - len(middle) - 14)] + '"}\n'
+        text = "".join([f"{head}{seq}{middle}{seq}{tail}" for seq in range(self.written + 1, self.written + count + 1)]).encode()
         done = 0
         try:
             while done < len(text):
@@ -81,7 +84,7 @@ class LogFile:
 
 
 def answer(log: LogFile, target: str) -> tuple[str, str]:
-    """The status line's end and the body for one request target."""
+    """Return the HTTP status and the body for a request target."""
     path, _, query = target.partition("?")
     if path == "/healthz":
         return "200 OK", "ok\n"
@@ -100,7 +103,7 @@ def answer(log: LogFile, target: str) -> tuple[str, str]:
 
 
 def serve(log: LogFile, connection: socket.socket) -> None:
-    """One request on one connection."""
+    """Answer one request."""
     connection.settimeout(CLIENT_TIMEOUT_S)
     head = b""
     while b"\r\n\r\n" not in head and len(head) < HEAD_BYTES_MAX:
@@ -108,20 +111,20 @@ def serve(log: LogFile, connection: socket.socket) -> None:
         if not more:
             return
         head += more
-    words = head.split(b" ", 2)
-    if len(words) < 3 or words[0] != b"GET":
+    parts = head.split(b" ", 2)
+    if len(parts) < 3 or parts[0] != b"GET":
         status, body = "405 Method Not Allowed", "only GET\n"
     else:
         try:
-            status, body = answer(log, words[1].decode("latin-1"))
-        except OSError as full:
-            status, body = "507 Insufficient Storage", f"{full.strerror}\n"
+            status, body = answer(log, parts[1].decode("latin-1"))
+        except OSError as error:
+            status, body = "507 Insufficient Storage", f"{error.strerror}\n"
     text = f"HTTP/1.1 {status}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}"
     connection.sendall(text.encode())
 
 
 def main() -> None:
-    """Serve until told to end; an unhandled SIGTERM would be ignored, as a container's first process has no default action."""
+    """Serve until SIGTERM, which needs a handler because a container's first process has no default action."""
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     log = LogFile()
     listener = socket.create_server(("", PORT), backlog=512)
@@ -129,8 +132,8 @@ def main() -> None:
         connection, _ = listener.accept()
         try:
             serve(log, connection)
-        except OSError as gone:
-            print(f"a client left: {gone}", file=sys.stderr, flush=True)
+        except OSError as error:
+            print(f"a client disconnected: {error}", file=sys.stderr, flush=True)
         finally:
             connection.close()
 

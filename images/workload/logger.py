@@ -1,8 +1,8 @@
-"""The logging sidecar: ships every line of the app's log to Kafka, and loses none.
+"""The lab's logging sidecar ships every line of the app's log to Kafka, and loses none.
 
-It tails the file from the stored offset, and moves the offset on only when Kafka has acknowledged the lines: over an outage the
-backlog waits in the file, and when Kafka is back it goes out as fast as the CPU allows, in every pod at once. That is the flood.
-Each line is parsed and enriched, as real shippers do; this, and the client, are its cost.
+It tails the file, and advances the stored offset only when Kafka has acknowledged the lines. During an outage the backlog waits in the
+file. When Kafka returns, all pods ship their backlog as fast as the CPU allows, which is the flood.
+Like real shippers, it parses and enriches each line. That and the Kafka client use most of its CPU time.
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -19,11 +19,11 @@ from shipping import KafkaError, producer
 
 TOPIC = "logs"
 BATCH_LINES = 500
-"""Chosen: 100 kB in flight, six requests of the client's batch size; what is resent after a crash is at most this."""
+"""A batch has 100 kB, or six requests of the client. At most one batch is sent again after a crash."""
 
 READ_BYTES = BATCH_LINES * 256
 POLL_S = float(os.environ.get("POLL_S", "1.0"))
-"""How often to look for new lines when there are none. Source: Filebeat's `backoff` of 1 s. Lower costs CPU in a quiet pod."""
+"""An idle logger looks for new lines this often, like Filebeat with its `backoff` of 1 s."""
 
 LINES_PER_S_MAX = float(os.environ.get("LINES_PER_S_MAX", "0"))
 """Ship at most this many lines a second; 0 for as many as the CPU allows."""
@@ -33,18 +33,18 @@ OFFSET = os.path.join(tally.LOG_DIR, "offset")
 
 
 class Shipper:
-    """Where the shipping stands: byte offset and lines acknowledged, on disk and in the tally."""
+    """Ships the log, and stores the acknowledged offset and line count on disk and in the tally."""
 
     def __init__(self) -> None:
-        self.words = tally.opened()
-        self.cpu_before_us = self.words[tally.LOGGER_CPU_US]
-        self.offset, self.lines = self._stored()
+        self.counters = tally.open_counters()
+        self.cpu_before_us = self.counters[tally.LOGGER_CPU_US]
+        self.offset, self.lines = self._read_offset()
         self._count()
         self.pod = tally.POD.encode()
         self.kafka = producer()
         self.file = None
 
-    def _stored(self) -> tuple[int, int]:
+    def _read_offset(self) -> tuple[int, int]:
         try:
             with open(OFFSET) as file:
                 offset, lines = file.read().split()
@@ -53,16 +53,16 @@ class Shipper:
         return int(offset), int(lines)
 
     def _count(self) -> None:
-        self.words[tally.SHIPPED_BYTES] = self.offset
-        self.words[tally.SHIPPED_LINES] = self.lines
+        self.counters[tally.SHIPPED_BYTES] = self.offset
+        self.counters[tally.SHIPPED_LINES] = self.lines
         self.count_cpu()
 
     def count_cpu(self) -> None:
-        """Add this process to what its predecessors used."""
-        self.words[tally.LOGGER_CPU_US] = self.cpu_before_us + time.process_time_ns() // 1000
+        """Add the CPU time of this process to that of earlier starts."""
+        self.counters[tally.LOGGER_CPU_US] = self.cpu_before_us + time.process_time_ns() // 1000
 
     def _read(self) -> list[bytes]:
-        """At most a batch of whole lines from the offset on; empty when there are none."""
+        """Return at most one batch of complete lines from the offset on."""
         if self.file is None:
             try:
                 self.file = os.open(LOG, os.O_RDONLY)
@@ -79,8 +79,8 @@ class Shipper:
         fields["shipped_at"] = time.time()
         return json.dumps(fields).encode()
 
-    def _acknowledged(self, messages: list[bytes]) -> None:
-        """Send until Kafka has taken every one; what is refused or not taken is sent again."""
+    def _send_all(self, messages: list[bytes]) -> None:
+        """Send the messages, and retry until Kafka has acknowledged all of them."""
         while messages:
             sent = [(message, self.kafka.send(TOPIC, key=self.pod, value=message)) for message in messages]
             self.kafka.flush()
@@ -89,11 +89,11 @@ class Shipper:
                 print(f"{len(messages)} of {len(sent)} lines to send again", file=sys.stderr, flush=True)
 
     def ship_batch(self) -> int:
-        """Ship what there is, up to a batch; returns the number of lines."""
+        """Ship at most one batch, and return its number of lines."""
         lines = self._read()
         if not lines:
             return 0
-        self._acknowledged([self._enriched(line) for line in lines])
+        self._send_all([self._enriched(line) for line in lines])
         self.offset += sum(map(len, lines))
         self.lines += len(lines)
         with open(OFFSET + ".new", "w") as file:
@@ -104,7 +104,7 @@ class Shipper:
 
 
 def main() -> None:
-    """Ship for ever. What is not shipped when the pod ends goes with its volume, and the tally tells how much that was."""
+    """Ship until SIGTERM. Unshipped lines are deleted with the pod's volume; the tally shows how many there were."""
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     shipper = Shipper()
     while True:
@@ -115,8 +115,8 @@ def main() -> None:
                 time.sleep(POLL_S)
             elif LINES_PER_S_MAX:
                 time.sleep(lines / LINES_PER_S_MAX)
-        except KafkaError as refused:
-            print(f"Kafka refused a batch: {refused}", file=sys.stderr, flush=True)
+        except KafkaError as error:
+            print(f"Kafka refused a batch: {error}", file=sys.stderr, flush=True)
             time.sleep(POLL_S)
 
 

@@ -1,7 +1,7 @@
-"""The metrics sidecar: every few seconds one message with the pod's CPU time and memory, to Kafka's topic `metrics`.
+"""The metrics sidecar sends the pod's CPU time and memory to the Kafka topic `metrics` every few seconds.
 
-It adds up what /proc says of every process it sees. The pod's containers share one process namespace, so that is the whole pod;
-the CPU time of a process that has ended is no longer in the sum. It does not wait for Kafka: over an outage samples pile up in memory.
+It sums all processes in /proc, which are those of the pod because its containers share a process namespace. Processes that have ended
+are not included. It does not wait for Kafka, so samples pile up in memory during an outage.
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -18,14 +18,14 @@ from shipping import KafkaError, producer
 
 TOPIC = "metrics"
 PERIOD_S = float(os.environ.get("METRICS_PERIOD_S", "5"))
-"""Chosen: between cAdvisor's 10 s housekeeping and the 1 s of a tracing agent."""
+"""The period lies between cAdvisor's housekeeping (10 s) and a tracing agent (1 s)."""
 
 TICK_S = 1 / os.sysconf("SC_CLK_TCK")
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 def usage() -> dict[str, float]:
-    """CPU seconds since their start, resident bytes (shared pages counted in each), and number of the processes in sight."""
+    """Return the CPU seconds, resident bytes and number of all visible processes. Shared pages count once per process."""
     cpu_ticks = rss_pages = processes = 0
     for name in os.listdir("/proc"):
         if not name.isdecimal():
@@ -33,7 +33,7 @@ def usage() -> dict[str, float]:
         try:
             with open(f"/proc/{name}/stat") as file:
                 fields = file.read().rpartition(")")[2].split()
-        except OSError:  # it has ended meanwhile
+        except OSError:  # The process has ended.
             continue
         cpu_ticks += int(fields[11]) + int(fields[12])
         rss_pages += int(fields[21])
@@ -42,20 +42,20 @@ def usage() -> dict[str, float]:
 
 
 def main() -> None:
-    """Ship for ever, one sample per period."""
+    """Send one sample per period until SIGTERM."""
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-    words = tally.opened()
+    counters = tally.open_counters()
     kafka = producer()
 
     def acknowledged(_: object) -> None:
-        words[tally.METRICS_ACKED] += 1
+        counters[tally.METRICS_ACKED] += 1
 
     while True:
         sample = {"pod": tally.POD, "host": tally.HOST, "at": time.time(), **usage()}
         try:
             kafka.send(TOPIC, key=tally.POD.encode(), value=json.dumps(sample).encode()).add_callback(acknowledged)
-        except KafkaError as refused:
-            print(f"one sample lost: {refused}", file=sys.stderr, flush=True)
+        except KafkaError as error:
+            print(f"one sample lost: {error}", file=sys.stderr, flush=True)
         time.sleep(PERIOD_S)
 
 

@@ -1,7 +1,7 @@
-"""The Kafka client of both sidecars: kafka-python's producer, without the parts of the package that they never use.
+"""Both sidecars use kafka-python's producer, without importing the rest of the package.
 
-Importing `kafka` runs its `__init__`, which brings the admin and consumer clients too: 50 ms of CPU, paid 2 times in each pod.
-An empty package of that name, made first, leaves the producer as it is and skips the rest.
+Importing `kafka` also imports the admin and consumer clients, which costs 50 ms of CPU, twice per pod. Registering an empty package of
+that name first skips them.
 """
 
 import gc
@@ -11,46 +11,45 @@ import sys
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import module_from_spec
 
-gc.disable()  # the import makes 100,000 objects that stay; looking for garbage among them costs a tenth of its time
-_whole = PathFinder.find_spec("kafka")
-_bare = ModuleSpec("kafka", None, is_package=True)
-_bare.submodule_search_locations = _whole.submodule_search_locations
-sys.modules["kafka"] = module_from_spec(_bare)
+gc.disable()  # The import creates 100,000 long-lived objects; collecting among them costs a tenth of its time.
+_installed = PathFinder.find_spec("kafka")
+_empty = ModuleSpec("kafka", None, is_package=True)
+_empty.submodule_search_locations = _installed.submodule_search_locations
+sys.modules["kafka"] = module_from_spec(_empty)
 
-from kafka.errors import KafkaError  # noqa: E402 (after the empty package, or it is of no use)
+from kafka.errors import KafkaError  # noqa: E402 (The empty package must be registered first.)
 from kafka.net.compat import KafkaNetClient  # noqa: E402
 from kafka.producer.kafka import KafkaProducer  # noqa: E402
 
 gc.freeze()
 gc.enable()
-logging.getLogger("kafka").setLevel(logging.ERROR)  # its warnings, ten a second while Kafka is away, would load the container runtime
+logging.getLogger("kafka").setLevel(logging.ERROR)  # Its ten warnings a second during an outage would load the container runtime
 
 DAY_MS = 24 * 3600 * 1000
-"""As good as never: nothing may expire over an outage of minutes, and a line that has expired would have to be read again anyway."""
+"""This time-out is effectively infinite, so no line expires during an outage."""
 
 NOT_READY_MS = 100
-"""The client's own `retry_backoff_ms`: how long it waits after an error. A socket that becomes ready ends the wait at once."""
+"""The client waits this long after an error (`retry_backoff_ms`). A socket that becomes ready ends the wait at once."""
 
 
-class PatientClient(KafkaNetClient):
-    """The client's network side, less a busy loop that burns a whole core in every pod while Kafka is away.
+class BackoffClient(KafkaNetClient):
+    """Avoids a busy loop that uses a full core, instead of 0.01, in every pod while Kafka is away.
 
-    Source: kafka-python 3.0.12 producer/sender.py `_send_producer_data` polls for `connection_delay(node)` milliseconds when lines wait
-    and the broker's connection is not ready; net/manager.py gives seconds, and 0 while a connection is opened or has five requests out.
-    Measured: 1.0 core over a freeze; with this 0.01.
+    In kafka-python 3.0.12, `_send_producer_data` (producer/sender.py) polls for `connection_delay(node)` milliseconds if the connection
+    is not ready. But net/manager.py returns seconds, and 0 while it connects or has five requests in flight.
     """
 
     def connection_delay(self, node_id: int) -> float:
-        """Milliseconds, as its caller expects, and never none."""
+        """Return the delay in milliseconds, as the caller expects, and never 0."""
         return max(super().connection_delay(node_id) * 1000, NOT_READY_MS)
 
 
 def producer() -> KafkaProducer:
-    """A producer that waits for Kafka for as long as it takes; returns once Kafka has answered.
+    """Return a producer once Kafka has answered, however long that takes.
 
-    Chosen against the client's defaults: no idempotence (with it 3.0.12 stays stuck after a freeze that outlasts a time-out, so a
-    resent batch may double lines: they are counted), time-outs of a day, and no client metrics, which nothing reads.
-    All else, back-off and batch size too, is what the client does by itself: the flood is its default behaviour.
+    Three settings differ from the defaults. Idempotence is off, because with it 3.0.12 hangs after a freeze that outlasts a time-out;
+    the lab counts the resulting duplicates. Time-outs are a day. Client metrics are off, because nothing reads them.
+    Back-off and batch size keep their defaults, so the flood is the client's default behaviour.
     """
     while True:
         try:
@@ -62,7 +61,7 @@ def producer() -> KafkaProducer:
                 delivery_timeout_ms=DAY_MS,
                 max_block_ms=DAY_MS,
                 metrics_enabled=False,
-                kafka_client=PatientClient,
+                kafka_client=BackoffClient,
             )
-        except KafkaError as away:
-            print(f"Kafka does not answer yet: {away}", file=sys.stderr, flush=True)
+        except KafkaError as error:
+            print(f"Kafka does not answer yet: {error}", file=sys.stderr, flush=True)

@@ -1,7 +1,7 @@
-"""The pod's tally: 64 bytes on the node, shared by the pod's containers and read from outside without asking the pod.
+"""The pod's tally is a file of 64 bytes on the node, with counters that its containers share and the lab reads.
 
-It outlives the pod, so lines that go with an evicted pod can still be counted, and a starved node pays nothing for being read.
-Each word has one writer, and an aligned 8-byte store is never seen half done.
+The file outlives the pod, so the lines of an evicted pod can still be counted. Reading it costs a starved node no CPU.
+Each counter has one writer, and an aligned 8-byte store is atomic.
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -19,10 +19,13 @@ SIZE = 64
 WRITTEN_LINES, WRITTEN_BYTES, SHIPPED_LINES, SHIPPED_BYTES, LOGGER_CPU_US, METRICS_ACKED = range(6)
 
 
-def opened() -> memoryview:
-    """The tally of this pod as eight 64-bit words (little endian on every machine the lab runs on); made when it is not there."""
+def open_counters() -> memoryview:
+    """Map this pod's tally as eight 64-bit counters (little endian on all supported machines), and create it if needed."""
     file = os.open(os.path.join(FOLDER, POD), os.O_RDWR | os.O_CREAT, 0o644)
     os.ftruncate(file, SIZE)
-    words = memoryview(mmap.mmap(file, SIZE)).cast("Q")
+    counters = memoryview(mmap.mmap(file, SIZE)).cast("Q")
     os.close(file)
-    return words
+    return counters
+
+
+opened = open_counters  # Loggers that are built on this image may use this name.

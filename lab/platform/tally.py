@@ -1,4 +1,4 @@
-"""The counters of one pod: a file of 64 bytes, written by the pod and read from the host.
+"""Parses a pod's tally, which is a file of 64 bytes with counters that the pod writes and the lab reads.
 
 The pod's programs map the file into memory, so reading it costs a starved node no CPU. It outlives the pod.
 """
@@ -12,7 +12,7 @@ SIZE_BYTES = _LAYOUT.size
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """The counters of a pod since its start.
+    """Holds the counters of a pod since its start.
 
     Args:
         written_lines: log lines that the app wrote.
@@ -32,7 +32,7 @@ class Tally:
 
     @property
     def backlog_bytes(self) -> int:
-        """Unacknowledged bytes; never negative, although two programs write the counters."""
+        """Return the unacknowledged bytes, but at least 0: two programs write the counters at different times."""
         return max(0, self.written_bytes - self.shipped_bytes)
 
 

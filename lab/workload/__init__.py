@@ -1,1 +1,1 @@
-"""User traffic and the accounting of log lines."""
+"""Generates user traffic and counts the log lines."""

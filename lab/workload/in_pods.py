@@ -1,6 +1,6 @@
-"""The load on a team's cluster: Locust's master and distributed workers in pods, and the program that watches Consul.
+"""Generates the load on an existing cluster: Locust's master and workers and the Consul watchers run in pods.
 
-Each runs under loadtests/leash.py, so none outlives the lab by more than 10 s. Workers print their requests, which end up in the run's file.
+Each runs under loadtests/leash.py, so none outlives the lab by more than 10 s. Workers print their requests, which go to the run's file.
 """
 
 import math
@@ -14,25 +14,25 @@ from lab.experiments.experiment import Workload
 from lab.workload.locust import GRACE_S, LoadSettings, environment
 
 HOSTS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
-"""By `workload.through`."""
+"""The keys are the values of `workload.through`."""
 CONSUL = "consul-external:8500"
 REQUESTS_PER_WORKER = 200
-"""As many a second as the users of one worker can keep up (loadtests/shared.py)."""
+"""One worker can sustain this many requests per second (loadtests/shared.py)."""
 HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
 FIRST_REQUEST_WITHIN_S = 60.0
-"""Chosen: master and worker start in 3 s with a core each, and a small core node has a fraction of one."""
+"""Master and worker start in 3 s with a core each, but a small core node has a fraction of one."""
 
 Start = Callable[[str, Sequence[str], Path], ChildProcess]
-"""Starts a command in a pod, with a file for its errors; see `lab.adapters.coordinator.greeted`."""
+"""This function starts a command in a pod, and writes its errors to a file."""
 
 
 def workers_for(workload: Workload) -> int:
-    """Number of Locust's workers, each with a pod."""
+    """Return the number of Locust workers; each needs a pod."""
     return math.ceil(workload.requests_per_s / REQUESTS_PER_WORKER)
 
 
 class LoadInPods:
-    """A `LoadGenerator`.
+    """Implements `LoadGenerator` with processes in pods.
 
     Args:
         settings: `zero_s` is the start of the run by the nodes' wall clock, in seconds since 1970.
@@ -74,13 +74,13 @@ class LoadInPods:
             thread.join(GRACE_S)
 
     def problem(self) -> str | None:
-        """Why a program stopped early, with the end of their output; None if none did."""
+        """Return why a program stopped early, with the end of the log, or None."""
         code = next((program.code for program in (*self._locust, *self._watchers) if program.code), None)
         return f"a program of the load stopped with exit code {code}: {tail(self._log)}" if code else None
 
-    def _run(self, pod: str, variables: Mapping[str, str], program: str, *words: str) -> ChildProcess:
+    def _run(self, pod: str, variables: Mapping[str, str], program: str, *args: str) -> ChildProcess:
         command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/leash.py"]
-        running = self._start(pod, [*command, f"loadtests/{program}", *words], self._log)
+        running = self._start(pod, [*command, f"loadtests/{program}", *args], self._log)
         self._copying.append(thread := threading.Thread(target=self._copy, args=(running,), name=f"requests of {pod}", daemon=True))
         thread.start()
         return running

@@ -1,4 +1,4 @@
-"""Run the load in separate processes: Locust for users' requests and the flood, and a program that watches Consul.
+"""Generates the load in separate processes: Locust sends the requests, and the watchers keep blocking queries open at Consul.
 
 `lab` never imports `locust`, which patches the process. Locust stops after its duration; both stop on request, and when the lab ends.
 """
@@ -16,18 +16,18 @@ from lab.core.requests import REQUESTS_FILES
 from lab.experiments.experiment import Workload
 
 HOSTS = {"pods": "http://127.0.0.1:18080", "balancer": "http://127.0.0.1:18090"}
-"""By `workload.through`: the app's NodePort, or the load balancer (kind-config.yaml)."""
+"""`workload.through` selects the app's NodePort or the load balancer (kind-config.yaml)."""
 
 CONSUL = "127.0.0.1:18500"
-"""The servers' NodePort (kind-config.yaml)."""
+"""This is the servers' NodePort (kind-config.yaml)."""
 
 GRACE_S = 5.0
-"""Time between SIGTERM and SIGKILL. Chosen: an idle machine needs 0.5 s; more would delay healing."""
+"""SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s; more would delay healing."""
 
 
 @dataclass(frozen=True, slots=True)
 class LoadSettings:
-    """What to request, how often, and where to record it.
+    """Defines what the load generator requests, how often, and where it records the results.
 
     Args:
         csv: each request is appended here: at_s, epoch_s, profile, name, latency_ms, status, error.
@@ -35,7 +35,7 @@ class LoadSettings:
         flood_lines_per_s: log lines requested over all pods, in the flood.
         zero_s: monotonic clock at the start of the run; `at_s` counts from there.
         host: URL for all pods, one of `HOSTS`.
-        lines_each: log lines per flood request. Chosen: larger requests load the pods unevenly, smaller ones cost more CPU.
+        lines_each: log lines per flood request. Larger requests load the pods unevenly, smaller ones cost more CPU.
         watches: blocking queries kept open at Consul's servers while the load runs.
     """
 
@@ -49,13 +49,13 @@ class LoadSettings:
 
     @classmethod
     def of(cls, workload: Workload, folder: Path, zero_s: float) -> "LoadSettings":
-        """The settings of an experiment's workload, with the requests recorded in `folder`."""
+        """Return the settings of an experiment's workload, with the requests recorded in `folder`."""
         host, watches = HOSTS[workload.through], workload.watches
         return cls(folder / REQUESTS_FILES[0], workload.requests_per_s, workload.flood_lines_per_s, zero_s, host, watches=watches)
 
 
 class Load:
-    """At most one Locust at a time, and the watchers, which keep running when the profile changes."""
+    """Runs at most one Locust at a time, and the watchers, which keep running when the profile changes."""
 
     def __init__(self, settings: LoadSettings) -> None:
         self._settings = settings
@@ -70,9 +70,9 @@ class Load:
             Unavailable: Locust or the watchers cannot be started.
         """
         self._end_locust()
-        self._running = self._leashed(argv(profile, self._settings.host), environment(self._settings, duration_s))
+        self._running = self._start_child(argv(profile, self._settings.host), environment(self._settings, duration_s))
         if self._settings.watches and self._watchers is None:
-            self._watchers = self._leashed(watchers_argv(self._settings.watches), {})
+            self._watchers = self._start_child(watchers_argv(self._settings.watches), {})
 
     def stop(self) -> None:
         """Stop Locust and the watchers, and wait for at most twice `GRACE_S` each; safe if none is running."""
@@ -82,7 +82,7 @@ class Load:
             self._watchers = None
 
     def unanswered(self) -> str:
-        """What the requests show so far; empty once one succeeded."""
+        """Describe the failed requests so far, or return an empty string once one has succeeded."""
         try:
             with self._settings.csv.open(encoding="utf-8", newline="") as lines:
                 answers = [row["status"] for row in csv.DictReader(lines)]
@@ -91,13 +91,13 @@ class Load:
         return "" if "200" in answers else f"{len(answers)} requests, none successful"
 
     def problem(self) -> str | None:
-        """Why Locust or the watchers stopped early, with the end of their output; None if they did not."""
+        """Return why Locust or the watchers stopped early, with the end of the log, or None."""
         for name, running in (("Locust", self._running), ("the program that watches Consul", self._watchers)):
             if running is not None and running.code:
                 return f"{name} stopped with exit code {running.code}: {tail(self._log)}"
         return None
 
-    def _leashed(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:
+    def _start_child(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:
         return ChildProcess(command, self._log, {**env, "LOAD_LEASH_FD": "0"})
 
     def _end_locust(self) -> None:
@@ -107,17 +107,17 @@ class Load:
 
 
 def argv(profile: str, host: str) -> list[str]:
-    """The command that sends a profile's requests."""
+    """Return the command that sends a profile's requests."""
     return [sys.executable, str(project() / "loadtests" / f"{profile}.py"), host]
 
 
 def watchers_argv(watches: int) -> list[str]:
-    """The command that keeps `watches` blocking queries open."""
+    """Return the command that keeps `watches` blocking queries open."""
     return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(watches), CONSUL]
 
 
 def environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
-    """The settings as loadtests/shared.py reads them."""
+    """Return the settings as the environment variables that loadtests/shared.py reads."""
     return {
         "LOAD_CSV": str(settings.csv),
         "LOAD_REQUESTS": f"{settings.requests_per_s:g}",

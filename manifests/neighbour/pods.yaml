@@ -17,10 +17,11 @@ spec:
           $patch: delete
         - name: consul
           env:
-            # The first server of the lab's own cluster, at its fixed address (manifests/core/consul-address-0.yaml). One is enough to join.
+            # This is the fixed address of the main cluster's first server (manifests/core/consul-address-0.yaml). One is enough to join.
             - name: JOIN
               value: 198.19.192.20:8301
-          # As in manifests/workload/app.yaml, except for the servers to join, and the service's name, so that the load balancer sends no users here.
+          # The agent runs as in manifests/workload/app.yaml, except for the servers to join, and the service's name, so that the load
+          # balancer sends no users here.
           command:
             - consul
             - agent

@@ -10,7 +10,7 @@ spec:
   type: NodePort
   selector:
     app.kubernetes.io/name: app
-  # The agent of any pod, even of a starved one, because users are affected there too.
+  # The Service reaches the agent of any pod, even of a starved one, because users are affected there too.
   publishNotReadyAddresses: true
   ports:
     - name: http

@@ -27,8 +27,8 @@ spec:
       enableServiceLinks: false
       # The metrics sidecar must see all processes of its pod.
       shareProcessNamespace: true
-      # Chosen: the default of 30 s, scaled like the cluster's other timers (about 1 : 6). Normally an agent announces at once that it leaves. On a
-      # starved node it is killed before anyone hears that, and is marked as failed, as in the incident.
+      # This is the default of 30 s, scaled like the cluster's other timers (about 1 : 6). Normally an agent announces at once that it
+      # leaves. On a starved node it is killed before anyone hears that, and is marked as failed, as in the incident.
       terminationGracePeriodSeconds: 5
       # Spread the pods evenly if possible. If a node is lost, its pods must still move to the remaining ones (link 4).
       topologySpreadConstraints:
@@ -38,7 +38,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: app
-      # Kubernetes' default of 300 s, scaled down like the other timers.
+      # This is Kubernetes' default of 300 s, scaled down like the other timers.
       tolerations:
         - key: node.kubernetes.io/not-ready
           operator: Exists
@@ -49,8 +49,8 @@ spec:
           effect: NoExecute
           tolerationSeconds: 10
       containers:
-        # No CPU limits, as in the incident. Requests are small and equal, so that the sidecars have the same CPU weight as the app, and the scheduler
-        # puts all evicted pods on the remaining nodes.
+        # There are no CPU limits, as in the incident. Requests are small and equal, so that the sidecars have the same CPU weight as the
+        # app, and the scheduler puts all evicted pods on the remaining nodes.
         - name: app
           image: cascade-lab/workload:1
           imagePullPolicy: Never
@@ -69,8 +69,8 @@ spec:
           ports:
             - name: http
               containerPort: 8080
-          # Checked every second until the first answer, and at the default interval of 10 s after that. With a readiness probe alone, an app that starts
-          # just after a check would only be ready 10 s later.
+          # The app is checked every second until the first answer, and at the default interval of 10 s after that. With a readiness probe
+          # alone, an app that starts just after a check would only be ready 10 s later.
           startupProbe:
             httpGet:
               path: /healthz
@@ -85,7 +85,8 @@ spec:
               port: http
             periodSeconds: 10
             timeoutSeconds: 5
-          # No memory limit, because the log's page cache counts as this container's memory, and a limit would slow down its writes.
+          # The app has no memory limit, because the log's page cache counts as this container's memory, and a limit would slow down its
+          # writes.
           resources:
             requests:
               cpu: 5m
@@ -110,12 +111,15 @@ spec:
                   fieldPath: spec.nodeName
             - name: KAFKA
               value: kafka:9092
+            # The fault kill-shipper finds the processes by this variable.
+            - name: LAB_SHIPPER
+              value: kafka-python
           resources:
             requests:
               cpu: 5m
               memory: 32Mi
             limits:
-              # It uses 30 MB in a flood.
+              # The logger uses 30 MB in a flood.
               memory: 256Mi
           volumeMounts:
             - name: log
@@ -161,7 +165,7 @@ spec:
             - -log-level=WARN
             # Use a different node id in each pod. By default, all pods of a node would have the same one.
             - -disable-host-node-id=true
-            # The servers' fixed addresses (manifests/core/consul-address-*.yaml).
+            # These are the servers' fixed addresses (manifests/core/consul-address-*.yaml).
             - -retry-join=198.19.192.20:8301
             - -retry-join=198.19.192.21:8301
             - -retry-join=198.19.192.22:8301
@@ -200,7 +204,7 @@ spec:
           emptyDir: {}
         - name: agent
           emptyDir: {}
-        # On the node, so that the counts are still there when the pod is deleted.
+        # The counters are on the node, so that they outlive the pod.
         - name: tally
           hostPath:
             path: /var/lib/cascade-lab/tally

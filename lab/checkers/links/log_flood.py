@@ -11,32 +11,32 @@ from lab.faults.table import FAULTS
 from lab.history.history import Event, History, Sample
 
 LINE_BYTES = 200
-"""Approximate size of a log line."""
+"""A log line has about this size."""
 BACKLOG_TIMES = 10
-"""Multiple of the steady backlog that fires the link. Chosen: normal batches double it easily; ten times is a queue."""
+"""The link fires at this multiple of the steady backlog. Normal batches easily double it."""
 BACKLOG_S = 10
-"""Minimum backlog in seconds of steady shipping. Chosen: a stalled host catches up in 2-5 s."""
+"""The backlog must also equal this many seconds of steady shipping, because a stalled host causes 2 to 5 s."""
 BACKLOG_BYTES_MIN = 20_000
-"""Minimum backlog in bytes, for almost idle loggers. Chosen: 100 lines."""
+"""With almost idle loggers, the backlog must still reach about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
-"""Minimum duration in seconds. Chosen: more than one sample."""
+"""The backlog must last for more than one sample."""
 RATE_TIMES = 3
 RATE_MIN = 100
-"""Limits for lines per second. Chosen: catching up after a short stall triples the rate for one sample."""
+"""These are the thresholds for lines per second. Catching up after a short stall triples the rate for one sample."""
 RATE_SUSTAINED_S = 1
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fires when the backlog or the rate of lines that reach the broker is far above the steady range."""
+    """Fire when the backlog or the rate of lines that reach the broker is far above the steady range."""
     backlog = total_backlog(history)
     shipped = read(history, "shipped_lines_per_s")
     usual, usual_rate = steady_range(backlog, times), steady_range(shipped, times)
     later = after(backlog, times)
     if usual is None or not values(later):
         return LINK.result("unknown", "too few log_backlog_bytes samples")
-    bound = backlog_bound(fmean(values(steady(backlog, times))), fmean(values(steady(shipped, times)) or [0.0]))
+    threshold = backlog_threshold(fmean(values(steady(backlog, times))), fmean(values(steady(shipped, times)) or [0.0]))
     evidence = {
-        "backlog_bound_bytes": bound,
+        "backlog_bound_bytes": threshold,
         "shipped_lines_per_s_steady": usual_rate.model_dump() if usual_rate else None,
         "shipped_lines_per_s_peak": peak(after(shipped, times)),
     }
@@ -44,39 +44,45 @@ def check(history: History, times: RunTimes) -> LinkResult:
         evidence["flood_at_s"] = released_s
     common = {"steady": usual, "peak": peak(later), "evidence": evidence}
     flood = first_reached(after(shipped, times), max(RATE_TIMES * usual_rate.high, RATE_MIN), RATE_SUSTAINED_S) if usual_rate else None
-    onsets = [onset[0] for onset in (first_reached(later, bound, BACKLOG_SUSTAINED_S), flood) if onset]
+    onsets = [onset[0] for onset in (first_reached(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
     if onsets:
-        reason = f"the backlog reached {(peak(later) or 0) / 1000:,.0f} kB; in the steady state it was {usual.high / 1000:,.1f} kB"
-        back_s = back_for_good(later, max(2 * usual.high, bound / 5), min(onsets))
+        reason = f"the backlog reached {_size(peak(later) or 0)}; in the steady state it was {_size(usual.high, 1)}"
+        back_s = back_for_good(later, max(2 * usual.high, threshold / 5), min(onsets))
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not seen_enough(later):
         return LINK.result("unknown", "more than half of the backlog samples are missing", **common)
-    return LINK.result("quiet", f"the backlog stayed below {bound / 1000:,.0f} kB", **common)
+    return LINK.result("quiet", f"the backlog stayed below {_size(threshold)}", **common)
+
+
+def _size(size_bytes: float, decimals: int = 0) -> str:
+    """Format a size in the largest of kB, MB and GB that leaves at least two digits."""
+    factor, unit = next((pair for pair in ((1e9, "GB"), (1e6, "MB")) if size_bytes >= 10 * pair[0]), (1e3, "kB"))
+    return f"{size_bytes / factor:,.{decimals}f} {unit}"
 
 
 def kafka_healed(history: History) -> list[Event]:
-    """The events that end a fault of Kafka's."""
+    """Return the events that heal a fault of the broker."""
     healed = (event for event in history.of("fault") if event["change"] == "healed")
     return [event for event in healed if event["fault"] in FAULTS and FAULTS[event["fault"]].target == "broker"]
 
 
 def flood_at_s(history: History, times: RunTimes) -> float | None:
-    """When Kafka answered again, if the flood is nothing but the backlog of its outage; None if the load generator has ordered a flood."""
+    """Return when Kafka answered again after an outage; None without an outage, or with a synthetic log burst."""
     if not kafka_healed(history) or times.release_s is None or history.first("locust", profile="flood") is not None:
         return None
     return answered_at_s(history, times.release_s)
 
 
-def backlog_bound(steady_bytes: float, shipped_lines_per_s: float) -> float:
-    """Backlog in bytes that counts as piling up, computed from the means of the steady state.
+def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:
+    """Return the backlog in bytes that fires the link.
 
-    Means, because loggers that send at the same time make single samples vary between nothing and twice the usual.
+    It uses the means of the steady state, because loggers that send at the same time make single samples vary between nothing and twice the usual.
     """
     return max(BACKLOG_TIMES * steady_bytes, BACKLOG_S * shipped_lines_per_s * LINE_BYTES, BACKLOG_BYTES_MIN)
 
 
 def total_backlog(history: History) -> list[Sample]:
-    """Bytes on all nodes at each sample; missing while any node is missing."""
+    """Return the backlog of all nodes in bytes. A sample has no value while any node is missing."""
     newest = {node: Sample(0.0, None) for node in history.targets("log_backlog_bytes")}
     total = []
     for at_s, points in itertools.groupby(read(history, "log_backlog_bytes"), key=lambda point: point.at_s):

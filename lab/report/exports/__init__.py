@@ -1,1 +1,1 @@
-"""Exports a stored run to the formats of other programs. Pure."""
+"""Exports a stored run to the formats of other programs, without side effects."""

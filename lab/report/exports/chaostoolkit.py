@@ -12,11 +12,11 @@ from lab.report.exports.stored import Files, Stored
 from lab.report.run.sentence import what_happened
 
 MARGIN_S = 600.0
-"""Time limit for setup and healing, in addition to the phases. Chosen: enough to recreate the cluster on a slow machine."""
+"""Setup and healing get this time in addition to the phases. It is enough to recreate the cluster on a slow machine."""
 
 
 def chaostoolkit(run: Stored) -> Files:
-    """`experiment.json`, `journal.json`, and the lab's experiment file, which the first one uses."""
+    """Return `experiment.json`, `journal.json`, and the lab's experiment file, which the first one uses."""
     experiment = experiment_of(run)
     return {
         "experiment.json": _text(experiment),
@@ -26,35 +26,35 @@ def chaostoolkit(run: Stored) -> Files:
 
 
 def file_name(run: Stored) -> str:
-    """Name of the lab's experiment file. It is JSON, which is valid YAML."""
+    """Return the name of the lab's experiment file. It is JSON, which is valid YAML."""
     return f"{run.verdict.experiment}.yaml"
 
 
 def experiment_of(run: Stored) -> dict[str, Any]:
-    """The experiment in Chaos Toolkit's open specification, version 1.0.0."""
-    own = run.experiment
-    phases_s = sum(float(own.get(name, 0)) for name in ("steady_s", "outage_s", "flood_s", "recovery_s"))
+    """Return the experiment in Chaos Toolkit's open specification, version 1.0.0."""
+    spec = run.experiment
+    phases_s = sum(float(spec.get(name, 0)) for name in ("steady_s", "outage_s", "flood_s", "recovery_s"))
     return {
         "version": "1.0.0",
-        "title": own["title"],
-        "description": f"{own['hypothesis']} Executed by the Cascade Lab; run it in the folder of {file_name(run)}.",
-        "tags": ["cascade-lab", own["name"], *sorted({fault["fault"] for fault in own.get("faults", ())})],
-        "steady-state-hypothesis": {"title": "No fault of the lab is active on this machine", "probes": [_nothing_open()]},
+        "title": spec["title"],
+        "description": f"{spec['hypothesis']} Executed by the Cascade Lab; run it in the folder of {file_name(run)}.",
+        "tags": ["cascade-lab", spec["name"], *sorted({fault["fault"] for fault in spec.get("faults", ())})],
+        "steady-state-hypothesis": {"title": "No fault of the lab is active on this machine", "probes": [_no_fault_probe()]},
         "method": [_activity("action", f"run {run.verdict.experiment}", ["run", file_name(run)], phases_s + MARGIN_S)],
         "rollbacks": [_activity("action", "heal all faults", ["heal"], MARGIN_S)],
     }
 
 
 def journal_of(run: Stored, experiment: dict[str, Any]) -> dict[str, Any]:
-    """The journal that `chaos run` would have written. Simulated runs are marked in its output."""
-    whole = not _open_faults(run)
+    """Return the journal that `chaos run` would have written. Simulated runs are marked in its output."""
+    healed = not _open_faults(run)
     probe = experiment["steady-state-hypothesis"]["probes"][0]
     end_s = run.history.end_s
     before = {**_entry(run, probe, 0.0, 0.0, {"open_faults": []}), "tolerance_met": True}
-    after = {**_entry(run, probe, end_s, end_s, {"open_faults": _open_faults(run)}), "tolerance_met": whole}
+    after = {**_entry(run, probe, end_s, end_s, {"open_faults": _open_faults(run)}), "tolerance_met": healed}
     states = {
         "before": {"steady_state_met": True, "probes": [before]},
-        "after": {"steady_state_met": whole, "probes": [after]},
+        "after": {"steady_state_met": healed, "probes": [after]},
         "during": [],
     }
     output = {
@@ -71,7 +71,7 @@ def journal_of(run: Stored, experiment: dict[str, Any]) -> dict[str, Any]:
         "node": "cascade-lab",
         "experiment": experiment,
         "status": run.verdict.status,
-        "deviated": not whole,
+        "deviated": not healed,
         "steady_states": states,
         "run": [entry],
         "rollbacks": [],
@@ -79,7 +79,7 @@ def journal_of(run: Stored, experiment: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _nothing_open() -> dict[str, Any]:
+def _no_fault_probe() -> dict[str, Any]:
     probe = _activity("probe", "no fault is active", ["status", "--json"], 60.0)
     return {**probe, "tolerance": {"type": "regex", "pattern": '"open_faults":\\s*\\[\\]', "target": "stdout"}}
 

@@ -20,17 +20,17 @@ LIMITS = ("world", "name", "status", "series", "value", "max", "min", "reason")
 
 
 TYPES = {"at_s": "float64", "value": "float64", "late": "bool", "seq": "int64", "cause": "int64", "what": "string", "fields": "string"}
-"""Types of the columns in Parquet; all others are words from a dictionary."""
+"""These Parquet columns have their own type; all others are dictionary-encoded strings."""
 
 
 def series_rows(run: Stored) -> Iterable[Sequence[Any]]:
-    """One row (`SERIES`) per sample. A missing value is None, with its reason."""
+    """Yield one row (`SERIES`) per sample. A missing value is None, with its reason."""
     for event in run.samples():
         yield event.at_s, event["series"], event["target"], event["value"], event.get("reason"), bool(event.get("late")), run.world
 
 
 def event_rows(run: Stored) -> Iterable[Sequence[Any]]:
-    """One row (`EVENTS`) per event other than samples and requests, which are series; `fields` is JSON."""
+    """Yield one row (`EVENTS`) per event other than samples and requests, which are series; `fields` is JSON."""
     for event in run.history.events:
         if event.kind not in {"sample", "requests"}:
             yield (
@@ -48,8 +48,8 @@ def _result_rows(run: Stored, results: Iterable[object], names: Sequence[str]) -
     return ((run.world, *(getattr(result, name) for name in names[1:])) for result in results)
 
 
-def comma_separated(run: Stored) -> Files:
-    """`series.csv`, `events.csv`, `links.csv`, and `limits.csv` if there are limits (RFC 4180; a missing value is an empty field)."""
+def csv_files(run: Stored) -> Files:
+    """Return the tables as CSV files (RFC 4180). A missing value is an empty field."""
     return {
         "series.csv": _csv(SERIES, series_rows(run)),
         "events.csv": _csv(EVENTS, event_rows(run)),
@@ -59,7 +59,7 @@ def comma_separated(run: Stored) -> Files:
 
 
 def parquet(run: Stored) -> Files:
-    """`series.parquet` and `events.parquet`, compressed; the run's experiment and start are in the files' metadata.
+    """Return `series.parquet` and `events.parquet`. The run's experiment and start are in the files' metadata.
 
     Raises:
         Refused: pyarrow is not installed.
@@ -68,10 +68,10 @@ def parquet(run: Stored) -> Files:
         pa = import_module("pyarrow")
     except ImportError as error:
         raise Refused("write Parquet", "the package pyarrow is not installed", add_packages("--extra export", "pyarrow")) from error
-    about = {"experiment": json.dumps(run.experiment), "run": run.name, "world": run.world, "started_utc": run.started.isoformat()}
+    metadata = {"experiment": json.dumps(run.experiment), "run": run.name, "world": run.world, "started_utc": run.started.isoformat()}
     return {
-        "series.parquet": _parquet(pa, SERIES, about, series_rows(run)),
-        "events.parquet": _parquet(pa, EVENTS, about, event_rows(run)),
+        "series.parquet": _parquet(pa, SERIES, metadata, series_rows(run)),
+        "events.parquet": _parquet(pa, EVENTS, metadata, event_rows(run)),
     }
 
 
@@ -83,9 +83,9 @@ def _csv(names: Sequence[str], rows: Iterable[Sequence[Any]]) -> bytes:
     return text.getvalue().encode()
 
 
-def _parquet(pa: Any, names: Sequence[str], about: dict[str, str], rows: Iterable[Sequence[Any]]) -> bytes:
-    word = pa.dictionary(pa.int32(), pa.string())
-    schema = pa.schema([pa.field(name, TYPES.get(name, word), nullable=name != names[0]) for name in names], about)
+def _parquet(pa: Any, names: Sequence[str], metadata: dict[str, str], rows: Iterable[Sequence[Any]]) -> bytes:
+    category = pa.dictionary(pa.int32(), pa.string())
+    schema = pa.schema([pa.field(name, TYPES.get(name, category), nullable=name != names[0]) for name in names], metadata)
     columns = list(zip(*rows, strict=True)) or [()] * len(schema)
     table = pa.table([pa.array(column, field.type) for column, field in zip(columns, schema, strict=True)], schema=schema)
     sink = io.BytesIO()

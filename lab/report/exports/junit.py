@@ -16,7 +16,7 @@ Outcome = Literal["passed", "failure", "error", "skipped"]
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One test case: `error` if the result is unknown, `skipped` if it was not checked."""
+    """Describes one test case. Its outcome is `error` if the result is unknown, `skipped` if it was not checked."""
 
     name: str
     outcome: Outcome
@@ -25,17 +25,17 @@ class Case:
 
 
 def junit(run: Stored) -> Files:
-    """`junit.xml`, valid against the schema of Jenkins' xunit plugin (junit-10.xsd)."""
+    """Return `junit.xml`, which is valid against the schema of Jenkins' xunit plugin (junit-10.xsd)."""
     started = run.started.replace(tzinfo=None).isoformat(timespec="seconds")
     times = {"time": _time(run.history.end_s), "timestamp": started}
     return {"junit.xml": document(run.verdict.experiment, all_cases(run), _facts(run), what_happened(run.history, run.verdict), times)}
 
 
 def document(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], summary: str, times: Mapping[str, str]) -> bytes:
-    """A file with one suite.
+    """Return a JUnit file with one test suite.
 
     Args:
-        suite_name: its name without the lab's.
+        suite_name: name of the suite, without the prefix `cascade-lab.`.
         cases: the test cases.
         facts: its properties.
         summary: its output.
@@ -64,21 +64,21 @@ def document(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], s
 
 
 def all_cases(run: Stored) -> list[Case]:
-    """The links, then the requirements for the complete run."""
+    """Return the test cases of the links, the limits and the run itself."""
     verdict = run.verdict
     reasons = "; ".join(verdict.reasons)
-    whole: Outcome = "passed" if verdict.as_expected else "error" if verdict.verdict == "unknown" else "failure"
+    outcome: Outcome = "passed" if verdict.as_expected else "error" if verdict.verdict == "unknown" else "failure"
     answer = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}"
     return [
-        *(_of_link(result, verdict.expected.verdict, verdict.expected.links) for result in verdict.links),
-        *(_of_limit(result) for result in verdict.limits),
-        _of_order(verdict.evidence.out_of_order),
-        _of_lines(run),
-        Case("the run is as expected", whole, f"{answer}: {reasons}"),
+        *(_link_case(result, verdict.expected.verdict, verdict.expected.links) for result in verdict.links),
+        *(_limit_case(result) for result in verdict.limits),
+        _order_case(verdict.evidence.out_order_case),
+        _lines_case(run),
+        Case("the run is as expected", outcome, f"{answer}: {reasons}"),
     ]
 
 
-def _of_link(result: LinkResult, expected: str, links: list[int]) -> Case:
+def _link_case(result: LinkResult, expected: str, links: list[int]) -> Case:
     """An expected link must fire. If no links are expected, none may fire. Other links always pass."""
     wanted = "fired" if result.link in links else "quiet" if expected == "held" else None
     name = f"link {result.link} {result.title}" + {"fired": ": fires", "quiet": ": stays quiet", None: ""}[wanted]
@@ -88,16 +88,16 @@ def _of_link(result: LinkResult, expected: str, links: list[int]) -> Case:
     return Case(name, "passed" if wanted in {None, result.status} else "failure", message, result.fired_at_s or 0.0)
 
 
-def _of_limit(result: LimitResult) -> Case:
+def _limit_case(result: LimitResult) -> Case:
     outcomes: dict[str, Outcome] = {"kept": "passed", "broken": "failure", "unknown": "error"}
     return Case(f"limit {result.name}", outcomes[result.status], result.reason)
 
 
-def _of_order(wrong: list[str]) -> Case:
+def _order_case(wrong: list[str]) -> Case:
     return Case("links fire in order of cause", "failure" if wrong else "passed", "; ".join(wrong) or "each after one of its causes")
 
 
-def _of_lines(run: Stored) -> Case:
+def _lines_case(run: Stored) -> Case:
     name = "every log line is accounted for"
     logs = run.verdict.logs
     if logs is None:

@@ -9,12 +9,12 @@ from lab.core.series import HELP, REQUESTS
 PREFIX = "cascade_lab_"
 
 _ENDINGS = (("_per_s", "_per_second", 1.0), ("_ms", "_seconds", 1e-3), ("_s", "_seconds", 1.0))
-"""Suffix of the metric and factor for each suffix of a series. The first match counts."""
+"""Each entry maps the suffix of a series to that of the metric and a factor. The first match counts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """A series as a metric: `value * factor` is in the base unit at the end of its name."""
+    """Describes the metric of a series: `value * factor` is in the base unit at the end of its name."""
 
     name: str
     factor: float
@@ -23,17 +23,17 @@ class Metric:
     help: str
 
     def family(self) -> CounterMetricFamily | GaugeMetricFamily:
-        """An empty family, with the labels of a run and of a target."""
+        """Return an empty metric family with the labels of a run and of a target."""
         kind = CounterMetricFamily if self.counter else GaugeMetricFamily
         return kind(self.name, self.help, labels=["experiment", "run", "world", "target"], unit=self.unit)
 
 
 def metric_of(series: str) -> Metric:
-    """The metric of a series; series without a help text are exported too."""
+    """Return the metric of a series; series without a help text are exported too."""
     meaning = {**HELP, **REQUESTS}.get(series, f"The series {series} of the lab.")
     if series.endswith("_total"):
         return Metric(PREFIX + series.removesuffix("_total"), 1.0, counter=True, unit="", help=meaning)
-    ending, word, factor = next(((e, w, f) for e, w, f in _ENDINGS if series.endswith(e)), ("", "", 1.0))
-    name = PREFIX + series.removesuffix(ending) + word
+    ending, suffix, factor = next(((e, w, f) for e, w, f in _ENDINGS if series.endswith(e)), ("", "", 1.0))
+    name = PREFIX + series.removesuffix(ending) + suffix
     unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
     return Metric(name, factor, counter=False, unit=unit, help=meaning)

@@ -18,22 +18,22 @@ from lab.report.exports.stored import Files, Stored
 
 
 def openmetrics(run: Stored) -> Files:
-    """`summary.txt` and `series.txt`."""
+    """Return `summary.txt` and `series.txt`."""
     return {"summary.txt": exposition(summary(run)), "series.txt": exposition(series(run))}
 
 
 def exposition(families: Iterable[Metric]) -> bytes:
-    """The text of OpenMetrics 1.0."""
+    """Serialize the metrics as OpenMetrics 1.0."""
     return generate_latest(_Families(families))  # type: ignore[arg-type,no-any-return,no-untyped-call,unused-ignore]
 
 
 def plain(families: Iterable[Metric]) -> bytes:
-    """The older text format of Prometheus, which all versions and tools can read."""
+    """Serialize the metrics in the older text format of Prometheus, which all versions and tools can read."""
     return prometheus_text(_Families(families))
 
 
 def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], float | None]]) -> GaugeMetricFamily:
-    """One gauge; samples without a value are skipped, because missing is not zero."""
+    """Return a gauge. Samples without a value are skipped, because missing is not zero."""
     present = [(labels, value) for labels, value in samples if value is not None]
     unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
     family = GaugeMetricFamily(PREFIX + name, meaning, labels=list(present[0][0]) if present else [], unit=unit)
@@ -43,14 +43,14 @@ def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], fl
 
 
 def summary(run: Stored) -> Iterator[Metric]:
-    """The result of the run. Times are seconds on the run clock."""
+    """Yield the result of the run as metrics. Times are seconds on the run clock."""
     verdict = run.verdict
-    own = {"experiment": verdict.experiment, "run": run.name, "world": run.world}
-    facts = {**own, "verdict": verdict.verdict, "expected": verdict.expected.verdict, "status": verdict.status}
+    run_labels = {"experiment": verdict.experiment, "run": run.name, "world": run.world}
+    facts = {**run_labels, "verdict": verdict.verdict, "expected": verdict.expected.verdict, "status": verdict.status}
     yield gauge("run_info", "The run and its verdict.", [(facts, 1.0)])
-    yield gauge("run_as_expected", "1 if the result of the run is as expected.", [(own, float(verdict.as_expected))])
-    yield gauge("run_duration_seconds", "Length of the run.", [(own, run.history.end_s)])
-    links = [({**own, "link": str(result.link), "title": result.title}, result) for result in verdict.links]
+    yield gauge("run_as_expected", "1 if the result of the run is as expected.", [(run_labels, float(verdict.as_expected))])
+    yield gauge("run_duration_seconds", "Length of the run.", [(run_labels, run.history.end_s)])
+    links = [({**run_labels, "link": str(result.link), "title": result.title}, result) for result in verdict.links]
     clear = [(labels, result) for labels, result in links if result.status in {"fired", "quiet"}]
     yield gauge("link_fired", "1 if the link fired, 0 if it stayed quiet.", [(tags, float(r.status == "fired")) for tags, r in clear])
     for name, meaning in (
@@ -61,18 +61,18 @@ def summary(run: Stored) -> Iterator[Metric]:
         yield gauge(f"link_{name}_seconds", meaning, [(labels, getattr(result, f"{name}_s")) for labels, result in links])
     peaks = [({**labels, "unit": result.unit}, result.peak) for labels, result in links]
     yield gauge("link_peak", "Largest value of the link's measure, in the unit of its label.", peaks)
-    limits = [({**own, "limit": limit.name, "series": limit.series}, limit) for limit in verdict.limits]
+    limits = [({**run_labels, "limit": limit.name, "series": limit.series}, limit) for limit in verdict.limits]
     judged = [(labels, float(limit.status == "broken")) for labels, limit in limits if limit.status != "unknown"]
     yield gauge("limit_broken", "1 if the limit was broken, 0 if it was kept.", judged)
     yield gauge("limit_value", "What the limit is on, in the unit of its series.", [(labels, limit.value) for labels, limit in limits])
     if verdict.logs is not None:
-        fates = [({**own, "fate": fate}, float(getattr(verdict.logs, fate))) for fate in COUNTS["accounting"]]
+        fates = [({**run_labels, "fate": fate}, float(getattr(verdict.logs, fate))) for fate in COUNTS["accounting"]]
         yield gauge("log_lines", "Where the log lines went.", fates)
-    yield from _requests(run, own)
+    yield from _requests(run, run_labels)
 
 
 def series(run: Stored) -> Iterator[Metric]:
-    """Every sample with a value, with its time in UTC. Equal times are moved by a millisecond, because times must rise."""
+    """Yield every sample with a value, with its time in UTC. Equal times are moved by a millisecond, because times must rise."""
     started_ms = round(run.started.timestamp() * 1000)
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
         metric = metric_of(name)
@@ -87,23 +87,22 @@ def series(run: Stored) -> Iterator[Metric]:
 
 
 class _Families(Collector):
-    """A collector for `generate_latest`."""
+    """Wraps metric families in the collector that `generate_latest` needs."""
 
     def __init__(self, families: Iterable[Metric]) -> None:
         self._families = list(families)
 
     def collect(self) -> Iterable[Metric]:
-        """The families, in order."""
         return self._families
 
 
-def _requests(run: Stored, own: Mapping[str, str]) -> Iterator[Metric]:
+def _requests(run: Stored, run_labels: Mapping[str, str]) -> Iterator[Metric]:
     requests = run.verdict.requests
     if requests is None:
         return
     of_users, of_all = "of the users' requests by phase", "of all requests by load profile, with those that make the flood"
     for prefix, label, what, groups in (("", "profile", of_all, requests.profiles), ("user_", "phase", of_users, requests.users)):
-        labelled = [({**own, label: name}, group) for name, group in groups.items()]
+        labelled = [({**run_labels, label: name}, group) for name, group in groups.items()]
         counts = [({**labels, "outcome": "failed"}, float(group.failed)) for labels, group in labelled]
         counts += [({**labels, "outcome": "answered"}, float(group.n - group.failed)) for labels, group in labelled]
         yield gauge(f"{prefix}requests", f"Number {what}.", counts)

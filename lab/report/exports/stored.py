@@ -1,4 +1,4 @@
-"""The input and output types of all exports."""
+"""Defines the input and output types of all exports."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,17 +10,17 @@ from lab.history.history import Event, History
 from lab.report.run.sentence import is_simulated
 
 Files = dict[str, bytes]
-"""Content of each file by name."""
+"""An export returns the content of each file by name."""
 
 EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A finished run.
+    """Holds a finished run.
 
     Args:
-        name: of its folder.
+        name: name of the run's folder.
         made: when its history was written; a simulated one has no date of its own, so that the same run has the same bytes.
     """
 
@@ -31,17 +31,17 @@ class Stored:
 
     @property
     def experiment(self) -> dict[str, Any]:
-        """The resolved experiment."""
+        """Return the resolved experiment."""
         return dict(self.history.header["experiment"])
 
     @property
     def world(self) -> str:
-        """`simulated` or `containers`. Every export has this label."""
+        """Return `simulated` or `containers`. Every export has this label."""
         return "simulated" if is_simulated(self.history) else "containers"
 
     @property
     def started(self) -> datetime:
-        """Start of the run clock in UTC; the time of the simulation for a simulated run."""
+        """Return the start of the run clock in UTC, or the time of the simulation for a simulated run."""
         recorded = self.history.header.get("started_utc")
         return datetime.fromisoformat(recorded) if recorded else self.made
 
@@ -50,5 +50,5 @@ class Stored:
         return self.started + timedelta(seconds=at_s)
 
     def samples(self) -> Iterator[Event]:
-        """Every sample in the order of the history."""
+        """Yield every sample in the order of the history."""
         return self.history.of("sample")

@@ -1,10 +1,10 @@
-"""The table of formats. To add one, add its file and a line here."""
+"""Lists the export formats. To add one, add its file and a line here."""
 
 from collections.abc import Callable, Mapping
 from typing import Literal
 
 from lab.report.exports.chaostoolkit import chaostoolkit
-from lab.report.exports.columns import comma_separated, parquet
+from lab.report.exports.columns import csv_files, parquet
 from lab.report.exports.junit import junit
 from lab.report.exports.openmetrics import openmetrics
 from lab.report.exports.stored import Files, Stored
@@ -15,6 +15,6 @@ FORMATS: Mapping[Format, Callable[[Stored], Files]] = {
     "junit": junit,
     "openmetrics": openmetrics,
     "parquet": parquet,
-    "csv": comma_separated,
+    "csv": csv_files,
     "chaostoolkit": chaostoolkit,
 }

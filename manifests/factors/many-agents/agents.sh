@@ -1,18 +1,17 @@
 #!/bin/sh
-# Several Consul agents in one container: agents.sh CONSUL AGENT -FLAG... runs AGENTS of that command line, each with a name, a folder and
-# ports of its own. Stands for as many pods: the pool sees one member each, and a host carries more of them.
+# `agents.sh CONSUL AGENT -FLAG...` runs several Consul agents in one container, each with its own name, folder and ports.
+# Each agent stands for one pod, so that a small machine can run a large gossip pool.
 #
-# An agent that ends is followed by one of another name and another address, as a pod that was lost is followed by another pod; the lost
-# one's name never comes back to life by itself. At the end of the container each agent is told to end, and says farewell if it has the time.
+# An agent that exits is replaced by one with a new name and address, as a lost pod would be. When the container stops, each agent gets
+# SIGTERM and leaves the pool if it has the time.
 #
-# The first of them registers the pod's service, as ever; the others register one of their own that nobody asks for, so that the catalog has
-# the writes of as many pods and the balancer has each pod once.
+# The first agent registers the pod's service. The others register an unused service, so that the catalog gets the writes of as many
+# pods, while the load balancer lists each pod once.
 #
-#   AGENTS     how many, at most 20
-#   POD_NAME   agents are called POD_NAME-aSLOT-LIFE: slots from 1, lives from 0
-#   PAUSE_S    seconds until the next life; chosen 1: a runtime at rest starts a container as fast
-#   APART_S    seconds between the first lives of two slots; chosen 1.5: an agent takes some 0.4 s of CPU until it is a member, and a pool of 160
-#              on 2 cores took in one after the other, but not ten at once; with 0.75 and 1 s two of six pools of 100 took all CPU for a minute
+#   AGENTS     number of agents, at most 20
+#   POD_NAME   agents are named POD_NAME-aSLOT-LIFE; SLOT counts from 1, and LIFE counts restarts from 0
+#   PAUSE_S    seconds until a restart; the default of 1 matches an idle container runtime
+#   APART_S    seconds between the first starts of two agents; joining takes 0.4 s of CPU, and less than 1.5 can overload 2 cores
 set -eu
 : "${AGENTS:?}" "${POD_NAME:?}"
 data=${DATA:-/consul/data}
@@ -31,7 +30,7 @@ slot() {
   done
   while [ -z "$over" ]; do
     rm -rf "${data:?}/$slot"
-    # A port per life, as a new pod has a new address: 10000-29999, below those that the kernel hands out.
+    # Each restart gets a new port, as a new pod gets a new address. 10000-29999 is below the ephemeral range.
     port=$((9000 + slot * 1000 + life % 1000))
     "$@" -node="$POD_NAME-a$slot-$life" -data-dir="$data/$slot" -serf-lan-port="$port" \
       -hcl="ports { dns = -1, http = $((8499 + slot)) }" || :

@@ -1,4 +1,4 @@
-# Several agents per pod, so that a small machine can run a large pool; see agents.sh. AGENTS is their number.
+# This component runs AGENTS Consul agents in each pod (agents.sh), so that a small machine can run a large pool.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

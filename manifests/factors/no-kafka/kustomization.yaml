@@ -1,4 +1,4 @@
-# No Kafka, no logging sidecars, and an app that logs nothing. So whatever happens to the gossip pool cannot come from logging.
+# This component removes Kafka, the logging sidecars and the app's log, so logging cannot be what disturbs the gossip pool.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

@@ -1,4 +1,4 @@
-# No logging sidecar: the app logs to stdout, and the container runtime stores the lines or passes them on.
+# This component removes the logging sidecar. The app logs to stdout, and the container runtime stores the lines or passes them on.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

@@ -1,6 +1,6 @@
-"""The app with its lines on stdout instead of in a file; all else is images/workload/app.py.
+"""Runs images/workload/app.py with its log on stdout instead of in a file.
 
-The tally says how many there were before a restart, as no file of its own does. A write waits while the container runtime does not read.
+After a restart, the tally has the number of lines written so far. A write blocks while the container runtime does not read.
 """
 
 import sys
@@ -14,12 +14,12 @@ STDOUT = 1
 
 
 class Stdout(app.LogFile):
-    """In the log file's place."""
+    """Replaces the log file."""
 
     def __init__(self) -> None:
-        self.words = tally.opened()
+        self.counters = tally.open_counters()
         self.file = STDOUT
-        self.size, self.written = self.words[tally.WRITTEN_BYTES], self.words[tally.WRITTEN_LINES]
+        self.size, self.written = self.counters[tally.WRITTEN_BYTES], self.counters[tally.WRITTEN_LINES]
         self.head = f'{{"pod": "{tally.POD}", "seq": '
 
 

@@ -9,7 +9,7 @@ spec:
       containers:
         - name: consul
           env:
-            # By default (100), Go collects when the heap has doubled, but not below 4 MB. Chosen: with 800, that minimum is 32 MB, an eighth of the
+            # By default (100), Go collects when the heap has doubled, but not below 4 MB. With 800, that minimum is 32 MB, an eighth of the
             # agent's memory limit (manifests/workload/app.yaml).
             - name: GOGC
               value: "800"

@@ -1,4 +1,4 @@
-# A JSON patch (RFC 6902), because kustomize cannot merge commands. Its first step fails if container 3 is not the agent.
+# This is a JSON patch (RFC 6902), because kustomize cannot merge commands. Its first step fails if container 3 is not the agent.
 - op: test
   path: /spec/template/spec/containers/3/name
   value: consul

@@ -1,4 +1,4 @@
-# A JSON patch (RFC 6902), because kustomize cannot merge commands. Its first step fails if container 0 is not the server.
+# This is a JSON patch (RFC 6902), because kustomize cannot merge commands. Its first step fails if container 0 is not the server.
 - op: test
   path: /spec/template/spec/containers/0/name
   value: consul

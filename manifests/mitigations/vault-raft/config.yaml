@@ -5,11 +5,11 @@ metadata:
   namespace: lab
 data:
   server.hcl: |
-    # Which instance it is, and its addresses, come by the environment. Raft's times stay at Vault's five times raft's own (heartbeat and election
-    # 5 s, leader lease 2.5 s): they are what a small machine needs, and a busy core node is one.
+    # The instance's name and addresses come from the environment. Raft keeps Vault's default timers (heartbeat and election 5 s,
+    # leader lease 2.5 s), which suit a busy core node.
     storage "raft" {
       path = "/vault/data"
-      # All instances, itself too: whoever comes first without data asks in turn, every 2 s, until one that leads lets it in.
+      # An instance without data asks each instance in turn, every 2 s, until the leader lets it join.
       retry_join {
         leader_api_addr = "http://vault-0.vault:8200"
       }
@@ -24,5 +24,5 @@ data:
       address     = "0.0.0.0:8200"
       tls_disable = 1
     }
-    # Pods get no CAP_IPC_LOCK here. What Vault holds in memory is a lab's, and is worth nothing outside of it.
+    # Pods get no CAP_IPC_LOCK here. The lab's Vault holds no real secrets.
     disable_mlock = true

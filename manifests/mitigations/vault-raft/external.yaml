@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/part-of: cascade-lab
 spec:
   type: NodePort
-  # The third instance. This Service stays when an arm without that instance is applied, and then has no pod.
+  # This Service reaches the third instance. It stays when an overlay without that instance is applied, and then has no pod.
   selector:
     statefulset.kubernetes.io/pod-name: vault-2
   publishNotReadyAddresses: true

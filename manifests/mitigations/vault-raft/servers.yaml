@@ -15,8 +15,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # Time-out for joining. An instance asks the others one by one, and one that is about to lose its leadership does not answer. The default
-            # is a minute.
+            # This is the time-out for joining. An instance asks the others one by one, and one that is about to lose its leadership does
+            # not answer. The default is a minute.
             - name: VAULT_CLIENT_TIMEOUT
               value: 5s
             - name: NUMBER
@@ -27,7 +27,7 @@ spec:
             - name: data
               mountPath: /vault/data
       volumes:
-        # On the node's disk, because raft waits until each entry is written. The data survives a restart of the container. A new pod starts without
-        # data and joins again, with the old name and a new address.
+        # The data is on the node's disk, because raft waits until each entry is written. The data survives a restart of the container. A
+        # new pod starts without data and joins again, with the old name and a new address.
         - name: data
           emptyDir: {}

@@ -1,4 +1,4 @@
-# The server's fixed address, which lab/platform/neighbour.py sets.
+# lab/platform/neighbour.py sets the server's fixed address.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
-# One server, with the same settings as the workload's three (manifests/core/consul-config.yaml). Its data is deleted with the pod, because the
-# neighbour only lasts for one run.
+# The single server has the same settings as the workload's three (manifests/core/consul-config.yaml). Its data is deleted with the pod,
+# because the neighbour only lasts for one run.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -41,7 +41,7 @@ def test_compared_settings_are_components_and_change_no_cpu_cap(settings, arm, c
     assert made["images"] == [{"name": "cascade-lab/consul", "newTag": arm.consul}]
 
 
-def test_the_numbers_of_a_workload_reach_its_containers_also_for_the_calibration(tmp_path):
+def test_workload_numbers_become_container_variables(tmp_path):
     arm = Overlay.of_workload(Workload(lines_per_request=300, agents_per_pod=10, gossip_slowdown=4))
     patches = " ".join(patch["patch"] for patch in overlays.kustomization(arm, tmp_path, tmp_path)["patches"])
     for variable, value in {"LINES_PER_REQUEST": "300", "AGENTS": "10", "GOSSIP_INTERVAL": "800ms"}.items():
@@ -49,7 +49,7 @@ def test_the_numbers_of_a_workload_reach_its_containers_also_for_the_calibration
 
 
 @pytest.mark.parametrize(("file", "applied"), [("manifests/app.yaml", False), ("mine/pods.yaml", False), ("manifests/neighbour/a", True)])
-def test_a_changed_file_of_the_lab_or_of_the_user_is_another_arm(kube, tmp_path, monkeypatch, file, applied):
+def test_changed_manifest_or_component_invalidates_the_applied_overlay(kube, tmp_path, monkeypatch, file, applied):
     monkeypatch.chdir(tmp_path)
     for path in (Path("mine/kustomization.yaml"), Path(file)):
         path.parent.mkdir(parents=True, exist_ok=True)

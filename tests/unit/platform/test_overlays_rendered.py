@@ -46,14 +46,14 @@ def containers(objects: dict[tuple[str, str], dict]) -> dict[str, dict]:
 
 
 @pytest.mark.parametrize(("version", "limited"), [("1.2.2", False), ("1.2.3", False), ("1.22.3", True)])
-def test_servers_that_limit_connections_are_told_not_to_and_others_refuse_the_setting(version: str, limited: bool) -> None:
+def test_connection_limit_is_disabled_only_for_versions_that_have_it(version: str, limited: bool) -> None:
     objects = made(Overlay(version, encryption="on", gossip_slowdown=2))
     (server,) = objects["StatefulSet", "consul"]["spec"]["template"]["spec"]["containers"]
     assert ("-hcl=limits { http_max_conns_per_client = 0 }" in server["command"]) is limited
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
-def test_rsyslog_is_the_logger_with_all_that_the_logger_has(more: dict) -> None:
+def test_rsyslog_replaces_only_the_program_of_the_logger(more: dict) -> None:
     pod, usual = containers(made(Overlay(shipper="rsyslog", **more))), containers(made(Overlay(**more)))
     assert {entry["name"] for entry in pod["logger"]["env"]} == {"KAFKA", "POD_NAME", "NODE_NAME", "LOG_FILE", "WORK"}
     assert {name for name in pod if pod[name] != usual[name]} == {"logger"}
@@ -61,7 +61,7 @@ def test_rsyslog_is_the_logger_with_all_that_the_logger_has(more: dict) -> None:
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
-def test_with_collectors_pods_have_no_logger_and_all_else_is_as_ever(more: dict) -> None:
+def test_daemonset_shipper_removes_the_sidecar_and_logs_to_stdout(more: dict) -> None:
     objects = made(Overlay(shipper="rsyslog-daemonset", **more))
     pod = containers(objects)
     assert set(pod) == SIDECARS - {"logger"}
@@ -73,7 +73,7 @@ def test_with_collectors_pods_have_no_logger_and_all_else_is_as_ever(more: dict)
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "logging": False}])
-def test_a_vault_with_storage_of_its_own_has_nothing_of_consul_and_all_else_of_the_usual_one(more: dict) -> None:
+def test_raft_vault_does_not_use_consul_and_is_otherwise_unchanged(more: dict) -> None:
     objects, usual = made(Overlay(vault="raft", **more)), made(Overlay(**more))
     spec, before = (entry["StatefulSet", "vault"]["spec"] for entry in (objects, usual))
     (vault,), (old,) = (entry["template"]["spec"]["containers"] for entry in (spec, before))
@@ -83,7 +83,7 @@ def test_a_vault_with_storage_of_its_own_has_nothing_of_consul_and_all_else_of_t
     assert objects.keys() ^ usual.keys() == {("Service", "vault-2-external")}
 
 
-def test_every_voter_is_asked_by_its_own_name_and_has_its_data_in_its_pod() -> None:
+def test_raft_voters_join_by_pod_name_and_store_data_in_the_pod() -> None:
     objects = made(Overlay(vault="raft"))
     config, pod = objects["ConfigMap", "vault-config"]["data"]["server.hcl"], objects["StatefulSet", "vault"]["spec"]["template"]["spec"]
     service = objects["StatefulSet", "vault"]["spec"]["serviceName"]
@@ -96,7 +96,7 @@ def test_every_voter_is_asked_by_its_own_name_and_has_its_data_in_its_pod() -> N
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 10, "logging": False}])
-def test_servers_and_agents_gossip_at_one_slow_pace_and_nothing_else_differs(more: dict) -> None:
+def test_slow_gossip_changes_only_the_timers_of_servers_and_agents(more: dict) -> None:
     slow, usual = made(Overlay(gossip_slowdown=2.5, **more)), made(Overlay(**more))
     times = {"GOSSIP_INTERVAL": "500ms", "PROBE_INTERVAL": "2500ms", "PROBE_TIMEOUT": "1250ms"}
     for key in (("Deployment", "app"), ("StatefulSet", "consul")):
@@ -121,7 +121,7 @@ def test_a_remedy_changes_one_field_of_one_container(more, component, changed):
 
 
 @pytest.mark.parametrize("pool", ["shared", "own"])
-def test_its_pods_have_an_app_and_an_agent_with_their_own_names_and_service(pool):
+def test_neighbour_pods_have_their_own_names_and_service(pool):
     objects = rendered(neighbour.kustomization, Neighbour(pods=4, pool=pool), "1.2.3", "198.19.208.0/20")
     app = objects["Deployment", "neighbour-app"]["spec"]
     pod = {entry["name"]: entry for entry in app["template"]["spec"]["containers"]}

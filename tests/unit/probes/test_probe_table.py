@@ -39,14 +39,14 @@ def rsyslog(acked=0, cpu_s=0, **taken):
     return "".join(f'now: {{ "name": "{name}", {counter} }}\n' for name, counter in lines.items()).encode()
 
 
-def test_the_probes_follow_the_settings(cluster):
+def test_probes_depend_on_the_settings(cluster):
     usual, raft = probes(cluster), probes(cluster, storage="raft")
     assert usual.keys() - probes(cluster, logging=False).keys() == {"kafka"}
     assert (len(usual), len(probes(cluster, shipper="rsyslog-daemonset"))) == (21, 25)
     assert len(raft["vault"].instances) == len(raft["vault_login"].instances) == len(raft["deploys"].vaults) == 3
 
 
-def test_before_the_watches_ran_the_probes_that_read_them_have_no_values(cluster):
+def test_probes_have_no_values_before_their_watches_start(cluster):
     collected = probes(cluster, shipper="rsyslog-daemonset")
     for probe in (probes(cluster)["tallies"], *(collected[name] for name in ("pods", "nodes", "gossip", "tallies", "stuck_pods"))):
         assert set(sampled(probe).values()) == {"not read yet"}
@@ -80,7 +80,7 @@ def test_the_cpu_of_a_shipper_is_a_rate_and_not_negative_after_a_restart(cluster
         assert over_time(probe, cluster.clock, 1, "sidecar_cpu_cores n1") == [cores]
 
 
-def test_a_starved_logger_that_counts_late_does_not_seem_to_have_used_more_than_its_node_has(cluster):
+def test_late_cpu_counts_of_a_starved_logger_are_smoothed(cluster):
     probe, seen = probes(cluster, [pod("a"), pod("b")])["tallies"], []
     for at_s in range(0, 120, 2):  # 0.1 core for both; each counts every 6 s, and not at all from 40 to 70 s
         if at_s % 6 < 4 and not 40 <= at_s < 70:
@@ -90,7 +90,7 @@ def test_a_starved_logger_that_counts_late_does_not_seem_to_have_used_more_than_
 
 
 @pytest.mark.parametrize(("number", "mark"), [(1, "neighbour_"), (2, "neighbour2_")])
-def test_all_that_is_measured_at_a_neighbour_has_its_mark(cluster, number, mark):
+def test_neighbour_probes_and_events_have_a_prefix(cluster, number, mark):
     handles, events = NeighbourContext(number, cluster, KUBE, 0, set), Events()
     assert all(part.name.startswith(mark) for part in (*neighbour_probes(handles), *neighbour_watches(handles)))
     assert sampled(neighbour_probes(handles)[0]) == {f"{mark}nodes_not_ready cluster": "not read yet"}
@@ -98,7 +98,7 @@ def test_all_that_is_measured_at_a_neighbour_has_its_mark(cluster, number, mark)
     assert events == [f"{mark}node n1"]
 
 
-def test_an_agent_is_only_missed_in_its_own_pool():
+def test_agents_are_expected_only_in_their_own_pool():
     everybody = {"app-1", "neighbour-app-1"}
     assert [living() for living in by_pool(lambda: everybody, Neighbour(pods=5, pool="own"))] == [{"app-1"}, {"neighbour-app-1"}]
     assert [living() for living in by_pool(lambda: everybody, Neighbour(pods=5))] == [everybody, everybody]

@@ -1,4 +1,4 @@
-"""The files for other programs, before these programs see them."""
+"""Tests the exported files; tests/foreign feeds them to the programs that read them."""
 
 import csv
 import io
@@ -12,7 +12,7 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.report.exports.chaostoolkit import chaostoolkit
-from lab.report.exports.columns import SERIES, comma_separated
+from lab.report.exports.columns import SERIES, csv_files
 from lab.report.exports.junit import junit
 from lab.report.exports.metrics import HELP, metric_of
 from lab.report.exports.openmetrics import openmetrics
@@ -27,7 +27,7 @@ def stored(name: str) -> Stored:
 
 
 @pytest.mark.parametrize("form", ["junit", "openmetrics", "csv", "chaostoolkit"])
-def test_a_simulated_run_says_so_has_the_date_of_its_simulation_and_the_same_bytes_each_time(form: str) -> None:
+def test_simulated_export_is_labelled_dated_and_reproducible(form: str) -> None:
     run = Stored("x", *unknown().opened(world="simulated", started_utc=None).judged(), datetime(2026, 1, 15, tzinfo=UTC))
     files = FORMATS[form](run)
     assert files == FORMATS[form](run)
@@ -51,7 +51,7 @@ def test_links_and_requirements_are_test_cases(story, whole: str, cases: dict[st
         assert int(suite.get(name)) == len(suite.findall(path))
 
 
-def test_what_xml_cannot_carry_is_left_out() -> None:
+def test_characters_invalid_in_xml_are_removed() -> None:
     story = baseline().asking(limits=[{"name": "a\x00\ufffe <b>", "series": "joins_per_s", "max": 1}])
     story.add(300, "end", status="aborted", reason="said \x1b[31mred & <left>")
     root = ET.fromstring(junit(Stored("run\x1b", *story.judged()))["junit.xml"])
@@ -87,7 +87,7 @@ def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:
     assert lines[-1] == "# EOF"
 
 
-def test_answers_of_the_same_moment_are_moved_apart() -> None:
+def test_equal_timestamps_are_made_distinct() -> None:
     story = baseline().add(1.0, "sample", series="agent_read_ms", target="agents", value=3.0)
     lines = openmetrics(Stored("x", *story.judged()))["series.txt"].decode().splitlines()
     reads = [float(line.rpartition(" ")[2]) for line in lines if line.startswith("cascade_lab_agent_read_seconds{")]
@@ -102,8 +102,8 @@ def test_the_summary_has_each_metric_once_for_each_link() -> None:
     assert any(line.startswith("cascade_lab_link_fired_at_seconds{") and 'link="3"' in line and line.endswith(" 112.0") for line in lines)
 
 
-def test_the_table_of_samples_holds_every_one_of_them() -> None:
-    files = comma_separated(stored("cascade"))
+def test_series_csv_has_every_sample() -> None:
+    files = csv_files(stored("cascade"))
     rows = list(csv.DictReader(io.StringIO(files["series.csv"].decode())))
     assert tuple(rows[0]) == SERIES
     assert len(rows) == sum(1 for _ in stored("cascade").samples())
@@ -111,20 +111,20 @@ def test_the_table_of_samples_holds_every_one_of_them() -> None:
     assert missing["reason"] == "timed out after 2 s"
 
 
-def test_without_pyarrow_the_command_that_adds_it_from_the_lock_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_pyarrow_error_names_the_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     with pytest.raises(Refused, match="tools/bin/uv sync --frozen --inexact --extra export"):
         FORMATS["parquet"](stored("baseline"))
 
 
-def test_the_table_of_events_tells_each_in_words_with_its_cause() -> None:
-    rows = list(csv.DictReader(io.StringIO(comma_separated(stored("cascade"))["events.csv"].decode())))
+def test_events_csv_has_a_description_and_cause_for_each_event() -> None:
+    rows = list(csv.DictReader(io.StringIO(csv_files(stored("cascade"))["events.csv"].decode())))
     node = next(row for row in rows if row["kind"] == "node" and "lost" in row["what"])
     assert json.loads(node["fields"])["ready"] == "Unknown"
     assert int(node["cause"]) < int(node["seq"])
 
 
-def test_the_journal_tells_when_what_was_run_and_how_it_was_judged() -> None:
+def test_journal_has_times_activities_and_verdict() -> None:
     files = chaostoolkit(stored("cascade"))
     journal = json.loads(files["journal.json"])
     assert journal["experiment"] == json.loads(files["experiment.json"])
@@ -134,7 +134,7 @@ def test_the_journal_tells_when_what_was_run_and_how_it_was_judged() -> None:
     assert json.loads(files["cascade.yaml"])["outage_s"] == 45
 
 
-def test_a_fault_that_was_left_open_is_a_deviation_of_the_journal() -> None:
+def test_unhealed_fault_marks_the_journal_as_deviated() -> None:
     story = cascade().drop_kind("fault", change="healed").drop_kind("fault", change="closed")
     journal = json.loads(chaostoolkit(Stored("x", *story.judged()))["journal.json"])
     assert journal["deviated"] is True

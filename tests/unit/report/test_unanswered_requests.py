@@ -11,7 +11,7 @@ from lab.api import open_run
 from lab.report.chain_figures import FIGURES
 from lab.report.diff import page as diff
 from lab.report.diff.sides import side
-from lab.report.exports.columns import comma_separated
+from lab.report.exports.columns import csv_files
 from lab.report.exports.openmetrics import openmetrics
 from lab.report.exports.stored import Stored
 from lab.report.folder import read
@@ -77,7 +77,7 @@ def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stor
 
 
 def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, Stored]) -> None:
-    files = {arm: {**comma_separated(run), **openmetrics(run)} for arm, run in judged.items()}
+    files = {arm: {**csv_files(run), **openmetrics(run)} for arm, run in judged.items()}
     seen = {}
     for arm, written in files.items():
         rows = csv.DictReader(io.StringIO(written["series.csv"].decode()))

@@ -68,7 +68,7 @@ def test_paths(programs, target, status, written):
     assert log.written == written
 
 
-def test_count_tells_what_was_written(programs):
+def test_count_returns_the_number_of_written_lines(programs):
     log = programs.app.LogFile()
     log.log(4, "a")
     assert json.loads(programs.app.answer(log, "/count")[1]) == {"pod": "app-1", "written": 4}

@@ -1,4 +1,4 @@
-"""The script by which a rendered configuration reaches HAProxy: a change that is made while the master starts or reloads is loaded, too."""
+"""Tests that the reload script also loads a change that arrives while HAProxy's master starts or reloads."""
 
 import subprocess
 import sys
@@ -20,7 +20,7 @@ signal.signal(signal.SIGUSR2, lambda *_: print("reloaded", flush=True))
 while True:
     time.sleep(0.05)
 """
-"""Stands for HAProxy's master, which ignores the signal until it serves; that is when it gets a line."""
+"""This fake HAProxy master ignores the reload signal until it has read a line."""
 
 
 @pytest.fixture

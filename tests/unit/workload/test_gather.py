@@ -1,4 +1,4 @@
-"""What goes into the workload's image: a Python that runs where nothing else is."""
+"""Tests that the Python of the workload image runs without any other file."""
 
 import os
 import subprocess

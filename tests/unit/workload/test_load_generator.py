@@ -1,4 +1,4 @@
-"""Locust and the watchers of Consul as real processes, against a server of the test's own."""
+"""Tests Locust and the Consul watchers as real processes against a local server."""
 
 import csv
 import signal
@@ -64,7 +64,7 @@ def rows(folder):
     return list(csv.DictReader(path.read_text().splitlines())) if path.exists() else []
 
 
-def test_the_flood_asks_for_pages_and_lines_on_new_connections_whatever_the_users_own_locust_settings(tmp_path, server, start, monkeypatch):
+def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, server, start, monkeypatch):
     own = {".locust.conf": "tags = smoke", "locust.conf": "csv = mine", "pyproject.toml": "[tool.locust]\nmaster = true"}
     for name, text in own.items():
         (tmp_path / name).write_text(text)
@@ -80,7 +80,7 @@ def test_the_flood_asks_for_pages_and_lines_on_new_connections_whatever_the_user
     assert 0 < float(row["at_s"]) < time.monotonic()
 
 
-def test_a_request_without_an_answer_is_a_line_with_an_error(tmp_path, start):
+def test_unanswered_request_is_recorded_with_an_error(tmp_path, start):
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         load = start(port=unused.getsockname()[1])
@@ -89,7 +89,7 @@ def test_a_request_without_an_answer_is_a_line_with_an_error(tmp_path, start):
     assert (row["status"], "refused" in row["error"]) == ("", True)
 
 
-def test_a_program_that_cannot_go_on_says_why(tmp_path, start):
+def test_failed_load_program_reports_its_error(tmp_path, start):
     with pytest.raises(Unavailable, match="no-such-program"):
         ChildProcess(["no-such-program"])
     (tmp_path / "locust.csv").mkdir()
@@ -99,7 +99,7 @@ def test_a_program_that_cannot_go_on_says_why(tmp_path, start):
 
 
 @pytest.mark.parametrize(("watches", "later", "indices"), [(1, {"0": "7", "7": "9", "9": "3"}, "07907"), (3, {"0": "7"}, "0777")])
-def test_queries_go_on_from_the_last_index_and_from_zero_when_it_goes_back(server, start, watches, later, indices):
+def test_blocking_queries_resume_at_the_last_index_or_reset_to_zero(server, start, watches, later, indices):
     server.later = later
     start(watches=watches)
     eventually(lambda: len(server.queries) >= len(indices))
@@ -112,19 +112,19 @@ def with_open_files(monkeypatch, option):
     monkeypatch.setattr(locust, "watchers_argv", lambda watches: [*limited, *command(watches)])
 
 
-def test_all_queries_are_open_where_a_program_starts_with_few_open_files(server, start, monkeypatch):
+def test_watchers_raise_a_low_open_file_limit(server, start, monkeypatch):
     with_open_files(monkeypatch, "-Sn")
     server.later = {"0": "7"}
     start(watches=30)
     eventually(lambda: server.queries.count("7") == 30)
 
 
-def test_the_watchers_say_so_if_they_may_not_open_enough_files(start, monkeypatch):
+def test_watchers_report_a_hard_open_file_limit(start, monkeypatch):
     with_open_files(monkeypatch, "-n")
     assert "30 queries need 94 open files, but only 16 are allowed" in eventually(start(watches=30).problem)
 
 
-def test_the_watchers_stay_while_one_profile_follows_another_and_all_end_with_the_load(start):
+def test_watchers_survive_a_profile_change_and_stop_with_the_load(start):
     others = set(psutil.Process().children())
     load = start(watches=1)
     first = set(psutil.Process().children()) - others
@@ -134,7 +134,7 @@ def test_the_watchers_stay_while_one_profile_follows_another_and_all_end_with_th
     assert set(psutil.Process().children()) <= others
 
 
-def test_a_killed_lab_takes_locust_and_the_watchers_along(tmp_path, server):
+def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
     script = f"""
 import pathlib
 from lab.workload import locust

@@ -1,4 +1,4 @@
-"""Locust's master and two workers as real processes on loopback, where a cluster would have them in pods."""
+"""Tests Locust's master and two workers as real processes on loopback instead of in pods."""
 
 import csv
 import socket
@@ -66,7 +66,7 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
     assert times[44] - times[0] > 3  # with each worker at the whole rate it would be 2 s
 
 
-def test_a_program_ends_when_the_lab_is_silent():
+def test_load_program_exits_without_heartbeats():
     script = "import sys, leash; leash.SILENCE_S = 0.2; sys.argv[1:] = ['-c', 'import time; time.sleep(600)']; sys.exit(leash.main())"
     with subprocess.Popen([sys.executable, "-c", script], cwd=project() / "loadtests", stdin=subprocess.PIPE) as leash:
         assert leash.wait(60) == 0

@@ -27,7 +27,7 @@ def test_every_line_is_shipped_once_in_batches(programs, kafka):
     assert shipped(kafka) == list(range(1, 1201))
 
 
-def test_the_message_is_the_line_and_where_it_came_from(programs, kafka):
+def test_message_has_the_line_and_the_host(programs, kafka):
     programs.app.LogFile().log(1, "a")
     ship_all(programs.logger.Shipper())
     message = json.loads(kafka.taken[0])
@@ -44,7 +44,7 @@ def test_the_logger_of_the_tutorial_ships_the_lines_as_they_are(programs, kafka,
     assert kafka.taken == (programs.folder / "app.log").read_bytes().splitlines()
 
 
-def test_the_tally_says_what_was_acknowledged(programs):
+def test_tally_counts_acknowledged_lines(programs):
     programs.app.LogFile().log(3, "a")
     ship_all(programs.logger.Shipper())
     tally = parse((programs.folder / "tally" / "app-1").read_bytes())
@@ -52,7 +52,7 @@ def test_the_tally_says_what_was_acknowledged(programs):
     assert tally.logger_cpu_us > 0
 
 
-def test_a_restart_goes_on_where_it_was(programs, kafka):
+def test_logger_resumes_at_its_offset_after_a_restart(programs, kafka):
     log = programs.app.LogFile()
     log.log(600, "a")
     programs.logger.Shipper().ship_batch()
@@ -84,7 +84,7 @@ def test_when_the_client_gives_up_nothing_is_skipped(programs, kafka, monkeypatc
     assert shipped(kafka) == [1, 2, 3, 4, 5]
 
 
-def test_half_a_line_waits_for_its_end(programs, kafka):
+def test_incomplete_line_is_not_shipped(programs, kafka):
     log = programs.folder / "app.log"
     log.write_bytes(b'{"seq": 1}\n{"se')
     shipper = programs.logger.Shipper()
@@ -101,9 +101,9 @@ def test_without_a_log_there_is_nothing_to_ship(programs):
 
 def test_cpu_time_adds_up_over_restarts(programs):
     shipper = programs.logger.Shipper()
-    shipper.words[programs.tally.LOGGER_CPU_US] = 10**9
+    shipper.counters[programs.tally.LOGGER_CPU_US] = 10**9
     programs.logger.Shipper().count_cpu()
-    assert shipper.words[programs.tally.LOGGER_CPU_US] > 10**9
+    assert shipper.counters[programs.tally.LOGGER_CPU_US] > 10**9
 
 
 def test_the_metrics_sidecar_sees_at_least_this_process(programs):
@@ -113,12 +113,12 @@ def test_the_metrics_sidecar_sees_at_least_this_process(programs):
     assert usage["rss_bytes"] > 1_000_000
 
 
-def test_the_real_client_is_only_a_producer_and_always_waits_for_a_broker_in_milliseconds():
+def test_client_imports_only_the_producer_and_backs_off_in_milliseconds():
     code = (
         "import shipping, sys\n"
         "assert not {'kafka.admin.client', 'kafka.consumer.group'} & set(sys.modules)\n"
         "class Manager:\n def connection_delay(self, node): return node\n"
-        "client = shipping.PatientClient(net=1, manager=Manager())\n"
+        "client = shipping.BackoffClient(net=1, manager=Manager())\n"
         "print(client.connection_delay(0), client.connection_delay(2.5))"
     )
     path = next(entry for entry in sys.path if entry.endswith("site-packages"))

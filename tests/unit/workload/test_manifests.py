@@ -23,13 +23,13 @@ def test_the_kustomization_names_every_file(folder):
 
 
 @pytest.mark.parametrize("name", OBJECTS)
-def test_each_file_holds_one_object_that_says_whose_it_is(name):
+def test_each_file_has_one_labelled_object(name):
     (manifest,) = OBJECTS[name]
     assert manifest["metadata"]["labels"]["app.kubernetes.io/part-of"] == "cascade-lab"
 
 
 @pytest.mark.parametrize("name", PODS)
-def test_nothing_is_pulled_and_nothing_reaches_the_api(name):
+def test_pods_pull_no_image_and_have_no_service_account_token(name):
     pod = PODS[name]
     assert pod["automountServiceAccountToken"] is False
     assert pod["enableServiceLinks"] is False
@@ -58,7 +58,7 @@ def test_each_consul_server_has_an_address_and_servers_and_agents_join_by_it():
         assert f"-retry-join={service['clusterIP']}:8301" in agent["command"]
 
 
-def test_what_is_frozen_sealed_or_stale_is_neither_restarted_nor_cut_off():
+def test_frozen_or_sealed_services_are_not_restarted_or_removed_from_endpoints():
     assert "livenessProbe" not in str([PODS[f"{name}.yaml"] for name in ("kafka", "vault", "balancer", "canary")])
     assert OBJECTS["kafka-service.yaml"][0]["spec"]["publishNotReadyAddresses"] is True
 
@@ -71,7 +71,7 @@ def test_a_sealed_vault_can_be_reached_to_be_unsealed():
     assert "tcpSocket" in PODS["vault.yaml"]["containers"][0]["readinessProbe"]
 
 
-def test_every_farm_is_rendered_run_and_reloaded_by_one_name():
+def test_every_balancer_config_is_rendered_run_and_reloaded_under_one_name():
     config = OBJECTS["balancer-config.yaml"][0]["data"]
     farms = {name.removesuffix(".cfg.ctmpl") for name in config if name.endswith(".ctmpl")}
     run = {c["command"][-1] for c in PODS["balancer.yaml"]["containers"] if c["image"].startswith("cascade-lab/haproxy:")}
@@ -97,7 +97,7 @@ def listed(component):
 
 
 @pytest.mark.parametrize("component", COMPONENTS, ids=lambda folder: folder.name)
-def test_a_component_names_every_file_of_its_own_and_patches_what_is_there(component):
+def test_component_lists_all_its_files_and_patches_existing_objects(component):
     manifest = listed(component)
     assert manifest["kind"] == "Component"
     generated = [file for entry in manifest.get("configMapGenerator", []) for file in entry["files"]]
@@ -111,7 +111,7 @@ def test_a_component_names_every_file_of_its_own_and_patches_what_is_there(compo
         assert (target["kind"], target["name"]) in there
 
 
-def test_no_secret_stands_in_this_tree_and_pods_that_read_one_wait_for_it():
+def test_manifests_contain_no_secret_and_pods_wait_for_theirs():
     assert not [path for path in MANIFESTS.rglob("*.yaml") if "kind: Secret" in path.read_text()]
     for name in ("agents.yaml", "servers.yaml"):
         steps = YAML(typ="safe").load((MANIFESTS / "mitigations" / "gossip-encryption" / name).read_text())
@@ -120,7 +120,7 @@ def test_no_secret_stands_in_this_tree_and_pods_that_read_one_wait_for_it():
         assert "optional" not in volume["secret"]
 
 
-def test_a_collector_tails_what_the_runtime_stores_of_the_app_and_nothing_of_it_reaches_the_api():
+def test_collector_tails_only_the_app_logs_and_has_no_service_account_token():
     folder = MANIFESTS / "factors" / "rsyslog-daemonset"
     collector = YAML(typ="safe").load((folder / "collector.yaml").read_text())
     pod = collector["spec"]["template"]["spec"]

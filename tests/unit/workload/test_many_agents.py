@@ -1,4 +1,4 @@
-"""The script that runs several agents in one container, with a program in the agent's place that only says how it was called."""
+"""Tests the script that runs several agents in one container, with a fake agent that records its arguments."""
 
 import os
 import signal
@@ -72,7 +72,7 @@ def names(calls: list[list[str]]) -> set[Member]:
     return {member(last(call, "node")) for call in calls}
 
 
-def test_each_agent_has_a_name_a_folder_and_ports_of_its_own(pod: Pod) -> None:
+def test_each_agent_has_its_own_name_folder_and_ports(pod: Pod) -> None:
     calls = pod.calls(3)
     assert names(calls) == {Member("app-x2vqz", slot, 0) for slot in (1, 2, 3)}
     assert {last(call, "serf-lan-port") for call in calls} == {"10000", "11000", "12000"}
@@ -82,12 +82,12 @@ def test_each_agent_has_a_name_a_folder_and_ports_of_its_own(pod: Pod) -> None:
     assert all("-config-file=/etc/gossip/gossip.json" in call for call in calls)
 
 
-def test_the_pod_s_service_is_registered_once_and_each_other_agent_has_one_of_its_own(pod: Pod) -> None:
+def test_only_the_first_agent_registers_the_app_service(pod: Pod) -> None:
     service = {member(last(call, "node")).slot: " ".join(call).partition("-hcl=service ")[2].partition("}")[0] for call in pod.calls(3)}
     assert service == {1: '{ name = "app" ', 2: '{ name = "more" ', 3: '{ name = "more" '}
 
 
-def test_who_dies_is_followed_by_another_name_at_another_address(pod: Pod) -> None:
+def test_dead_agent_is_replaced_with_a_new_name_and_address(pod: Pod) -> None:
     first = next(call for call in pod.calls(3) if last(call, "node").endswith("-a2-0"))
     os.kill(int(first[0]), signal.SIGKILL)
     second = pod.calls(4)[-1]
@@ -96,7 +96,7 @@ def test_who_dies_is_followed_by_another_name_at_another_address(pod: Pod) -> No
     assert last(second, "data-dir") == last(first, "data-dir")
 
 
-def test_the_end_of_the_container_is_told_to_each_agent_and_waits_for_them(pod: Pod) -> None:
+def test_sigterm_is_forwarded_to_each_agent_and_awaited(pod: Pod) -> None:
     agents = [psutil.Process(int(call[0])) for call in pod.calls(3)]
     pod.process.terminate()
     assert pod.process.wait(WITHIN_S) == 0

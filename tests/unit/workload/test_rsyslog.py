@@ -33,7 +33,7 @@ def message():
 
 def started(folder, *words, **env):
     """ship.sh with a program that only says how it was called."""
-    fake = folder / "rsyslogd"
+    fake = folder / "rsyslog-shipper"
     fake.write_text('#!/bin/sh\necho "$STATS $CONF $@"\n')
     fake.chmod(0o755)
     given = {

@@ -1,4 +1,4 @@
-"""The app that writes its lines to stdout, as a process of its own."""
+"""Tests the app that logs to stdout, as a real process."""
 
 import json
 import os
@@ -38,7 +38,7 @@ def started(folder, port):
 
 
 def ask(app, port, path):
-    """An answer, as soon as the app listens."""
+    """Return the answer as soon as the app listens."""
     while app.poll() is None:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=30) as answer:
