@@ -10,15 +10,17 @@ import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Protocol
+from urllib.parse import quote, urlencode
 
 import urllib3
 from kubernetes.client import ApiClient, Configuration
-from kubernetes.client.exceptions import ApiException
 from kubernetes.config import load_kube_config
 from kubernetes.config.config_exception import ConfigException
 from pydantic import SecretStr
+from tenacity import RetryCallState, retry, retry_if_exception_type, stop_before_delay
 from yaml import YAMLError  # type: ignore[import-untyped]  # kubernetes reads its configuration with it
 
 from lab.core.errors import Refused, Unavailable
@@ -37,16 +39,17 @@ NAMESPACES: Final = "/api/v1/namespaces"
 _APPS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}"
 DEPLOYMENTS: Final = f"{_APPS}/deployments"
 
-_ANSWER_S: Final = 10.0
+_REQUEST_TIMEOUT_S: Final = 10.0
 """Time limit for one request. Chosen; a busy API server takes seconds to answer."""
 _WATCH_S: Final = 300
 """Duration of one watch request before it is renewed. Chosen: well below the server's limit of 30 to 60 minutes."""
-_SWEEP_S: Final = 60.0
+_DELETE_ALL_TIMEOUT_S: Final = 60.0
 """Time limit for deleting a collection: the server deletes all objects before it answers. Chosen: 50 pods take 11 s on a busy machine."""
-_SHORT: Final = 200
+_MESSAGE_CHARS_MAX: Final = 200
 _APPLY: Final = "application/apply-patch+yaml"
 """Server-side apply, which creates missing objects. JSON is valid YAML."""
-_SERVER_ERROR: Final = 500
+_THROTTLED_S_MAX: Final = 30.0
+"""A request that gets status 429 is repeated for this long. kubectl makes ten attempts, usually one second apart."""
 
 
 def labelled(name: str) -> str:
@@ -64,13 +67,23 @@ def answers(server: str, timeout_s: float = 1.0) -> bool:
     with urllib3.PoolManager(cert_reqs="CERT_NONE", retries=False, timeout=timeout_s) as pool, warnings.catch_warnings():
         warnings.simplefilter("ignore", urllib3.exceptions.InsecureRequestWarning)
         try:
-            return pool.request("GET", f"{server}/readyz").status < _SERVER_ERROR
+            return pool.request("GET", f"{server}/readyz").status < HTTPStatus.INTERNAL_SERVER_ERROR
         except urllib3.exceptions.HTTPError:
             return False
 
 
 class VersionTooOld(Unavailable):
     """The resource version is too old to watch from: list again."""
+
+
+class NotFound(Unavailable):
+    """The object does not exist (status 404)."""
+
+
+class Throttled(Unavailable):
+    """The API server is overloaded (status 429), and asks the client to wait for `retry_after_s`."""
+
+    retry_after_s = 1.0
 
 
 class KubeWatch:
@@ -95,7 +108,7 @@ class KubeWatch:
                 yield from (self._event(line) for line in lines if line)
         except (urllib3.exceptions.HTTPError, OSError, ValueError) as error:
             if not self._closed:
-                raise Unavailable(self._tried, f"{type(error).__name__}: {error}"[:_SHORT]) from error
+                raise Unavailable(self._tried, f"{type(error).__name__}: {error}"[:_MESSAGE_CHARS_MAX]) from error
         finally:
             self._response.close()
 
@@ -112,7 +125,7 @@ class KubeWatch:
         if event["type"] == "ERROR":
             status = event["object"]
             kind = VersionTooOld if status.get("code") == 410 else Unavailable
-            raise kind(self._tried, str(status.get("message", ""))[:_SHORT])
+            raise kind(self._tried, str(status.get("message", ""))[:_MESSAGE_CHARS_MAX])
         return event["type"], event["object"]
 
 
@@ -152,54 +165,85 @@ class KubeCollection:
         return self.kube.watch(self.path, version, self.query)
 
 
-def configured(files: str, context: str | None, room: Path | None = None) -> Any:
-    """The client's settings for a context of a kubeconfig, or for its current one.
+class Transport(Protocol):
+    """Carries authenticated requests to an API server."""
 
-    The client writes certificates to files that a killed process leaves behind: in `room`, or the folder for temporary files.
+    def request(self, method: str, target: str, **options: Any) -> urllib3.BaseHTTPResponse:
+        """Send a request for a path with its query. The options are those of urllib3's `urlopen`."""
+        ...
+
+    def close(self) -> None:
+        """Close the connections."""
+
+
+class DirectTransport:
+    """Connects to a kind cluster with the client certificate in its kubeconfig. Other clusters go through `KubectlProxy`.
 
     Raises:
-        Refused: there is no usable kubeconfig.
+        Refused: the kubeconfig is missing or invalid.
     """
-    configuration: Any = Configuration()
-    try:
-        _load(files, context, client_configuration=configuration, persist_config=False, temp_file_path=room and str(room))
-    except (ConfigException, YAMLError, OSError) as error:
-        raise Refused(f"read the kubeconfig {files}", str(error)[:_SHORT], "lab up") from error
-    configuration.retries = False  # by default it would retry three times after a time-out
-    return configuration
+
+    def __init__(self, kubeconfig: Path) -> None:
+        configuration: Any = Configuration()
+        try:  # The package writes the certificates to files, which a killed process must not leave in /tmp.
+            _load(str(kubeconfig), client_configuration=configuration, persist_config=False, temp_file_path=str(kubeconfig.parent))
+        except (ConfigException, YAMLError, OSError) as error:
+            raise Refused(f"read the kubeconfig {kubeconfig}", str(error)[:_MESSAGE_CHARS_MAX], "lab up") from error
+        configuration.proxy = None  # The API server is on this host.
+        self._server = configuration.host
+        self._pool: urllib3.PoolManager = ApiClient(configuration).rest_client.pool_manager
+
+    def request(self, method: str, target: str, **options: Any) -> urllib3.BaseHTTPResponse:
+        return self._pool.urlopen(method, self._server + target, retries=False, **options)
+
+    def close(self) -> None:
+        self._pool.clear()
+
+
+def _retry_after_s(state: RetryCallState) -> float:
+    error = state.outcome and state.outcome.exception()
+    assert isinstance(error, Throttled)
+    return error.retry_after_s
 
 
 class Kube:
-    """The API of one cluster, by its kubeconfig.
+    """Reads and changes the objects of one cluster.
 
     Raises:
-        Refused: there is no usable kubeconfig.
+        Refused: the kubeconfig is missing or invalid.
     """
 
     def __init__(self, kubeconfig: Path = KUBECONFIG) -> None:
-        configuration = configured(str(kubeconfig), None, kubeconfig.parent)
-        configuration.proxy = None  # the API server is on this host, so no proxy
-        self._client: Any = ApiClient(configuration)
+        self._transport: Transport = DirectTransport(kubeconfig)
 
-    def get(self, path: str, query: Mapping[str, str] | None = None, *, timeout_s: float = _ANSWER_S) -> Object:
+    def get(self, path: str, query: Mapping[str, str] | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> Object:
         """The object or list at `path`.
 
         Raises:
             Unavailable: no answer in time, or an error status. The same applies to all methods.
         """
-        with _translated(f"GET {path}"):
+        with _as_unavailable(f"GET {path}"):
             return dict(json.loads(self._call("GET", path, query or {}, timeout_s=timeout_s)))
 
-    def text(self, path: str, *, timeout_s: float = _ANSWER_S) -> str:
+    def text(self, path: str, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> str:
         """A response that is not JSON, such as metrics."""
-        return self._call("GET", path, {}, timeout_s=timeout_s).decode()
+        with _as_unavailable(f"GET {path}"):
+            return self._send("GET", path, {}, None, timeout_s).read().decode()
 
     def watch(self, path: str, version: str, query: Mapping[str, str] | None = None) -> KubeWatch:
         """Watch `path`, starting at resource version `version`."""
-        asked = {"watch": "1", "allowWatchBookmarks": "true", "timeoutSeconds": str(_WATCH_S), "resourceVersion": version, **(query or {})}
+        parameters = {
+            "watch": "1",
+            "allowWatchBookmarks": "true",
+            "timeoutSeconds": str(_WATCH_S),
+            "resourceVersion": version,
+            **(query or {}),
+        }
         tried = f"watch {path}"
-        with _translated(tried):
-            return KubeWatch(self._send("GET", path, asked, None, (_ANSWER_S, _WATCH_S + 30.0)).response, tried)
+        with _as_unavailable(tried):
+            return KubeWatch(
+                self._send("GET", path, parameters, None, urllib3.Timeout(connect=_REQUEST_TIMEOUT_S, read=_WATCH_S + 30.0)), tried
+            )
 
     def nodes(self) -> list[Object]:
         """All nodes."""
@@ -244,7 +288,7 @@ class Kube:
 
     def delete_pods(self, selector: str, *, grace_s: int = 0) -> None:
         """Delete all pods with these labels at once."""
-        self._call("DELETE", PODS, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_SWEEP_S)
+        self._call("DELETE", PODS, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_DELETE_ALL_TIMEOUT_S)
 
     def pods_source(self) -> KubeCollection:
         """The workload's pods."""
@@ -264,45 +308,50 @@ class Kube:
 
     def close(self) -> None:
         """Close the connections."""
-        self._client.close()
+        self._transport.close()
 
-    def _call(self, method: str, path: str, query: Mapping[str, str], body: Object | None = None, *, timeout_s: float = _ANSWER_S) -> bytes:
-        with _translated(f"{method} {path}"):
+    @retry(retry=retry_if_exception_type(Throttled), wait=_retry_after_s, stop=stop_before_delay(_THROTTLED_S_MAX), reraise=True)
+    def _call(
+        self, method: str, path: str, query: Mapping[str, str], body: Object | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S
+    ) -> bytes:
+        with _as_unavailable(f"{method} {path}"):
             return bytes(self._send(method, path, query, body, timeout_s).read())
 
-    def _send(self, method: str, path: str, query: Mapping[str, str], body: Object | None, timeout_s: float | tuple[float, float]) -> Any:
-        """The response, still unread. A patch with a field manager is a server-side apply."""
-        headers = {"Accept": "application/json"}
+    def _send(
+        self, method: str, path: str, query: Mapping[str, str], body: Object | None, timeout: float | urllib3.Timeout
+    ) -> urllib3.BaseHTTPResponse:
+        """Send a request and return the unread response. A patch with a field manager is a server-side apply."""
+        headers = {"Accept": "application/json", "User-Agent": "cascade-lab"}
         if body is not None:
             patch = _APPLY if "fieldManager" in query else "application/merge-patch+json"
             headers["Content-Type"] = patch if method == "PATCH" else "application/json"
-        request = self._client.param_serialize(
-            method, path, query_params=list(query.items()), header_params=headers, body=body, auth_settings=["BearerToken"]
-        )
-        response = self._client.call_api(*request, _request_timeout=timeout_s)
-        if response.status >= 400:
-            kind = {404: NotFound, 410: VersionTooOld}.get(response.status, Unavailable)
-            raise kind(f"{method} {path}", f"{response.status} {_message(response.read())}")
+        target = f"{path}?{urlencode(query, quote_via=quote)}" if query else path
+        encoded = None if body is None else json.dumps(body).encode()
+        response = self._transport.request(method, target, body=encoded, headers=headers, timeout=timeout, preload_content=False)
+        if response.status >= HTTPStatus.MULTIPLE_CHOICES:
+            kind = {404: NotFound, 410: VersionTooOld, 429: Throttled}.get(response.status, Unavailable)
+            error = kind(f"{method} {path}", f"{response.status} {_message(response.read())}")
+            if isinstance(error, Throttled) and (seconds := response.headers.get("Retry-After", "")).isdecimal():
+                error.retry_after_s = max(0.1, float(seconds))
+            raise error
         return response
-
-
-class NotFound(Unavailable):
-    """Status 404."""
 
 
 def _message(answer: bytes) -> str:
     """The server's own words in an error."""
     try:
-        return str(json.loads(answer)["message"])[: 2 * _SHORT]
+        return str(json.loads(answer)["message"])[: 2 * _MESSAGE_CHARS_MAX]
     except (ValueError, LookupError, TypeError):
-        return answer[:_SHORT].decode(errors="replace")
+        return answer[:_MESSAGE_CHARS_MAX].decode(errors="replace")
 
 
 @contextmanager
-def _translated(tried: str) -> Iterator[None]:
+def _as_unavailable(tried: str) -> Iterator[None]:
     try:
         yield
+    except urllib3.exceptions.NewConnectionError as error:  # urllib3 derives this class from its TimeoutError.
+        raise Unavailable(f"{tried} of the Kubernetes API", str(error.__cause__ or error)[:_MESSAGE_CHARS_MAX]) from error
     except urllib3.exceptions.TimeoutError as error:
         raise Unavailable(f"{tried} of the Kubernetes API", "timed out") from error
-    except (ApiException, urllib3.exceptions.HTTPError, OSError, ValueError) as error:
-        raise Unavailable(f"{tried} of the Kubernetes API", f"{type(error).__name__}: {error}"[:_SHORT]) from error
+    except (urllib3.exceptions.HTTPError, OSError, ValueError) as error:
+        raise Unavailable(f"{tried} of the Kubernetes API", f"{type(error).__name__}: {error}"[:_MESSAGE_CHARS_MAX]) from error

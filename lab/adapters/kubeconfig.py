@@ -12,9 +12,9 @@ from lab.adapters import shell
 from lab.core import paths
 from lab.core.errors import Refused
 
-READS_WITHIN_S = 30.0
-"""Chosen: kubectl starts within a second, on a busy machine within ten."""
-NAMED_MAX = 10
+KUBECTL_TIMEOUT_S = READS_WITHIN_S = 30.0
+"""kubectl starts within a second, or within ten on a busy machine."""
+LISTED_CONTEXTS_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class Context:
     @property
     def options(self) -> str:
         """What a command of the lab or of kubectl needs to name it, for a message."""
-        file = [] if self.files == _usual_files() else ["--kubeconfig", self.files]
+        file = [] if self.files == _default_files() else ["--kubeconfig", self.files]
         return shlex.join([*file, "--context", self.name])
 
     @property
@@ -74,17 +74,35 @@ def resolve(name: str | None, kubeconfig: Path | None) -> Context:
     Raises:
         Refused: none is named, it does not exist, or its login plugin is not installed.
     """
-    files = str(paths.given(kubeconfig).absolute()) if kubeconfig else _usual_files()
-    shown = shell.attempt([kubectl(), "config", "view", "--output=json"], timeout_s=READS_WITHIN_S, env={"KUBECONFIG": files})
+    files = str(paths.given(kubeconfig).absolute()) if kubeconfig else _default_files()
+    return _read_context(name, files)[0]
+
+
+def login_plugin(context: Context) -> str | None:
+    """Read the kubeconfig again, and return the command of the context's login plugin, if any.
+
+    Raises:
+        Refused: the context is no longer usable, or it now names another server.
+    """
+    current, plugin = _read_context(context.name, context.files)
+    if current.server != context.server:
+        raise Refused(f"use the context {context.name}", f"its server changed from {context.server} to {current.server}", "run it again")
+    return plugin
+
+
+def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
+    shown = shell.attempt([kubectl(), "config", "view", "--output=json"], timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
     if shown.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
         raise Refused(f"read the kubeconfig {files}", shown.err.strip()[-300:] or "there is no such file", "--kubeconfig FILE")
     config = json.loads(shown.out)
     contexts, clusters, users = (_by_name(config, part) for part in ("context", "cluster", "user"))
-    there = f"{files} has {', '.join(list(contexts)[:NAMED_MAX]) or 'no context'}"
+    available = f"{files} has {', '.join(list(contexts)[:LISTED_CONTEXTS_MAX]) or 'no context'}"
     if not name:
-        raise Refused("choose a cluster", f"no context is named, and the lab never takes the current one; {there}", "add --context NAME")
+        raise Refused(
+            "choose a cluster", f"no context is named, and the lab never takes the current one; {available}", "add --context NAME"
+        )
     if name not in contexts:
-        raise Refused(f"use the context {name}", f"there is none of this name; {there}", "kubectl config get-contexts")
+        raise Refused(f"use the context {name}", f"there is none of this name; {available}", "kubectl config get-contexts")
     if not (server := clusters.get(contexts[name].get("cluster", ""), {}).get("server")):
         raise Refused(f"use the context {name}", "its cluster has no server", "kubectl config view")
     plugin = users.get(contexts[name].get("user", ""), {}).get("exec") or {}
@@ -92,10 +110,10 @@ def resolve(name: str | None, kubeconfig: Path | None) -> Context:
         raise Refused(
             f"log in to {server}", f"the login plugin {plugin['command']} is not installed", plugin.get("installHint", "install it")
         )
-    return Context(name, files, server)
+    return Context(name, files, server), plugin.get("command")
 
 
-def _usual_files() -> str:
+def _default_files() -> str:
     named = filter(None, (os.environ.get("KUBECONFIG") or "~/.kube/config").split(os.pathsep))
     return os.pathsep.join(str(paths.given(file).absolute()) for file in named)
 

@@ -3,19 +3,16 @@
 import contextlib
 import json
 from collections.abc import Mapping
-from typing import Any
-from urllib.parse import urlsplit
 
-from kubernetes.client import ApiClient
 from kubernetes.utils import parse_quantity
 
-from lab.adapters.kube import LEASES, NAMESPACE, NAMESPACES, NODES, Kube, KubeCollection, NotFound, Object, configured
+from lab.adapters.kube import LEASES, NAMESPACE, NAMESPACES, NODES, Kube, KubeCollection, NotFound, Object
 from lab.adapters.kubeconfig import Context
-from lab.core.errors import Refused
+from lab.adapters.kubectl_proxy import KubectlProxy
 
 ROLE = "lab.role"
 """Key of the label and of the taint that set a node aside for the lab; the label's value is core or app."""
-SET_ASIDE = {"labelSelector": f"{ROLE} in (core,app)"}
+LAB_NODES = {"labelSelector": f"{ROLE} in (core,app)"}
 KINDS: Mapping[str, str] = {
     "Deployment": f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments",
     "StatefulSet": f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets",
@@ -27,8 +24,6 @@ KINDS: Mapping[str, str] = {
     "NetworkPolicy": f"/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/networkpolicies",
 }
 """Every kind of object that the lab puts into its namespace, with the path of its collection."""
-CONNECTIONS_MAX = 1024
-"""Chosen: one watch for each node's lease."""
 
 
 def quantity(text: str | float) -> float:
@@ -40,25 +35,26 @@ class ScopedKube(Kube):
     """The API behind a context.
 
     Raises:
-        Refused: the kubeconfig cannot be read, or names another server by now.
+        Refused: kubectl rejects the context, the login fails, or the context now names another server.
     """
 
     def __init__(self, context: Context) -> None:
-        configuration = configured(context.files, context.name, context.state if context.state.is_dir() else None)
-        if configuration.host != context.server.rstrip("/"):
-            raise Refused(f"use the context {context.name}", f"it was {context.server}, and is now {configuration.host}", "run it again")
-        if urlsplit(context.server).hostname in ("127.0.0.1", "localhost", "::1"):
-            configuration.proxy = None
-        configuration.connection_pool_maxsize = CONNECTIONS_MAX
-        self._client: Any = ApiClient(configuration)
+        self._transport = KubectlProxy.shared(context)
+        self._closed = False
+
+    def close(self) -> None:
+        """Release the shared proxy. Calling it again does nothing."""
+        if not self._closed:
+            self._closed = True
+            super().close()
 
     def nodes(self) -> list[Object]:
         """The nodes that are set aside for the lab."""
-        return list(self.get(NODES, SET_ASIDE)["items"])
+        return list(self.get(NODES, LAB_NODES)["items"])
 
     def nodes_source(self) -> KubeCollection:
         """The same."""
-        return KubeCollection(self, NODES, SET_ASIDE)
+        return KubeCollection(self, NODES, LAB_NODES)
 
     def leases_sources(self) -> list[KubeCollection]:
         """The lease of each of them. Leases have no labels, and a selector takes one name."""

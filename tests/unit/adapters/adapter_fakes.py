@@ -25,9 +25,11 @@ def silent(handler):
 
 
 @contextmanager
-def web():
+def web(tls=None):
     state = Web()
     server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(state))
+    if tls:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
     server.daemon_threads = True
     server.block_on_close = False
     state.port = server.server_address[1]

@@ -163,7 +163,29 @@ def test_an_error_status_is_unavailable_with_what_came_back(server, kube):
         kube.nodes()
 
 
-def test_a_server_that_hangs_is_not_asked_again(server, kube):
+def test_a_throttled_request_is_repeated_except_for_probes(server, kube):
+    def throttle(handler):
+        handler.send_response(200 if len(server.asked) == 3 else 429)
+        handler.send_header("Retry-After", "0")
+        handler.send_header("Content-Length", "2")
+        handler.end_headers()
+        handler.wfile.write(b"{}")
+
+    server.routes[f"GET {NODES}"] = throttle
+    assert kube.get(NODES) == {}
+    with pytest.raises(Unavailable, match="429"):
+        kube.text(NODES)
+    assert len(server.asked) == 4
+
+
+def test_a_refused_connection_is_not_called_a_timeout(kube, closed_port, tmp_path, server):
+    file = tmp_path / "kubeconfig"
+    file.write_text(file.read_text().replace(str(server.port), str(closed_port)))
+    with pytest.raises(Unavailable, match="Connection refused"):
+        Kube(file).nodes()
+
+
+def test_a_request_that_times_out_is_not_repeated(server, kube):
     server.routes[f"GET {NODES}"] = silent
     with pytest.raises(Unavailable, match="timed out"):
         kube.get(NODES, timeout_s=0.2)
