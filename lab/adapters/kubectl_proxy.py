@@ -33,7 +33,7 @@ CONNECTIONS_MAX = 1024
 _TEMP_PATH_MAX = 70
 """The path of a Unix socket can have 103 bytes on macOS, and the lab appends about 30."""
 _KUBECTL_LOG = re.compile(r"(?:[IWEF]\d{4}|\d{4}/\d\d/\d\d) \d\d:\d\d:\d\d[. ].*", re.DOTALL)
-"""Matches kubectl's own log entries. They repeat the errors of requests, and they can quote a plugin's credentials."""
+"""Matches kubectl's own log entries. They repeat the errors of requests, and they can quote a plugin's output."""
 _LOGIN_ERROR = "getting credentials: "
 
 
@@ -166,7 +166,7 @@ class _ProxyProcess:
             message = response.data.decode(errors="replace").strip().partition("\n")[0]
             if _LOGIN_ERROR not in message:
                 raise Unavailable(f"reach {self._server}", message[:300])
-            # When kubectl cannot decode the plugin's output, it quotes that output, including the token.
+            # When kubectl cannot decode the plugin's output, it can quote parts of that output.
             reason = re.sub("decoding stdout.*", "its output is not a valid ExecCredential", message.partition(_LOGIN_ERROR)[2])
             raise LoginFailed(f"log in to {self._server}", f"the login plugin failed: {reason[:300]}")
         self.was_authenticated |= response.status != HTTPStatus.UNAUTHORIZED
