@@ -1,34 +1,62 @@
-"""Gets Kubernetes' programs ready made from conda-forge."""
+"""Downloads prebuilt programs from conda-forge, which saves compiling them."""
 
 import shutil
-from typing import Any
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
 
 from lab.adapters import shell
+from lab.core.errors import Unavailable
 from lab.core.paths import cache, project
-from lab.images import golang, lockfile, versions, wheel
-from lab.images.parts import Bench, files_made
+from lab.images import golang, lockfile, target, versions, wheel
+from lab.images.parts import Bench
 
 FETCH_S_MAX = 600.0
-"""Chosen: 130 MB at 2 Mbit/s."""
-
-PACKAGES = tuple(f"kubernetes-{part} =={versions.KUBERNETES} {versions.KUBERNETES_BUILD}" for part in ("server", "node", "client"))
+"""This allows for 130 MB at 2 Mbit/s."""
 
 
-def kubernetes(bench: Bench, names: tuple[str, ...]) -> dict[str, Any]:
-    """Download the packages into the cache, and keep these programs of them.
+@dataclass(frozen=True, slots=True)
+class Prebuilt:
+    """A set of conda-forge packages whose programs are pinned by hash.
+
+    Args:
+        packages: conda match specifications, each with version and build.
+        smoke_test: a program of the packages and its arguments; it must succeed on this host.
+    """
+
+    packages: tuple[str, ...]
+    smoke_test: tuple[str, ...]
+
+
+PREBUILT = {
+    "kubernetes": Prebuilt(
+        tuple(f"kubernetes-{part} =={versions.KUBERNETES} {versions.KUBERNETES_BUILD}" for part in ("server", "node", "client")),
+        ("kubeadm", "version"),
+    ),
+    "kind": Prebuilt((f"kubernetes-kind =={versions.KIND} {versions.KIND_BUILD}",), ("kind", "version")),
+    "coredns": Prebuilt((f"coredns =={versions.COREDNS_PREBUILT} {versions.COREDNS_PREBUILT_BUILD}",), ("coredns", "-version")),
+}
+"""Each key names the folder below images/ whose programs.lock holds the hashes."""
+
+
+def download(bench: Bench, recipe: str, names: Sequence[str]) -> list[Path]:
+    """Download the packages `PREBUILT[recipe]`, and move the named programs into the cache's bin folder.
 
     Raises:
-        LabError: the channel does not answer, has other programs than images/kubernetes/programs.lock, or they do not run on this host.
+        LabError: the channel does not answer, the programs differ from programs.lock, or they do not run on this host.
     """
+    if target.HERE != "amd64" or not target.runs_here():
+        raise Unavailable(f"download {recipe} from conda-forge", "only its linux/amd64 build is pinned", "nothing: it is compiled instead")
     bench.step.say(f"conda-forge, log {bench.log}")
-    room = cache() / "work" / f"{bench.log.stem}-ready"
+    work = cache() / "work" / f"{bench.log.stem}-prebuilt"
     try:
-        wheel.install(versions.CONDA_WHEEL, room / "venv")
-        argv = [str(room / "venv" / "bin" / "python"), str(project() / "images" / "kubernetes" / "install.py")]
-        shell.run([*argv, str(room / "env"), *PACKAGES], timeout_s=FETCH_S_MAX, log=bench.log)
-        programs = room / "env" / "bin"
-        lockfile.check(programs, lockfile.read("kubernetes", "programs.lock"))
-        shell.run([str(programs / "kubeadm"), "version"], timeout_s=60, log=bench.log)
-        return files_made(*(golang.keep(programs / name, golang.binary(name)) for name in names))
+        wheel.install(versions.CONDA_WHEEL, work / "venv")
+        argv = [str(work / "venv" / "bin" / "python"), str(project() / "images" / "kubernetes" / "install.py")]
+        shell.run([*argv, str(work / "env"), *PREBUILT[recipe].packages], timeout_s=FETCH_S_MAX, log=bench.log)
+        programs = work / "env" / "bin"
+        lockfile.check(programs, lockfile.read(recipe, "programs.lock"))
+        program, *arguments = PREBUILT[recipe].smoke_test
+        shell.run([str(programs / program), *arguments], timeout_s=60, log=bench.log)
+        return [golang.keep(programs / name, golang.binary(name)) for name in names]
     finally:
-        shutil.rmtree(room, ignore_errors=True)
+        shutil.rmtree(work, ignore_errors=True)

@@ -35,6 +35,7 @@ class Program:
         flags: more flags for `go build`.
         shortened: a module that is built without the parts that the lab never uses (lab.images.slim).
         expect_s: seconds that a first build takes on 2 cores.
+        name: the part's name after `go-`, if it differs from `recipe`.
     """
 
     recipe: str
@@ -44,6 +45,7 @@ class Program:
     flags: tuple[str, ...] = ()
     shortened: str = ""
     expect_s: float = 60.0
+    name: str = ""
 
 
 def prepare(progress: Progress) -> None:

@@ -1,6 +1,8 @@
 """The Go programs of the lab as parts: Kubernetes, etcd, kind, CoreDNS, Consul, Vault, consul-template, pause."""
 
+from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from lab.core.errors import LabError
@@ -35,7 +37,9 @@ def _consul(version: str, expect_s: float) -> Program:
 
 PROGRAMS = (
     _kubernetes(),
-    Program("coredns", (".", "go.etcd.io/etcd/server/v3"), ("coredns", "server=etcd"), expect_s=100),  # they share many packages
+    Program("coredns", (".",), ("coredns",), expect_s=100),
+    # etcd has the same go.mod as CoreDNS, so that the packages they share are compiled once. conda-forge and Debian only have etcd 3.4.
+    Program("coredns", ("go.etcd.io/etcd/server/v3",), ("server=etcd",), expect_s=80, name="etcd"),
     _consul(versions.CONSUL, expect_s=120),
     Program("pause", (".",), ("pause",), expect_s=3),
     Program("vault", (VAULT,), ("vault",), flags=("-tags=vault",), shortened=VAULT, expect_s=80),
@@ -50,26 +54,35 @@ PROGRAMS = (
 
 
 def part(name: str) -> Part:
-    """The part `go-kind`, or `go-RECIPE` for one of `PROGRAMS`."""
+    """Return the part `go-kind`, or `go-NAME` for one of `PROGRAMS`."""
     if name == "go-kind":
-        return Part(name, _install_kind, files_present, settings=(golang.toolchain(), versions.KIND), expect_s=30)
-    program = next(program for program in PROGRAMS if name == f"go-{program.recipe}")
-    folder = project() / "images" / program.recipe
-    pins = tuple(sorted(leaf for leaf in folder.iterdir() if leaf.suffix in {".go", ".mod", ".sum", ".lock", ".py"}))
+        make = partial(_download_or_compile, "kind", ("kind",), _compile_kind)
+        return Part(name, make, files_present, (), _pins("kind"), (golang.toolchain(), versions.KIND), expect_s=30)
+    program = next(program for program in PROGRAMS if name == f"go-{program.name or program.recipe}")
     settings = (golang.toolchain(), *program.packages, *program.names, *program.stamped, *program.flags, *filter(None, [program.shortened]))
-    return Part(name, partial(_make, program), files_present, (), pins, settings, program.expect_s)
+    make = partial(_download_or_compile, program.name or program.recipe, program.names, partial(golang.build, program=program))
+    return Part(name, make, files_present, (), _pins(program.recipe), settings, program.expect_s)
 
 
-def _make(program: Program, bench: Bench) -> dict[str, Any]:
-    """Compile it; Kubernetes only if conda-forge fails. Its expected time is that of compiling all the same, so that it starts first."""
-    if program.recipe == "kubernetes":
+def _pins(recipe: str) -> tuple[Path, ...]:
+    folder = project() / "images" / recipe
+    return tuple(sorted(leaf for leaf in folder.iterdir() if leaf.suffix in {".go", ".mod", ".sum", ".lock", ".py"}))
+
+
+def _download_or_compile(name: str, programs: Sequence[str], compile_all: Callable[[Bench], list[Path]], bench: Bench) -> dict[str, Any]:
+    """Download the programs if conda-forge has them and answers; otherwise compile them.
+
+    The expected time of such a part is that of compiling, so that it starts early in either case.
+    """
+    if name in conda.PREBUILT:
         try:
-            return conda.kubernetes(bench, program.names)
+            return files_made(*conda.download(bench, name, programs))
         except LabError as failed:
             bench.log.write_text(f"{failed}\n")
-            need_disk("compile", missing=1.0)
-    return files_made(*golang.build(bench, program))
+            if name == "kubernetes":
+                need_disk("compile", missing=1.0)
+    return files_made(*compile_all(bench))
 
 
-def _install_kind(bench: Bench) -> dict[str, Any]:
-    return files_made(golang.install(bench, f"sigs.k8s.io/kind@v{versions.KIND}", "kind"))
+def _compile_kind(bench: Bench) -> list[Path]:
+    return [golang.install(bench, f"sigs.k8s.io/kind@v{versions.KIND}", "kind")]

@@ -57,9 +57,9 @@ IMAGES: tuple[Image, ...] = (
     Image(
         "kindest-node",
         NODE,
-        ("node-base", "go-kubernetes", "go-coredns", "go-pause"),
+        ("node-base", "go-kubernetes", "go-coredns", "go-etcd", "go-pause"),
         "node",
-        "node-base with Kubernetes from conda-forge; etcd, CoreDNS and pause from Go modules",
+        "node-base with Kubernetes and CoreDNS from conda-forge; etcd and pause from Go modules",
         f"kindest/node:{NODE}@{versions.NODE_DIGEST}",
         name="node",
     ),

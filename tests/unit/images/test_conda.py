@@ -1,37 +1,82 @@
-"""Kubernetes' programs come from conda-forge, or from the compiler if those cannot be used."""
+"""Kubernetes, kind and CoreDNS come from conda-forge, and are compiled if that fails."""
+
+import hashlib
+from pathlib import Path
 
 import pytest
 
+from lab.adapters import shell
 from lab.core.errors import LabError
-from lab.images import conda, golang, lockfile, programs
+from lab.images import conda, golang, lockfile, programs, target, wheel
 from lab.images.parts import Bench
 from tests.fakes import FakeStep
 
+PROGRAMS = {"kubernetes": programs.KUBERNETES, "kind": ("kind",), "coredns": ("coredns",)}
+
+
+class Channel:
+    """A fake conda-forge that installs files with the given content, or does not answer if that is None."""
+
+    def __init__(self):
+        self.content = "prebuilt"
+
+    def run(self, argv, **_):
+        if argv[1].endswith("install.py"):
+            if self.content is None:
+                raise LabError("run install.py", "no route to host")
+            folder = Path(argv[2]) / "bin"
+            folder.mkdir(parents=True)
+            for name in PROGRAMS[folder.parents[1].name.split("-")[1]]:
+                (folder / name).write_text(self.content)
+
+
+def compiled(name):
+    golang.binary(name).parent.mkdir(exist_ok=True)
+    golang.binary(name).write_text("compiled")
+    return golang.binary(name)
+
 
 @pytest.fixture
-def bench(tmp_path, monkeypatch):
-    monkeypatch.setattr(golang, "build", lambda bench, program: [golang.binary(name) for name in program.names])
-    (tmp_path / "bin").mkdir()
-    for name in programs.KUBERNETES:
-        golang.binary(name).write_text("compiled")
-    return Bench(FakeStep(), tmp_path / "log", {})
-
-
-def test_ready_made_programs_are_not_compiled(bench, monkeypatch):
-    monkeypatch.setattr(conda, "kubernetes", lambda bench, names: {"ready": names})
-    assert programs.part("go-kubernetes").make(bench) == {"ready": programs.KUBERNETES}
-
-
-def test_where_conda_forge_does_not_answer_kubernetes_is_compiled_and_the_log_says_why(bench, monkeypatch):
-    def silent(bench, names):
-        raise LabError("run install.py", "no route to host")
-
-    monkeypatch.setattr(conda, "kubernetes", silent)
+def channel(monkeypatch):
+    channel = Channel()
+    monkeypatch.setattr(shell, "run", channel.run)
+    monkeypatch.setattr(wheel, "install", lambda requirement, venv: None)
+    monkeypatch.setattr(lockfile, "read", lambda recipe, name: dict.fromkeys(PROGRAMS[recipe], hashlib.sha256(b"prebuilt").hexdigest()))
+    monkeypatch.setattr(target, "HERE", "amd64")
+    monkeypatch.setattr(target, "runs_here", lambda: True)
     monkeypatch.setattr(programs, "need_disk", lambda way, missing: None)
-    made = programs.part("go-kubernetes").make(bench)
-    assert len(made["files"]) == len(programs.KUBERNETES)
-    assert "no route to host" in bench.log.read_text()
+    monkeypatch.setattr(golang, "build", lambda bench, program: [compiled(name) for name in program.names])
+    monkeypatch.setattr(golang, "install", lambda bench, module, name: compiled(name))
+    return channel
 
 
-def test_the_lock_file_has_every_program():
-    assert set(programs.KUBERNETES) <= lockfile.read("kubernetes", "programs.lock").keys()
+def make(name, folder):
+    """Make the part; return the contents of its programs, and its log."""
+    log = folder / f"go-{name}.log"
+    log.touch()
+    programs.part(f"go-{name}").make(Bench(FakeStep(), log, {}))
+    return {golang.binary(program).read_text() for program in PROGRAMS[name]}, log.read_text()
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_prebuilt_programs_are_not_compiled(channel, tmp_path, name):
+    assert make(name, tmp_path) == ({"prebuilt"}, "")
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.parametrize(("content", "reason"), [(None, "no route to host"), ("tampered", "missing, new or changed")])
+def test_a_failed_download_falls_back_to_compiling_and_logs_the_reason(channel, tmp_path, name, content, reason):
+    channel.content = content
+    contents, log = make(name, tmp_path)
+    assert contents == {"compiled"}
+    assert reason in log
+
+
+def test_kind_is_compiled_on_a_platform_without_a_pinned_build(channel, tmp_path, monkeypatch):
+    monkeypatch.setattr(target, "HERE", "arm64")
+    assert make("kind", tmp_path)[0] == {"compiled"}
+
+
+@pytest.mark.parametrize("name", conda.PREBUILT)
+def test_the_lock_file_has_every_program(name):
+    assert set(PROGRAMS[name]) <= lockfile.read(name, "programs.lock").keys()
