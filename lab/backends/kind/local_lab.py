@@ -13,6 +13,7 @@ from lab.clusters.kind.host import RANGE
 from lab.clusters.kind.obstacles import obstacle
 from lab.core import paths
 from lab.core.errors import Refused, Unavailable
+from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
@@ -65,6 +66,11 @@ def bring_lab_up(console: LabConsole, mode: auto.Mode = "auto", registry: str = 
         clusters[0].nodes.claim()
         world.dismiss_neighbours(console, clusters)  # left by a killed run
         return bring_up.up(console, clusters[0], runtime)
+
+
+def need_memory(experiment: Experiment) -> None:
+    """Raise `Refused` if the engine's machine has too little memory for this experiment."""
+    doctor.need_memory(experiment, engine.asked(engine.find()))
 
 
 def ensure_up(console: LabConsole, runtime: NodeRuntime) -> None:

@@ -39,6 +39,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     """
     clock = SystemClock()
     choose_folder(experiment.name, out, Path("runs"), clock)  # fail now, not after minutes
+    local_lab.need_memory(experiment)
     local_lab.ensure_up(console, runtime_for(experiment.shape.runtime, experiment.workload.shipper))
     world = kind_world.LabWorld(console, experiment, in_sweep=in_sweep)
     guard = Watchdog(WATCHDOG, clock)

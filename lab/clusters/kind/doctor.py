@@ -3,26 +3,29 @@
 `read_host` reads the machine; `examine` is pure, so each finding can be tested.
 """
 
+import math
 import os
+import platform
 import resource
 import shutil
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
-from lab.adapters import packages
+from lab.adapters import packages, shell
 from lab.adapters.capabilities import NAMES, cores, withheld
 from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_free
 from lab.adapters.packages import Distribution
+from lab.clusters.kind import memory
+from lab.clusters.kind.memory import GIB
 from lab.clusters.kind.obstacles import Obstacle, is_elsewhere
 from lab.core import paths
 from lab.core.errors import Refused
+from lab.experiments.experiment import Experiment
 
-GIB = 2**30
-MEMORY_NEEDED = 10 * GIB
-"""Chosen: 7 nodes with 60 pods use 7 GiB; the builds need the rest as page cache."""
 CORES_NEEDED = 2
 OPEN_FILES_NEEDED = 8192
 """Chosen: containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
@@ -67,6 +70,7 @@ class Host:
     lab_is_up: bool
     ports_taken: tuple[int, ...]
     tools_missing: tuple[str, ...]
+    kubectl_missing: bool
     images_made: bool
     disk_to_pull: int
     disk_to_build: int
@@ -97,7 +101,7 @@ def read_host(
         root=os.geteuid() == 0,
         distribution=packages.here(),
         cores=engine_info.get("NCPU") or cores(),
-        memory=engine_info.get("MemTotal") or os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"),
+        memory=_memory_bytes(engine_info),
         disk_free=shutil.disk_usage(_existing(paths.cache())).free,
         cgroup=f"v{engine_info['CgroupVersion']}" if engine_info.get("CgroupVersion") else "",
         capabilities_withheld=() if is_elsewhere(engine_info) else tuple(withheld()),
@@ -110,6 +114,7 @@ def read_host(
         lab_is_up=lab_is_up,
         ports_taken=() if lab_is_up else tuple(port for port in PORTS if not is_free(port)),
         tools_missing=tuple(tools_missing),
+        kubectl_missing=_kubectl_missing(engine_info),
         images_made=images_made,
         disk_to_pull=disk[0],
         disk_to_build=disk[1],
@@ -120,10 +125,11 @@ def examine(host: Host) -> list[Finding]:
     """Judge the host. Pure. `missing` stops `lab up`, unless it can fix the problem itself; `warn` is only reported."""
     return [
         _cores(host),
-        _memory(host),
+        _memory(host.memory, memory.needed_bytes(), engine_is_elsewhere=host.engine_is_elsewhere),
         _disk(host),
         _engine(host),
         _tools(host),
+        *_kubectl(host),
         _cgroup(host),
         _capabilities(host),
         _files(host),
@@ -142,21 +148,49 @@ def need_ports(ports: Sequence[int], wanted: str) -> None:
         raise Refused(wanted, *_who_has(taken))
 
 
+def need_memory(experiment: Experiment, engine_info: Mapping[str, Any]) -> None:
+    """Check that the engine's machine, or this one if no engine is running, has enough memory for the experiment.
+
+    Raises:
+        Refused: it has too little.
+    """
+    finding = _memory(_memory_bytes(engine_info), memory.needed_bytes_for(experiment), engine_is_elsewhere=is_elsewhere(engine_info))
+    if finding.level == "missing":
+        fewer = "or run fewer pods with --set workload.pods=N"
+        raise Refused(f"run {experiment.name} with {experiment.workload.pods} pods", f"memory: {finding.saw}", f"{finding.fix}, {fewer}")
+
+
+def _memory_bytes(engine_info: Mapping[str, Any]) -> int:
+    return int(engine_info.get("MemTotal") or os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"))
+
+
+def _kubectl_missing(engine_info: Mapping[str, Any]) -> bool:
+    """The lab copies kubectl from the node image; if that one cannot run on this machine, the user must have their own."""
+    same_platform = sys.platform == "linux" and engine_info.get("Architecture", platform.machine()) == platform.machine()
+    return not (same_platform or shell.found("kubectl") or (paths.cache() / "bin" / "kubectl").exists())
+
+
+def _kubectl(host: Host) -> list[Finding]:
+    fix = "install it; on a Mac: brew install kubectl"
+    return [Finding("kubectl", "missing", "not installed, and the nodes' own does not run here", fix)] if host.kubectl_missing else []
+
+
 def _cores(host: Host) -> Finding:
     if host.cores < CORES_NEEDED:
-        return Finding("processor", "missing", f"{host.cores} core", f"{_larger(host)} at least {CORES_NEEDED} cores")
+        return Finding("processor", "missing", f"{host.cores} core", f"{_larger(host.engine_is_elsewhere)} at least {CORES_NEEDED} cores")
     return Finding("processor", "ok", f"{host.cores} cores")
 
 
-def _memory(host: Host) -> Finding:
-    saw = f"{host.memory / GIB:.0f} GiB"
-    if host.memory < MEMORY_NEEDED:
-        return Finding("memory", "missing", saw, f"{_larger(host)} at least {MEMORY_NEEDED // GIB} GiB")
+def _memory(total_bytes: int, needed_bytes: int, *, engine_is_elsewhere: bool) -> Finding:
+    # Rounding in opposite directions keeps the two figures of a refusal apart.
+    saw = f"{math.floor(total_bytes / GIB * 10) / 10:.1f} GiB, {math.ceil(needed_bytes / GIB * 10) / 10:.1f} GiB needed"
+    if total_bytes < needed_bytes:
+        return Finding("memory", "missing", saw, f"{_larger(engine_is_elsewhere)} at least {memory.setting_gb(needed_bytes)} GB")
     return Finding("memory", "ok", saw)
 
 
-def _larger(host: Host) -> str:
-    return "give Docker's machine (in Docker Desktop: Settings, Resources)" if host.engine_is_elsewhere else "use a machine with"
+def _larger(engine_is_elsewhere: bool) -> str:
+    return "give Docker's machine (in Docker Desktop: Settings, Resources)" if engine_is_elsewhere else "use a machine with"
 
 
 def _disk(host: Host) -> Finding:

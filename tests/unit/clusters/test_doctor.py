@@ -1,14 +1,17 @@
 """The doctor finds each shortage before anything starts."""
 
+import re
 import socket
 from dataclasses import replace
 
 import pytest
 
 from lab.adapters.packages import ARCH, DEBIAN_12, DEBIAN_13, FEDORA, UNKNOWN
+from lab.clusters.kind import doctor, memory
 from lab.clusters.kind.doctor import GIB, Host, examine, need_ports
 from lab.clusters.kind.obstacles import Obstacle
 from lab.core.errors import Refused
+from lab.experiments.load import load_experiment
 
 WELL = Host(
     root=True,
@@ -27,6 +30,7 @@ WELL = Host(
     lab_is_up=False,
     ports_taken=(),
     tools_missing=(),
+    kubectl_missing=False,
     images_made=False,
     disk_to_pull=12 * GIB,
     disk_to_build=25 * GIB,
@@ -41,7 +45,11 @@ def test_a_well_host_has_nothing_to_mend() -> None:
     ("change", "subject", "level", "says"),
     [
         ({"cores": 1}, "processor", "missing", "1 core"),
-        ({"memory": 4 * GIB}, "memory", "missing", "4 GiB"),
+        ({"memory": 4 * GIB}, "memory", "missing", "4.0 GiB, 5.1 GiB needed"),
+        ({"memory": int(5.07 * GIB)}, "memory", "missing", "5.0 GiB, 5.1 GiB needed"),
+        ({"memory": int(7.65 * GIB)}, "memory", "ok", "7.6 GiB"),
+        ({"memory": round(9.7 * GIB)}, "memory", "ok", "9.7 GiB"),
+        ({"kubectl_missing": True}, "kubectl", "missing", "not installed"),
         ({"disk_free": 1 * GIB}, "disk", "missing", "1 GiB free"),
         ({"disk_free": 11 * GIB}, "disk", "missing", "11 GiB free"),
         ({"disk_free": 14 * GIB}, "disk", "warn", "14 GiB free"),
@@ -115,3 +123,39 @@ def test_a_port_that_somebody_has_is_refused_by_number() -> None:
             need_ports([port], "make the second cluster")
     assert refused.value.cause == f"in use on 127.0.0.1: {port}"
     need_ports([], "make the second cluster")
+
+
+def cascade(**workload):
+    experiment = load_experiment("cascade")
+    return experiment.model_copy(update={"workload": experiment.workload.model_copy(update=workload)})
+
+
+def test_lab_up_requires_the_memory_of_cascade() -> None:
+    assert memory.needed_bytes() == memory.needed_bytes_for(cascade())
+
+
+@pytest.mark.parametrize("workload", [{"pods": 60}, {"agents_per_pod": 6}])
+def test_a_large_run_is_refused_on_8_gb_and_fits_the_advised_setting(workload) -> None:
+    doctor.need_memory(cascade(), {"MemTotal": int(7.65 * GIB)})
+    doctor.need_memory(cascade(**workload), {"MemTotal": int(9.7 * GIB)})
+    with pytest.raises(Refused, match=r"7\.6 GiB, 8\.\d GiB needed") as refused:
+        doctor.need_memory(cascade(**workload), {"MemTotal": int(7.65 * GIB)})
+    advised_gb = int(re.search(r"(\d+) GB", refused.value.next_step)[1])
+    doctor.need_memory(cascade(**workload), {"MemTotal": int(advised_gb * 10**9 * 0.95)})
+
+
+@pytest.mark.parametrize(
+    ("system", "engine", "installed", "missing"),
+    [
+        ("darwin", "x86_64", False, True),
+        ("darwin", "x86_64", True, False),
+        ("linux", "aarch64", False, True),
+        ("linux", "x86_64", False, False),
+    ],
+)
+def test_kubectl_is_required_only_where_that_of_the_nodes_cannot_run(monkeypatch, tmp_path, system, engine, installed, missing) -> None:
+    monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
+    monkeypatch.setattr(doctor.sys, "platform", system)
+    monkeypatch.setattr(doctor.platform, "machine", lambda: "x86_64")
+    monkeypatch.setattr(doctor.shell, "found", lambda name: tmp_path / name if installed else None)
+    assert doctor._kubectl_missing({"Architecture": engine}) == missing

@@ -1,0 +1,35 @@
+"""Estimates how much memory the kind clusters need for an experiment."""
+
+import math
+
+from lab.experiments.experiment import Experiment
+
+GIB = 2**30
+PLATFORM_GIB, POD_GIB = 2.0, 0.083
+"""These come from the measured peak of the whole machine: 4.1 GiB with 25 pods, and 7 GiB with 60."""
+EXTRA_AGENT_GIB = 0.025
+"""This is an estimate for each Consul agent after a pod's first."""
+NEIGHBOUR_CLUSTER_GIB = 0.7
+"""This is an estimate for the control plane and the empty node of a further cluster."""
+HEADROOM_GIB = 1.0
+"""This leaves room for the page cache, without which the nodes read their programs from disk again and again."""
+CASCADE_PODS = 25
+"""`lab up` and `lab doctor` do not know the experiment, and assume the size of `cascade`."""
+
+
+def needed_bytes(pods: int = CASCADE_PODS, agents_per_pod: int = 1, neighbour_clusters: int = 0, neighbour_pods: int = 0) -> int:
+    """Return the memory that the engine's machine needs; `neighbour_pods` is per cluster."""
+    workload_gib = pods * (POD_GIB + (agents_per_pod - 1) * EXTRA_AGENT_GIB)
+    neighbours_gib = neighbour_clusters * (NEIGHBOUR_CLUSTER_GIB + neighbour_pods * POD_GIB)
+    return round((PLATFORM_GIB + workload_gib + neighbours_gib + HEADROOM_GIB) * GIB)
+
+
+def needed_bytes_for(experiment: Experiment) -> int:
+    """Return the memory that a run of this experiment needs."""
+    workload, neighbour = experiment.workload, experiment.neighbour
+    return needed_bytes(workload.pods, workload.agents_per_pod, neighbour.clusters if neighbour.pods else 0, neighbour.pods)
+
+
+def setting_gb(needed: int) -> int:
+    """Return a machine size that is enough. A machine reports about 5 % less than its setting, and a GB is 7 % less than a GiB."""
+    return math.ceil(needed / GIB * 1.15)
