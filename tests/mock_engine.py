@@ -30,6 +30,7 @@ class MockEngine:
         self.info = {**INFO, **dict(info)}
         self.version = {**VERSION, **version}
         self.refusal = ""  # of its registry
+        self.registry_delay_s = 0.0
         self.has = {"containers": [], "networks": [], "volumes": []}
 
     def add(self, kind, name, labels=(), **more):
@@ -48,6 +49,7 @@ class MockEngine:
         if words in (["_ping"], ["version"], ["info"]):
             return 200, {"_ping": "OK", "version": self.version, "info": self.info}[words[0]]
         if words[0] == "distribution":
+            threading.Event().wait(self.registry_delay_s)
             return (500, {"message": self.refusal}) if self.refusal else (200, {"Descriptor": {}, "Platforms": []})
         kind, listed = words[0], self.has.get(words[0], [])
         if (method == "GET" and kind == words[-1]) or words[1:] == ["json"]:

@@ -1,12 +1,13 @@
 """Decides how to get each image: reuse it, pull it from a registry, or build it."""
 
+import os
 from collections.abc import Collection
 from typing import Literal
 
 from lab.adapters import registry as registries
 from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
-from lab.images import golang, state
+from lab.images import golang, state, target
 from lab.images.build import build_all, build_few, parts
 from lab.images.needs import Way, need_disk
 from lab.images.pull import OFFICIAL, NotPulled, pulled
@@ -19,6 +20,8 @@ REGISTRY = "CASCADE_LAB_REGISTRY"
 """Variable with HOST:PORT of a registry with the official images."""
 ASK_S_MAX = 5.0
 """Chosen: a reachable registry answers in under a second; behind a firewall it never does."""
+ASK_PATIENTLY_S_MAX = 60.0
+"""This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
 
 
 def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
@@ -43,7 +46,7 @@ def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
     wanted = OFFICIAL if mode == "pull" else pulled()
     missing = OFFICIAL & set(lacking(parts(wanted)))
     if missing:
-        refusal = _refusal(progress, registry)
+        refusal = _refusal(progress, registry, ASK_PATIENTLY_S_MAX if mode == "pull" else _ask_s_max())
         if mode == "pull" and refusal:
             raise Unavailable("pull the images", refusal, "lab images build")
         need_disk("build" if refusal else "pull", state.missing())
@@ -68,23 +71,28 @@ def _make(progress: Progress, wanted: Collection[str], registry: str) -> None:
             return
 
 
-def _refusal(progress: Progress, registry: str) -> str:
+def _refusal(progress: Progress, registry: str, timeout_s: float) -> str:
     """Why no image can be pulled, or "".
 
     Raises:
         Refused: the registry wants a login.
     """
-    with progress.step("Asking the container registry", ASK_S_MAX) as step:
-        refusal = ask(registry)
+    with progress.step("Asking the container registry", timeout_s) as step:
+        refusal = ask(registry, timeout_s)
         step.say("no answer, so images are built from package registries" if refusal else "it answers, so images are pulled")
     _need_login(refusal, registry)
     return refusal
 
 
-def ask(registry: str = "") -> str:
+def _ask_s_max() -> float:
+    """Give up on the registry early only if this user can build the images on this machine instead."""
+    return ASK_S_MAX if os.geteuid() == 0 and target.runs_here() else ASK_PATIENTLY_S_MAX
+
+
+def ask(registry: str = "", timeout_s: float | None = None) -> str:
     """Why a container registry gives no images, in the engine's words; "" if it does."""
     name = str(by_part("python").pulled_from)
-    return registries.refusal(f"{registry}/{name}" if registry else name, ASK_S_MAX)
+    return registries.refusal(f"{registry}/{name}" if registry else name, timeout_s or _ask_s_max())
 
 
 def login(refusal: str, registry: str = "") -> str:

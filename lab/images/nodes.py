@@ -5,6 +5,7 @@ its images while it boots (images/node-core).
 """
 
 import contextlib
+import re
 import shutil
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -14,7 +15,7 @@ from typing import Any
 
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
-from lab.core.errors import Unavailable
+from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache, project
 from lab.images import containers, golang, versions
 from lab.images.parts import Bench
@@ -26,6 +27,9 @@ NO_PROXY = "ENV " + " ".join(f'{name}=""' for name in containers.PROXIES)
 AS_NODE = ('ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]', "CMD []", NO_PROXY, containers.BAKED)
 IMPORT_S_MAX = 600.0
 """Chosen: 1 GB takes 20 s on 2 cores."""
+
+MISSING_LAYER = "Docker's containerd image store did not download a layer that another image had unpacked, so `docker save` lacks it"
+MISSING_LAYER_FIX = "lab images build; or upgrade to a Docker that has the fix moby/moby#53615, then: lab down --all && lab up"
 
 CONTAINERD_S_MAX = 60.0
 LOADER = Path("/lib64/ld-linux-x86-64.so.2")
@@ -125,7 +129,14 @@ def fill(bench: Bench, box: str, tags: Sequence[str], drop: Sequence[str] = (), 
         bench.step.say(f"importing {len(tags)} images, log {bench.log}")
         # Not for all platforms: the archive of a pulled image lists platforms whose layers the engine does not have.
         importer = ["docker", "exec", "--interactive", *ctr[2:], "import", "--no-unpack", "--digests", "-"]
-        shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_S_MAX, log=bench.log)
+        try:
+            shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_S_MAX, log=bench.log)
+        except LabError as failed:
+            if layer := re.search(r"content digest (\S+): not found", failed.cause):
+                raise Unavailable(
+                    f"copy {', '.join(tags)} into a node image", f"{MISSING_LAYER}: {layer[1]}", MISSING_LAYER_FIX
+                ) from failed
+            raise
         for tag, name in (names or {}).items():
             shell.run([*ctr, "tag", f"docker.io/{tag}", name], timeout_s=60)
         held = shell.run([*ctr, "list", "--quiet"], timeout_s=60).split()

@@ -1,13 +1,18 @@
 """How each image comes: what is there stays, what a registry has is pulled, the rest is built."""
 
+import contextlib
+from types import SimpleNamespace
+
 import pytest
 
 from lab.adapters import shell
-from lab.core.errors import Refused, Unavailable
-from lab.images import auto, build, containers, golang, parts, pull, state
+from lab.adapters.registry import refusal
+from lab.core.errors import LabError, Refused, Unavailable
+from lab.images import auto, build, containers, golang, nodes, parts, pull, state
 from lab.images.parts import Part
 from lab.images.table import by_part
 from tests.fakes import FakeProgress, FakeStep
+from tests.mock_engine import MockEngine, served
 
 
 class Shop:
@@ -41,6 +46,7 @@ class Shop:
 def shop(monkeypatch):
     shop = Shop()
     monkeypatch.setattr(auto, "parts", shop.parts)
+    monkeypatch.setattr(auto.target, "runs_here", lambda: True)
     monkeypatch.setattr(auto, "OFFICIAL", frozenset({"kafka", "vault"}))
     monkeypatch.setattr(auto.registries, "refusal", shop.refusal)
     monkeypatch.setattr(auto, "need_disk", lambda way, missing: None)
@@ -70,6 +76,30 @@ def test_one_that_the_registry_lacks_is_built_alone_and_never_again(shop):
     assert "Cannot pull vault; building it instead" in progress.titles
     auto.ensure(progress)
     assert sorted(shop.made) == ["kafka pulled", "node built", "vault built"]
+
+
+@pytest.mark.parametrize(("user_id", "same_platform", "way"), [(1000, True, "pull"), (0, False, "pull"), (0, True, "build")])
+def test_a_slow_registry_is_awaited_where_building_is_impossible(shop, monkeypatch, tmp_path_factory, user_id, same_platform, way):
+    engine = MockEngine()
+    engine.registry_delay_s = 0.2
+    monkeypatch.setattr(auto, "ASK_S_MAX", 0.05)
+    monkeypatch.setattr(auto.registries, "refusal", refusal)
+    monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
+    monkeypatch.setattr(auto.target, "runs_here", lambda: same_platform)
+    with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
+        monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(plain=host))
+        assert auto.ensure(FakeProgress()) == way
+
+
+def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(monkeypatch):
+    def pipe(*_, **__):
+        raise LabError("run docker save", "exits 1 and 0: ctr: content digest sha256:4f4f: not found")
+
+    monkeypatch.setattr(nodes, "store", lambda box: contextlib.nullcontext(["docker", "exec", box, "ctr"]))
+    monkeypatch.setattr(shell, "run", lambda argv, **_: "")
+    monkeypatch.setattr(shell, "pipe", pipe)
+    with pytest.raises(Unavailable, match=r"(?s)kafka:1.*sha256:4f4f.*lab images build"):
+        nodes.fill(parts.Bench(FakeStep(), "log", {}), "box", ["kafka:1"])
 
 
 LIMIT = "toomanyrequests: You have reached your unauthenticated pull rate limit."
