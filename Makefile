@@ -14,30 +14,34 @@ export EXPERIMENT RUN
 help:
 	@sed -n 's/^## //p' $(MAKEFILE_LIST) | awk '{i=index($$0,": "); printf "  \033[1m%-14s\033[0m %s\n", substr($$0,1,i-1), substr($$0,i+2)}' | { if [ -t 1 ]; then cat; else sed 's/\x1b\[[0-9;]*m//g'; fi; }
 
-## setup: Python packages at their locked versions, in .venv (every other target does this first)
+## setup: install the locked Python packages into .venv, with the development tools (other targets install what they need)
 setup: .venv/.ready
 .venv/.ready: uv.lock pyproject.toml scripts/bootstrap
 	@scripts/bootstrap "$(CACHE)"
+	@touch $@ .venv/.runtime
+# Running the lab needs no development tools, some of which have no wheels on all platforms. --inexact keeps them if they are installed.
+.venv/.runtime: uv.lock pyproject.toml scripts/bootstrap
+	@scripts/bootstrap "$(CACHE)" --no-dev --inexact
 	@touch $@
 
 ## doctor: what this machine can do, and what to run for what is missing
-doctor: setup
+doctor: .venv/.runtime
 	@$(LAB) doctor
 
 ## images: get every image, pulled where a registry answers, else built from package registries
-images: setup
+images: .venv/.runtime
 	@$(LAB) images ensure
 
 ## lab-up: engine, images and the kind cluster with Kafka, Consul and the workload; a second call changes nothing
-lab-up: setup
+lab-up: .venv/.runtime
 	@$(LAB) up
 
 ## lab-down: remove the cluster, and undo what the lab changed on this machine; `lab down --all` also removes images and cache
-lab-down: setup
+lab-down: .venv/.runtime
 	@$(LAB) down
 
 ## status: what of the lab is on this machine: clusters, open faults, leftovers
-status: setup
+status: .venv/.runtime
 	@$(LAB) status
 
 ## cascade: the whole story from a bare machine: set up, pause Kafka, flood, measure, heal, verdict, report
@@ -49,7 +53,7 @@ baseline: lab-up
 	@$(LAB) run baseline
 
 ## sim: one experiment in the simulator, EXPERIMENT=name or path (default cascade); the first run compiles for about half a minute
-sim: setup
+sim: .venv/.runtime
 	@$(LAB) run "$$EXPERIMENT" --world sim
 
 ## run: one experiment, EXPERIMENT=name or path (default cascade)
@@ -57,15 +61,15 @@ run: lab-up
 	@$(LAB) run "$$EXPERIMENT"
 
 ## report: write the page of a run again, RUN=folder (default the last one)
-report: setup
+report: .venv/.runtime
 	@$(LAB) report "$$RUN"
 
 ## judge: judge a stored run again, RUN=folder (default the last one)
-judge: setup
+judge: .venv/.runtime
 	@$(LAB) judge "$$RUN"
 
 ## heal: heal what a killed run left
-heal: setup
+heal: .venv/.runtime
 	@$(LAB) heal
 
 ## calibrate: measure the steady use of a node and store the caps

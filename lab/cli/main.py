@@ -11,7 +11,7 @@ from lab import __version__
 from lab.cli import streams
 from lab.cli.help import examples
 from lab.cli.on_demand import OnDemand
-from lab.core.errors import Aborted, LabError
+from lab.core.errors import Aborted, LabError, Refused
 from lab.core.paths import STATE
 from lab.live import command_log
 from lab.live.command_log import log
@@ -59,6 +59,11 @@ def _lab(
     pass
 
 
+NO_NUMBA = Refused(
+    "load the simulator",
+    "Numba is not installed; it has no wheels for Intel Macs",
+    "use another machine for the simulator; runs on containers work without it: lab run cascade",
+)
 INTERRUPTED_BY_CLICK = 130
 """Typer's exit code for Ctrl-C; the lab uses 4."""
 
@@ -88,6 +93,9 @@ def _run(kept: Path | None) -> int:
         terminal().error(Aborted("finish the command", "it was interrupted", "lab status shows what is left"))
         return Aborted.exit_code
     except Exception as error:  # noqa: BLE001  # a bug must not look like a verdict
+        if isinstance(error, ModuleNotFoundError) and (error.name or "").partition(".")[0] == "numba":
+            terminal().error(NO_NUMBA)
+            return NO_NUMBA.exit_code
         log.exception("a bug in the lab")
         where = f"read {kept}" if kept else "set CASCADE_LAB_CACHE to a folder that can be written, and run it again for its log"
         terminal().error(LabError("finish the command", f"a bug in the lab: {type(error).__name__}: {error}", where))
