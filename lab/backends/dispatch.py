@@ -122,10 +122,10 @@ def _refuse_on_existing_cluster(experiment: Experiment) -> None:
 
 
 def _refuse_on_containers(experiment: Experiment) -> None:
-    """Check that containers support the settings, and that the given components exist.
+    """Check that containers support the settings, and that the components are valid.
 
     Raises:
-        Refused: `agents` is set, or a folder of `components` has no kustomization.
+        Refused: `agents` is set, or a component is missing, invalid or has no effect.
     """
     if experiment.agents is not None:
         raise Refused(
@@ -135,3 +135,8 @@ def _refuse_on_containers(experiment: Experiment) -> None:
         )
     for component in experiment.components:
         find_kustomization(component)
+    if experiment.components:
+        from lab.platform import components, overlays  # noqa: PLC0415  # They load the Kubernetes client.
+
+        if components.can_render():  # Otherwise the run validates them, once it has fetched kubectl.
+            components.validate(overlays.Overlay.of(experiment))

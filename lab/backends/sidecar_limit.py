@@ -1,4 +1,4 @@
-"""Reads the one kind of kustomize component that the simulator supports: a CPU limit on the logging sidecars."""
+"""Finds the CPU limit that a kustomize component sets on the logging sidecars. The simulator models no other component."""
 
 from pathlib import Path
 from typing import Any
@@ -17,27 +17,21 @@ def sidecar_cores(component: str) -> float | None:
     """Return the CPU limit that a component sets on the logging sidecars, in cores, or None if it changes anything else.
 
     Raises:
-        Refused: its folder has no kustomization.
+        Refused: the component is missing, invalid or has no effect.
     """
+    # These modules load the Kubernetes client, which a simulation without components does not need.
+    from lab.platform import components  # noqa: PLC0415
+    from lab.platform.overlays import Overlay  # noqa: PLC0415
+
     file = find_kustomization(component)
-    try:
-        patches = [patch.get("patch") or (file.parent / patch["path"]).read_text(encoding="utf-8") for patch in _yaml(file)["patches"]]
-        [limit] = [_yaml(patch) for patch in patches]
-        cpu = limit["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["cpu"]
-        only = set(_yaml(file)) <= {"apiVersion", "kind", "patches"} and limit == _limit_patch(cpu)
-        return (float(cpu[:-1]) / 1000 if str(cpu).endswith("m") else float(cpu)) if only else None
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, YAMLError):
-        return None
-
-
-def _limit_patch(cpu: object) -> dict[str, Any]:
-    container = {"name": "logger", "resources": {"limits": {"cpu": cpu}}}
-    named = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "app", "namespace": "lab"}}
-    return {**named, "spec": {"template": {"spec": {"containers": [container]}}}}
-
-
-def _yaml(source: Path | str) -> Any:
-    return YAML(typ="safe", pure=True).load(source)
+    if not components.can_render():
+        return _cores(_limit_in_plain_patch(file))
+    overlay = Overlay(components=(str(file.parent.resolve()),))
+    components.validate(overlay)
+    objects = components.render(overlay)
+    loggers = (container for container in components.all_containers(objects) if container.get("name") == "logger")
+    limits = [logger.get("resources", {}).get("limits", {}).pop("cpu", None) for logger in loggers]
+    return _cores(limits[0]) if objects == components.render(Overlay()) else None
 
 
 def find_kustomization(component: str) -> Path:
@@ -52,5 +46,32 @@ def find_kustomization(component: str) -> Path:
     raise Refused(
         f"use the component {component}",
         f"there is no {folder.resolve() / KUSTOMIZATIONS[0]}",
-        "choose a folder with one of kind Component, such as manifests/mitigations/sidecar-limit",
+        "choose a folder with a kustomization of kind Component, such as manifests/mitigations/sidecar-limit",
     )
+
+
+def _limit_in_plain_patch(file: Path) -> object:
+    """Read the limit without kubectl. Only a component in the exact form of manifests/mitigations/sidecar-limit is recognised."""
+    try:
+        kustomization = _load(file)
+        [entry] = kustomization["patches"]
+        patch = _load(entry.get("patch") or file.parent / entry["path"])
+        cpu = patch["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["cpu"]
+    except (OSError, ValueError, LookupError, TypeError, AttributeError, YAMLError):
+        return None
+    spec = {"template": {"spec": {"containers": [{"name": "logger", "resources": {"limits": {"cpu": cpu}}}]}}}
+    expected = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "app", "namespace": "lab"}, "spec": spec}
+    is_plain = kustomization.get("kind") == "Component" and set(kustomization) <= {"apiVersion", "kind", "patches"} and len(entry) == 1
+    return cpu if is_plain and patch == expected else None
+
+
+def _cores(quantity: object) -> float | None:
+    text = str(quantity)
+    try:
+        return float(text[:-1]) / 1000 if text.endswith("m") else float(text)
+    except ValueError:
+        return None
+
+
+def _load(source: Path | str) -> Any:
+    return YAML(typ="safe", pure=True).load(source)

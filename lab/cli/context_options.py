@@ -1,4 +1,4 @@
-"""The options with which commands work on a team's cluster instead of this machine's."""
+"""Defines the options that make a command work on an existing cluster instead of the local kind cluster."""
 
 import functools
 import inspect
@@ -18,25 +18,25 @@ if TYPE_CHECKING:
 
 ContextName = Annotated[
     str | None,
-    typer.Option("--context", metavar="NAME", help="use the cluster of this kubeconfig context; the current one is never taken by itself"),
+    typer.Option("--context", metavar="NAME", help="use the cluster of this kubeconfig context; the current context is never the default"),
 ]
 Kubeconfig = Annotated[Path | None, path_option("with --context: the kubeconfig; default: as for kubectl")]
 ImagesFrom = Annotated[
     str, typer.Option(metavar="REGISTRY", help="with --context: the registry of `lab images push`; default: the one used last")
 ]
 PullSecret = Annotated[Path | None, path_option("with --context: a file like Docker's config.json, with the login for that registry")]
-Yes = Annotated[bool, typer.Option("--yes", help="with --context: do not ask whether to go on with the plan")]
+Yes = Annotated[bool, typer.Option("--yes", help="with --context: accept the plan without asking")]
 
 
 def context_of(name: str | None, kubeconfig: Path | None) -> "Context | None":
-    """The context that the options name; None if there are none.
+    """Return the context that the options name, or None if neither option is given.
 
     Raises:
-        Refused: it does not exist, or only a kubeconfig is given.
+        Refused: the context does not exist, or only a kubeconfig is given.
     """
     if name is None and kubeconfig is None:
         return None
-    from lab.adapters.kubeconfig import resolve  # noqa: PLC0415  # a simulated run needs no clients
+    from lab.adapters.kubeconfig import resolve  # noqa: PLC0415  # A simulated run must not load the Kubernetes client.
 
     return resolve(name, kubeconfig)
 
@@ -57,9 +57,9 @@ def _remote_target(
         if images_from or pull_secret:
             raise Refused("use --images-from or --pull-secret", "they are for an existing cluster", "add --context NAME")
         return None
-    from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415  # a simulated run needs no clients
+    from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415  # A simulated run must not load the Kubernetes client.
 
-    return RemoteTarget(resolved, images_from, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Go on?", err=True)))
+    return RemoteTarget(resolved, images_from, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Continue?", err=True)))
 
 
 def with_context_options(function: Callable[..., None]) -> Callable[..., None]:

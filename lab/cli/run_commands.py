@@ -10,6 +10,7 @@ import typer
 
 from lab.backends import dispatch, judging
 from lab.backends.dispatch import COMPILING_TAKES, refuse_unsupported
+from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import with_context_options
@@ -17,7 +18,7 @@ from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import JUDGED, command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
-from lab.experiments.load import load_experiment
+from lab.experiments.load import load_experiment, read
 from lab.live.console import terminal
 
 if TYPE_CHECKING:
@@ -83,7 +84,8 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     leaves again, unless `lab up` has put it there.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
-    chosen = load_experiment(experiment(experiment, changes) if target else changes)
+    source = read(experiment)
+    chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
     _refuse_options(world, repeat, dry_run=dry_run)
     refuse_unsupported(chosen, world, of_a_team=target is not None)
     console = terminal(on_stderr=as_json)

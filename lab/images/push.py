@@ -1,94 +1,88 @@
-"""Pushes images to the user's registry, and remembers their digests, so that a cluster runs exactly what was pushed."""
+"""Pushes images to the user's registry, and records their digests, so that a cluster runs exactly what was pushed."""
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
 from lab.adapters import shell
 from lab.adapters.registry import wants_login
-from lab.core.errors import Refused, Unavailable
+from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.files import write_whole
+from lab.core.image_names import name_in_registry
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import containers, target
 from lab.images.parts import read_json
 
-KEPT = "pushed.json"
-PUSH_S_MAX = 1800.0
-"""Chosen: the largest image has 200 MB; that takes 13 minutes at 2 Mbit/s."""
-REGISTRY = re.compile(r"(?!-)(?:localhost|[\w-]+(?:[.][\w-]+)+|[\w-]+(?=:))(?::\d+)?(?:/[a-z0-9][a-z0-9._-]*)*")
-"""Docker takes the first part for a host only if it has a dot or a port, or is localhost; anything else would go to Docker Hub."""
+RECORD_FILE = "pushed.json"
+PUSH_TIMEOUT_S = 1800.0
+"""The largest image has 200 MB, which takes 13 minutes at 2 Mbit/s."""
+NO_REPOSITORY = re.compile(r"name[ _]unknown|repository .*(does not exist|not found)", re.IGNORECASE)
+ECR_HOST = re.compile(r"\d+[.]dkr[.]ecr(?:-fips)?[.](?P<region>[a-z0-9-]+)[.]amazonaws[.]com(?:[.]cn)?")
 
 
 @dataclass(frozen=True, slots=True)
-class Pushed:
-    """An image in the registry: its id in the engine, its digest there, and its architecture."""
+class PushedImage:
+    """The id of a pushed image in the local engine, its digest in the registry, and its architecture."""
 
     image: str
     digest: str
     architecture: str
 
 
-def checked(registry: str) -> str:
-    """The registry without a slash at its end.
+def last_registry() -> str | None:
+    """Return the registry that this machine pushed to last, if any."""
+    return next(reversed(read_json(cache() / RECORD_FILE)), None)
+
+
+def pushed_images(registry: str) -> dict[str, PushedImage]:
+    """Return the images that this machine has pushed to the registry, by tag."""
+    return {tag: PushedImage(**fields) for tag, fields in read_json(cache() / RECORD_FILE).get(registry, {}).items()}
+
+
+def outdated_tags(registry: str, tags: Sequence[str]) -> list[str]:
+    """Return the tags that the local engine has, and whose current image was not pushed to the registry."""
+    pushed = pushed_images(registry)
+    return [tag for tag in tags if (image := containers.image_id(tag)) and (tag not in pushed or pushed[tag].image != image)]
+
+
+def push(progress: Progress, registry: str, tags: Sequence[str]) -> None:
+    """Push images from the local engine to the registry.
 
     Raises:
-        Refused: it is not HOST[:PORT][/PATH].
+        Refused: the registry requires a login, or does not create repositories on a push.
+        Unavailable: the registry did not accept an image.
     """
-    if not REGISTRY.fullmatch(registry.rstrip("/")):
-        raise Refused(
-            f"use the registry {registry}", "it is not HOST[:PORT][/PATH]", "write it without https://, such as registry.example/team"
-        )
-    return registry.rstrip("/")
-
-
-def last_registry() -> str:
-    """Where this machine has pushed last, or ""."""
-    return next(reversed(read_json(cache() / KEPT)), "")
-
-
-def pushed(registry: str) -> dict[str, Pushed]:
-    """What this machine has pushed there, by tag."""
-    return {tag: Pushed(**fields) for tag, fields in read_json(cache() / KEPT).get(registry, {}).items()}
-
-
-def present(tags: list[str]) -> list[str]:
-    """Those of these images that the engine has."""
-    return list(filter(containers.image_id, tags))
-
-
-def changed(registry: str, tags: list[str]) -> list[str]:
-    """Those of these images that the engine has, and that were not pushed there as they are now."""
-    before = pushed(registry)
-    return [tag for tag in tags if (image := containers.image_id(tag)) and (tag not in before or before[tag].image != image)]
-
-
-def push(progress: Progress, registry: str, names: Mapping[str, str]) -> None:
-    """Push images of the engine; `names` has the name in the registry for each tag.
-
-    Raises:
-        Refused: the registry wants a login.
-        Unavailable: it does not take an image.
-    """
-    for tag, name in names.items():
+    names = [name_in_registry(registry, tag) for tag in tags]
+    for index, (tag, name) in enumerate(zip(tags, names, strict=True)):
         with progress.step(f"Pushing {name}"):
-            one = Pushed(containers.image_id(tag) or "", _push(tag, name), target.architecture())
-        kept = read_json(cache() / KEPT)
-        kept[registry] = {**kept.pop(registry, {}), tag: asdict(one)}
-        write_whole(cache() / KEPT, json.dumps(kept, indent=1))
+            result = _docker_push(tag, name)
+            if result.code or not (digest := re.search(r"digest: (sha256:[0-9a-f]{64})", result.out)):
+                raise _push_error(result.err.strip()[-300:], names[index:])
+        records = read_json(cache() / RECORD_FILE)
+        pushed = PushedImage(containers.image_id(tag) or "", digest[1], target.architecture())
+        records[registry] = {**records.pop(registry, {}), tag: asdict(pushed)}
+        write_whole(cache() / RECORD_FILE, json.dumps(records, indent=1))
 
 
-def _push(tag: str, name: str) -> str:
-    """Returns the digest."""
+def _docker_push(tag: str, name: str) -> shell.Exited:
     shell.run(["docker", "tag", tag, name], timeout_s=60)
     try:
-        ran = shell.attempt(["docker", "push", name], timeout_s=PUSH_S_MAX)
+        return shell.attempt(["docker", "push", name], timeout_s=PUSH_TIMEOUT_S)
     finally:
         shell.attempt(["docker", "image", "rm", name], timeout_s=60)
-    if not ran.code and (digest := re.search(r"digest: (sha256:[0-9a-f]{64})", ran.out)):
-        return digest[1]
-    why, host = ran.err.strip()[-300:], name.partition("/")[0]
-    if wants_login(why) or "denied" in why:
-        raise Refused(f"push {name}", why, f"docker login {host}, then run it again")
-    raise Unavailable(f"push {name}", why, f"check that this machine reaches {host}, then run it again")
+
+
+def _push_error(cause: str, remaining: Sequence[str]) -> LabError:
+    """Return the error for a failed push of the first of the `remaining` images."""
+    tried, host = f"push {remaining[0]}", remaining[0].partition("/")[0]
+    if wants_login(cause) or "denied" in cause:
+        return Refused(tried, cause, f"docker login {host}, then run it again")
+    if not NO_REPOSITORY.search(cause):
+        return Unavailable(tried, cause, f"check that this machine reaches {host}, then run it again")
+    repositories = " ".join(dict.fromkeys(name.partition("/")[2].rpartition(":")[0] for name in remaining))
+    if ecr := ECR_HOST.fullmatch(host):
+        create = f'aws ecr create-repository --region {ecr["region"]} --repository-name "$name"'
+        return Refused(tried, cause, f"create the repositories, then run it again: for name in {repositories}; do {create}; done")
+    return Refused(tried, cause, f"create these repositories on {host}, then run it again: {repositories}")

@@ -1,4 +1,4 @@
-# The node agent (lab/agent/daemon.py). It has no rights in the API and opens no port.
+# This DaemonSet runs the node agent (lab/agent/daemon.py), which has no RBAC permissions and opens no port.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -25,7 +25,7 @@ spec:
                   - {key: lab.role, operator: In, values: [core, app]}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # It finds the lab's processes there, and reads the node's control groups through the first process.
+      # The agent finds the lab's processes in the host's PID namespace, and reads the node's cgroups through PID 1.
       hostPID: true
       terminationGracePeriodSeconds: 15
       containers:
@@ -43,10 +43,10 @@ spec:
                 secretKeyRef: {name: agents, key: token}
           securityContext:
             privileged: true
-            # Bottlerocket does not count these as part of privileged (bottlerocket-os/bottlerocket#3791).
+            # Bottlerocket does not grant these capabilities to privileged containers (bottlerocket-os/bottlerocket#3791).
             capabilities:
               add: [KILL, SYS_PTRACE, DAC_OVERRIDE]
-          # No CPU limit: it must answer on a starved node. Chosen: the weight of five workload pods.
+          # The agent must answer on a starved node, so it has no CPU limit and the CPU weight of five workload pods.
           resources:
             requests: {cpu: 100m, memory: 32Mi}
             limits: {memory: 256Mi}
@@ -56,6 +56,6 @@ spec:
       volumes:
         - name: program
           configMap: {name: agent}
-        # How to undo each fault. It outlives a killed container; when the pod is deleted, the agent undoes first.
+        # The undo steps of the faults outlive a killed container here. When the pod is deleted, the agent runs them first.
         - name: undo
           emptyDir: {}

@@ -1,4 +1,4 @@
-# Passes the lab's orders to the agents (lab/agent/coordinator.py), and its probes to the services (lab/agent/tunnel.py).
+# The coordinator relays commands to the agents (lab/agent/coordinator.py), and probes to the services (lab/agent/tunnel.py).
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -20,7 +20,7 @@ spec:
         lab.role: core
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # It keeps nothing.
+      # The coordinator has no state to save.
       terminationGracePeriodSeconds: 1
       containers:
         - name: coordinator
@@ -34,7 +34,7 @@ spec:
             - name: TOKEN
               valueFrom:
                 secretKeyRef: {name: agents, key: token}
-          # Chosen: more weight than Kafka, so that probes are not late when the core node is busy.
+          # The coordinator has more CPU weight than Kafka, so that probes are not late when the core node is busy.
           resources:
             requests: {cpu: 200m, memory: 64Mi}
             limits: {memory: 1Gi}

@@ -1,4 +1,4 @@
-# Pods for Locust's workers. They are idle until a run starts a worker in each (lab/workload/in_pods.py), and the run sets their number.
+# These pods are idle until a run starts a Locust worker in each (lab/workload/in_pods.py). The run also sets their number.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,5 @@
-# The lab's pods talk to each other and to DNS, and to nobody else: its Consul, Vault and Kafka have no passwords.
-# This also lets them talk where the cluster denies all traffic by default.
+# The lab's pods may only reach each other and DNS, because its Consul, Vault and Kafka have no passwords.
+# The policy also allows this traffic where the cluster denies all traffic by default.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -16,3 +16,6 @@ spec:
     - ports:
         - {protocol: UDP, port: 53}
         - {protocol: TCP, port: 53}
+        # OpenShift's DNS pods listen on 5353, and a policy sees the pod's port and not the Service's.
+        - {protocol: UDP, port: 5353}
+        - {protocol: TCP, port: 5353}

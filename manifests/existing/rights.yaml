@@ -1,5 +1,6 @@
-# All that the lab needs on a team's cluster. An administrator applies this file and binds both roles to a user; the lab prints the commands.
-# The lab checks these rights before it begins. A namespace that it did not create itself stays when it leaves.
+# These are all RBAC permissions that the lab needs on an existing cluster. It checks them before it starts.
+# An administrator applies this file and binds both roles to a user; the lab prints the commands.
+# The lab does not delete a namespace that it did not create.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -17,7 +18,7 @@ metadata:
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [list, watch]}
-  # To see whose pods are on the lab's nodes.
+  # The lab checks which other pods run on its nodes.
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: [lab], verbs: [get, patch]}
 ---

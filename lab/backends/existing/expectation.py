@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from lab.checkers.links.nodes_not_ready import LINK as NODES_NOT_READY
+from lab.experiments.coerce import coerce
 from lab.experiments.load import EXPERIMENTS, Written, read
 from lab.experiments.yaml_source import plain
 
@@ -27,4 +28,4 @@ def changes_for_existing_cluster(source: Written, changes: Sequence[str]) -> lis
 
 
 def _expected(source: Written) -> Any:
-    return plain(source.tree()).get("expected")
+    return coerce(plain(source.tree())).get("expected")

@@ -1,4 +1,4 @@
-"""Runs an experiment on a team's cluster on which the lab is (`lab.backends.existing.remote`)."""
+"""Runs an experiment on an existing cluster on which `lab.backends.existing.remote` has installed the lab."""
 
 import contextlib
 import platform
@@ -35,19 +35,19 @@ from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from lab.workload import in_pods
 from lab.workload.locust import LoadSettings
 
-LEFT_OUT = ("container_list", "lab_cpu")
-"""Probes that do not run there. The first needs `nodes/proxy`, which allows commands in every pod; the lab does not share the nodes' CPU."""
+SKIPPED_PROBES = ("container_list", "lab_cpu")
+"""`container_list` needs `nodes/proxy`, which allows commands in every pod. `lab_cpu` is moot, as the lab does not run on the nodes."""
 
 
 def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, command: str, console: LabConsole) -> judging.Judged:
-    """Run the experiment, judge it and write the report; the arguments are those of `on_containers.run`.
+    """Run the experiment, judge it and write the report; the arguments are those of `lab.backends.kind.runner.run`.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
     """
     clock, state = SystemClock(), cluster.state
     watchdog = WatchdogSpec("lab.clusters.existing.cluster:open_to_heal", state / paths.LEDGER.name, state, astuple(cluster.context))
-    experiment = experiment.model_copy(update={"shape": Shape()})  # not used, so the checkers must not count on it
+    experiment = experiment.model_copy(update={"shape": Shape()})  # The shape is not applied, so the checkers must not rely on it.
     request = Request(experiment, command=command, git=provenance.git(), out=out, state=state)
     with contextlib.closing(ExistingWorld(console, experiment, cluster)) as world, live_view(console.rich) as view:
         outcome = run_experiment(request, RunContext(world, clock, console, Watchdog(watchdog, clock), view.observers, view))
@@ -55,49 +55,49 @@ def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, comm
 
 
 class ExistingWorld:
-    """The world of a run on a team's cluster. Implements `lab.runner.phases.World`."""
+    """Implements `lab.runner.phases.World` for a run on an existing cluster."""
 
     def __init__(self, progress: Progress, experiment: Experiment, cluster: ExistingCluster) -> None:
         self._progress = progress
         self._experiment = experiment
         self.cluster = cluster
         self._kube = cluster.kube()
-        self._handles: ProbeContext | None = None
+        self._probe_context: ProbeContext | None = None
 
     def provide(self) -> None:
-        """See `World.provide`; images were pushed during the installation."""
+        """Do nothing, because the images were pushed during the installation."""
 
     @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
     def reset(self, pods: int) -> None:
-        """See `World.reset`."""
+        """Restart the platform with this number of workload pods, and start the pods for Locust."""
         cluster, workers = self.cluster, in_pods.workers_for(self._experiment.workload)
         self._kube.scale("load", workers)
         if cluster.pristine_pods() is None:
             reset.clear(cluster, self._kube, self._progress)
-            until(self._progress, cluster.clock, "deleted pods to stop", self._strays, reset.SETTLE_ALLOWED_S)
+            until(self._progress, cluster.clock, "deleted pods to stop", self._orphaned_pods, reset.SETTLE_ALLOWED_S)
         reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
         ready = f"{workers} pods for Locust"
         until(self._progress, cluster.clock, ready, lambda: "" if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S)
         calibrate.await_calm(cluster, self._progress)
-        self._handles = kind_world.handles(self._experiment, cluster, self._kube)
+        self._probe_context = kind_world.handles(self._experiment, cluster, self._kube)
 
     def probes(self) -> Sequence[Probe]:
-        """The standard probes, but `LEFT_OUT`."""
-        return [probe for probe in standard_probes(self._handles) if probe.name not in LEFT_OUT] if self._handles else []
+        """Return the standard probes without `SKIPPED_PROBES`."""
+        return [probe for probe in standard_probes(self._probe_context) if probe.name not in SKIPPED_PROBES] if self._probe_context else []
 
     def watches(self) -> Sequence[Watch]:
-        """The standard watches."""
-        return standard_watches(self._handles) if self._handles else []
+        """Return the standard watches."""
+        return standard_watches(self._probe_context) if self._probe_context else []
 
     def load(self, folder: Path) -> LoadGenerator:
-        """Locust in pods, with its log in `folder`."""
+        """Return a load generator that runs Locust in pods and writes its log to `folder`."""
         workload = self._experiment.workload
         settings = LoadSettings.of(workload, folder, self.cluster.clock.utc().timestamp())
         start = partial(greeted, self.cluster.context)
         return in_pods.LoadInPods(replace(settings, host=in_pods.HOSTS[workload.through]), self._load_pods, start)
 
     def facts(self) -> dict[str, Any]:
-        """Cluster, versions, settings and fidelity."""
+        """Return the cluster, the versions, the settings and the fidelity notes for the run's history."""
         experiment, cluster = self._experiment, self.cluster
         node = next(node["status"]["nodeInfo"] for node in self._kube.nodes() if node["metadata"]["name"] in cluster.app_nodes)
         host = {"context": cluster.name, "server": cluster.context.server, "kernel": node["kernelVersion"], "machine": node["architecture"]}
@@ -118,14 +118,14 @@ class ExistingWorld:
         return kind_world.accounting(self._experiment, self.cluster, self._kube)
 
     def close(self) -> None:
-        """Delete the workload if this run has started one: it may keep nodes down, and clouds replace those after some minutes."""
-        with contextlib.closing(self._kube), contextlib.suppress(LabError):  # the run's own result matters more
-            if self._handles:
+        """Delete the workload that this run has started. It may keep nodes NotReady, and cloud providers replace such nodes."""
+        with contextlib.closing(self._kube), contextlib.suppress(LabError):  # An error here must not hide the result of the run.
+            if self._probe_context:
                 reset.discard(self.cluster, self._kube)
 
     def _load_pods(self) -> Mapping[str, str]:
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(labelled("load")) if reset.pod_ready(pod)}
 
-    def _strays(self) -> str:
-        strays = self.cluster.nodes.pods(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))
-        return f"{len(strays)} still run" if strays else ""
+    def _orphaned_pods(self) -> str:
+        orphans = self.cluster.nodes.pods(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))
+        return f"{len(orphans)} still run" if orphans else ""

@@ -18,7 +18,7 @@ from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.faults.fault import Fault
-from lab.platform import calibrate, caps, overlays
+from lab.platform import calibrate, caps, components, overlays
 from lab.platform.overlays import Overlay
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import OVERDUE_S, undo_commands
@@ -61,8 +61,7 @@ def _platform(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
     arm, beside = Overlay.of(experiment), experiment.neighbour
     if beside.pods:
         yield f"create {beside.clusters} small cluster(s) beside this one until the run is over: {beside.pods} pods each, {beside.pool} gossip pool"
-    for tag, roles in world.images_to_load(arm).items():
-        yield f"load the image {tag} into the {' and '.join(roles)} nodes that lack it"
+    yield from _images(arm)
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
     manifests = overlays.kustomization(arm, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
     yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
@@ -74,6 +73,21 @@ def _platform(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
         return
     planned = caps.plan(measured.use, experiment.shape, len(cluster.app_nodes), capabilities.cores(), beside)
     yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
+
+
+def _images(overlay: Overlay) -> Iterator[str]:
+    """Yield a line for each image that the pods need, with its source."""
+    if not components.can_render():
+        yield "the images are not listed, because kubectl is missing to render the manifests; get it with: lab images ensure"
+        return
+    user_images, to_load = components.user_images(overlay), world.images_to_load(overlay)
+    components.require_local_images(overlay)
+    for image in components.images(components.render(overlay)):
+        if image not in to_load:
+            yield f"image {image}: part of the lab's node images"
+            continue
+        source = "yours, must be in the local Docker" if image in user_images else "built by the lab if it is missing"
+        yield f"image {image}: {source}; loaded into the {' and '.join(to_load[image])} nodes that lack it"
 
 
 def _phases(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:

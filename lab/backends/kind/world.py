@@ -245,7 +245,9 @@ def build_ahead(progress: Progress, wanted: Iterable[Experiment]) -> None:
 
 def _build_parts(progress: Progress, cluster: KindCluster, wanted: Experiment) -> None:
     """Build the images of the experiment that are not part of the default set. Those of the user's components must be there."""
-    for tag in components.images(Overlay.of(wanted).components):
+    user_images = components.user_images(Overlay.of(wanted))
+    components.require_local_images(Overlay.of(wanted))
+    for tag in user_images:
         if image_id(tag) is None:
             raise Refused(
                 f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
@@ -324,7 +326,7 @@ def images_to_load(arm: Overlay) -> dict[str, list[str]]:
         "rsyslog": arm.shipper in RSYSLOG,
     }
     of_lab = (by_part(part) for part, there in wanted.items() if there)
-    return {image.tag: image.on.split() for image in of_lab} | {tag: ["core", "app"] for tag in components.images(arm.components)}
+    return {image.tag: image.on.split() for image in of_lab} | {tag: ["core", "app"] for tag in components.user_images(arm)}
 
 
 def _runtime_of(wanted: Experiment) -> NodeRuntime:

@@ -1,1 +1,1 @@
-"""A cluster that the lab did not make, known by a context of a kubeconfig."""
+"""Installs the lab on an existing cluster, which a kubeconfig context identifies."""

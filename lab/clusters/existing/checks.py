@@ -1,234 +1,297 @@
-"""What must be true of a team's cluster before the lab breaks anything there. Changes nothing.
+"""Checks an existing cluster before the lab injects any fault there. The checks change nothing.
 
-Each check that fails names the command that mends it.
+A failed check names the command that fixes the problem.
 """
 
 import contextlib
-import math
+import json
+import re
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.adapters.kube import NAMESPACE, NAMESPACES, NODES, Object
-from lab.adapters.kubeconfig import Context
-from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube, quantity
+from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
 from lab.clusters.existing import manifests
-from lab.clusters.existing.objects import RUN, containers, pod_of
+from lab.clusters.existing.capacity import UNITS, Resources, first_unschedulable, free_resources, total_requests
+from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Unavailable
 from lab.core.words import counted
+from lab.platform.components import pod_template
 from lab.platform.reset import is_ready
 
-PART_OF = "app.kubernetes.io/part-of"
-ZONE = "topology.kubernetes.io/zone"
-ZONE_SHARE = 0.55
-"""Once this share of a zone is not Ready, Kubernetes stops evictions in all of it. Source: kube-controller-manager, --unhealthy-zone-threshold."""
-AT_ONCE = 8
-"""Chosen: requests side by side, as few as kubectl sends."""
-NAMED_MAX = 6
-AMOUNTS = {"cpu": ("cores", 1), "memory": ("GiB", 2**30), "pods": ("pods", 1)}
+NAMESPACE_PATH = f"{NAMESPACES}/{NAMESPACE}"
+PART_OF_LABEL = "app.kubernetes.io/part-of"
+ZONE_LABEL = "topology.kubernetes.io/zone"
+TOLERATE_ANNOTATION = "cascade-lab/tolerate"
+"""This annotation of a node lists, separated by commas, the keys of the taints that the lab's pods may tolerate."""
+CONDITION_TAINT = "node.kubernetes.io/"
+"""Kubernetes itself sets the taints with this prefix, from the conditions of a node."""
+SELINUX_SYSTEMS = re.compile("Red Hat|CentOS|Fedora|Rocky|AlmaLinux|Oracle Linux")
+UNHEALTHY_ZONE_PERCENT = 55
+"""When this share of a zone is NotReady, Kubernetes slows or stops its evictions (kube-controller-manager --unhealthy-zone-threshold)."""
+PARALLEL_REQUESTS = 8
+NAMES_SHOWN_MAX = 6
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """What was seen; `fix` is empty if all is well."""
+    """The result of one check. `fix` is None if the check passed."""
 
     subject: str
-    saw: str
-    fix: str = ""
+    finding: str
+    fix: str | None = None
 
 
-def before(kube: ScopedKube, context: Context, objects: Sequence[Object], architecture: str = "") -> Iterator[Check]:
-    """The checks between `rights` and `admission`. Those that depend on a failed one are left out.
+class Permission(NamedTuple):
+    """One RBAC permission. An empty namespace or name stands for all of them."""
+
+    verb: str
+    group: str
+    resource: str
+    namespace: str = ""
+    name: str = ""
+
+
+def node_checks(
+    kube: ScopedKube, nodes: Sequence[Object], variants: Sequence[Sequence[Object]], architecture: str | None, kubectl: str
+) -> Iterator[Check]:
+    """Check the lab's nodes. The other checks are skipped if the nodes are not labelled.
 
     Args:
-        kube: the cluster.
-        context: for the commands.
-        objects: what the lab will put there, with all pods of the run.
-        architecture: of the pushed images; "" if it is not known.
+        kube: the cluster's API.
+        nodes: the nodes that are labelled for the lab.
+        variants: the adapted objects of each experiment, with all of its pods.
+        architecture: the architecture of the pushed images, if it is known.
+        kubectl: the start of a suggested kubectl command.
     """
-    kubectl = f"kubectl {context.options}"
-    yield namespace(kube.find(f"{NAMESPACES}/{NAMESPACE}"), kubectl)
-    nodes = kube.nodes()
-    yield (there := labels(nodes, kubectl))
-    if there.fix:
+    yield (labelled := labels(nodes, kubectl))
+    if labelled.fix:
         return
-    yield taints(nodes, kubectl)
+    yield taints(nodes, tolerated_taints(nodes, [item for objects in variants for item in objects]), kubectl)
     yield health(nodes, architecture, kubectl)
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        pods = dict(zip(map(_name, nodes), pool.map(lambda node: _others_pods(kube, _name(node)), nodes), strict=True))
-    yield others(pods, kubectl)
-    yield capacity(nodes, pods, objects, kubectl)
+    if (network := ip_family([node["spec"].get("podCIDR", "") for node in nodes])).fix:
+        yield network
+    with ThreadPoolExecutor(PARALLEL_REQUESTS) as pool:
+        pods = dict(zip(map(_name, nodes), pool.map(lambda node: _foreign_pods(kube, _name(node)), nodes), strict=True))
+    yield foreign_pods(pods, kubectl)
+    results = [capacity(nodes, pods, objects, kubectl) for objects in variants]
+    yield next((result for result in results if result.fix), results[-1])
     yield zones(kube, nodes, kubectl)
 
 
-def rights(kube: ScopedKube) -> Check:
-    """The user may do all that manifests/existing/rights.yaml grants, and create the namespace if it is not there."""
-    wanted = [
-        (verb, group, resource, role["metadata"].get("namespace", ""), next(iter(rule.get("resourceNames", [""]))))
+def permissions(kube: ScopedKube) -> Check:
+    """Check that the user has all permissions of manifests/existing/rights.yaml, and may create the namespace if it is missing."""
+    required = [
+        Permission(verb, group, resource, role["metadata"].get("namespace", ""), next(iter(rule.get("resourceNames", [""]))))
         for role in manifests.read("rights")
         for rule in role.get("rules", ())
         for group in rule["apiGroups"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
     ]
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        denied = [right for right, may in zip(wanted, pool.map(lambda right: _may(kube, *right), wanted), strict=True) if not may]
-    if not denied and kube.find(f"{NAMESPACES}/{NAMESPACE}") is None:
-        denied = [right for verb in ("create", "delete") if not _may(kube, *(right := (verb, "", "namespaces", "", "")))]
+    denied = _denied(kube, required)
+    if not denied and kube.find(NAMESPACE_PATH) is None:
+        denied = _denied(kube, [Permission(verb, "", "namespaces") for verb in ("create", "delete")])
     user = _user(kube)
     if not denied:
-        return Check("rights", f"{user} has all that the lab needs")
+        return Check("RBAC", f"{user} has all that the lab needs")
     verbs: dict[str, list[str]] = {}
-    for verb, _, resource, within, _ in denied:
-        verbs.setdefault(f"{resource} in {within}" if within else resource, []).append(verb)
+    for verb, _, resource, scope, _ in denied:
+        verbs.setdefault(f"{resource} in {scope}" if scope else resource, []).append(verb)
     commands = (
         f"apply -f {shlex.quote(str(manifests.FOLDER / 'rights.yaml'))}",
         f"create clusterrolebinding cascade-lab --clusterrole cascade-lab --user {shlex.quote(user)}",
         f"create rolebinding cascade-lab --namespace {NAMESPACE} --role cascade-lab --user {shlex.quote(user)}",
     )
-    saw = f"{user} may not " + "; ".join(f"{', '.join(some)} {what}" for what, some in verbs.items())
-    return Check("rights", saw, f"as an administrator of this cluster: {' && '.join(f'kubectl {command}' for command in commands)}")
+    finding = f"{user} may not " + "; ".join(f"{', '.join(names)} {resource}" for resource, names in verbs.items())
+    return Check("RBAC", finding, f"as an administrator of this cluster: {' && '.join(f'kubectl {command}' for command in commands)}")
 
 
-def namespace(there: Object | None, kubectl: str) -> Check:
-    """The lab's namespace is not there, or has the lab's label."""
-    if there is None:
+def is_lab_namespace(item: Object) -> bool:
+    """Return whether a namespace has the label that marks it as the lab's."""
+    return bool(item["metadata"].get("labels", {}).get(PART_OF_LABEL) == "cascade-lab")
+
+
+def namespace(item: Object | None, kubectl: str) -> Check:
+    """Check that the lab's namespace either does not exist or has the lab's label."""
+    if item is None:
         return Check("namespace", f"{NAMESPACE} will be created")
-    if there["metadata"].get("labels", {}).get(PART_OF) != "cascade-lab":
-        fix = f"only if nothing of others is in it: {kubectl} label namespace {NAMESPACE} {PART_OF}=cascade-lab"
+    if not is_lab_namespace(item):
+        fix = f"only if nobody else uses it: {kubectl} label namespace {NAMESPACE} {PART_OF_LABEL}=cascade-lab"
         return Check("namespace", f"{NAMESPACE} exists and is not the lab's", fix)
-    if "deletionTimestamp" in there["metadata"]:
+    if "deletionTimestamp" in item["metadata"]:
         return Check("namespace", f"{NAMESPACE} is being deleted", "lab down")
     return Check("namespace", f"{NAMESPACE} is the lab's")
 
 
 def labels(nodes: Sequence[Object], kubectl: str) -> Check:
-    """One core node, and app nodes."""
+    """Check that there is exactly one core node and at least one app node."""
     roles = Counter(map(_role, nodes))
-    saw = f"{counted(roles['core'], 'node')} with {ROLE}=core, {roles['app']} with {ROLE}=app"
+    finding = f"{counted(roles['core'], 'node')} with {ROLE}=core, {roles['app']} with {ROLE}=app"
     if roles["core"] == 1 and roles["app"]:
-        return Check("label", saw)
+        return Check("label", finding)
     fix = f"{kubectl} label --overwrite node NODE {ROLE}=core && {kubectl} label --overwrite node OTHER_NODES {ROLE}=app"
-    return Check("label", f"{saw}; the lab needs one core node and at least one app node", fix)
+    return Check("label", f"{finding}; the lab needs one core node and at least one app node", fix)
 
 
-def taints(nodes: Sequence[Object], kubectl: str) -> Check:
-    """Each keeps other pods away, and has no taint that keeps the lab's away."""
-    hard = {_name(node): [taint for taint in node["spec"].get("taints", ()) if taint["effect"] != "PreferNoSchedule"] for node in nodes}
-    own = {node: [taint for taint in some if (taint["key"], taint["effect"]) == (ROLE, "NoSchedule")] for node, some in hard.items()}
-    if bare := [node for node in own if not own[node]]:
-        return Check("taint", f"others' pods may come to {_some(bare)}", f"{kubectl} taint node {' '.join(bare)} {ROLE}:NoSchedule")
-    for node, some in hard.items():
-        if other := next((taint for taint in some if taint not in own[node] and not taint["key"].startswith("node.kubernetes.io/")), None):
-            words = f"{other['key']}:{other['effect']}"
-            return Check("taint", f"{node} also has {words}, which keeps the lab's pods away", f"{kubectl} taint node {node} {words}-")
-    return Check("taint", f"all have {ROLE}:NoSchedule")
+def tolerated_taints(nodes: Sequence[Object], objects: Sequence[Object]) -> tuple[str, ...]:
+    """Return the keys of the nodes' taints that all of the lab's pods will tolerate.
+
+    The user allows a taint with `TOLERATE_ANNOTATION`, or with a toleration in a component.
+    """
+    annotations = (node["metadata"].get("annotations", {}).get(TOLERATE_ANNOTATION, "") for node in nodes)
+    allowed = {key.strip() for annotation in annotations for key in annotation.split(",")}
+    allowed |= {entry.get("key") for pod in filter(None, map(pod_template, objects)) for entry in pod["spec"].get("tolerations", ())}
+    present = {key for node in nodes for key, _ in _blocking_taints(node) if key != ROLE and not key.startswith(CONDITION_TAINT)}
+    return tuple(sorted(present & allowed))
 
 
-def health(nodes: Sequence[Object], architecture: str, kubectl: str) -> Check:
-    """They take pods, and can run the images."""
-    if bad := [_name(node) for node in nodes if not is_ready(node) or node["spec"].get("unschedulable")]:
-        return Check("nodes", f"not Ready, or cordoned: {_some(bad)}", f"{kubectl} describe node {bad[0]}")
-    theirs = sorted({node["status"]["nodeInfo"]["architecture"] for node in nodes})
-    if architecture and theirs != [architecture]:
-        fix = f"on a machine with {theirs[0]}: lab images push REGISTRY"
-        return Check("nodes", f"they are {' and '.join(theirs)}, the pushed images {architecture}", fix)
-    return Check("nodes", f"all are Ready, {' and '.join(theirs)}")
+def taints(nodes: Sequence[Object], tolerated: Collection[str], kubectl: str) -> Check:
+    """Check that every node has the lab's taint, and no other taint that keeps the lab's pods away."""
+    own = (ROLE, "NoSchedule")
+    if untainted := [_name(node) for node in nodes if own not in _blocking_taints(node)]:
+        fix = f"{kubectl} taint node {' '.join(untainted)} {ROLE}:NoSchedule"
+        return Check("taint", f"other pods can be scheduled on {summarize(untainted)}", fix)
+    blocked: dict[tuple[str, str], list[str]] = {}
+    for node in nodes:
+        for key, effect in _blocking_taints(node):
+            if (key, effect) != own and key not in tolerated and not key.startswith(CONDITION_TAINT):
+                blocked.setdefault((key, effect), []).append(_name(node))
+    if not blocked:
+        return Check("taint", f"all have {ROLE}:NoSchedule" + (f"; the lab's pods tolerate {', '.join(tolerated)}" if tolerated else ""))
+    finding = "; ".join(f"{key}:{effect} keeps the lab's pods off {summarize(names)}" for (key, effect), names in blocked.items())
+    fix = " && ".join(f"{kubectl} taint node {' '.join(names)} {key}:{effect}-" for (key, effect), names in blocked.items())
+    if all(key != ROLE for key, _ in blocked):
+        affected = " ".join(dict.fromkeys(name for names in blocked.values() for name in names))
+        keys = ",".join(dict.fromkeys([*tolerated, *(key for key, _ in blocked)]))
+        fix = f"to tolerate: {kubectl} annotate --overwrite node {affected} {TOLERATE_ANNOTATION}={keys}; or to remove: {fix}"
+    return Check("taint", finding, fix)
 
 
-def others(pods: Mapping[str, Sequence[Object]], kubectl: str) -> Check:
-    """No pods of others but those of DaemonSets: the pods of a lost node are deleted, whatever their disruption budget says."""
-    at_risk = {node: [pod for pod in some if not _belongs_to_node(pod)] for node, some in pods.items()}
+def health(nodes: Sequence[Object], architecture: str | None, kubectl: str) -> Check:
+    """Check that the nodes accept pods and can run the images."""
+    if unready := [_name(node) for node in nodes if not is_ready(node) or node["spec"].get("unschedulable")]:
+        return Check("nodes", f"NotReady or cordoned: {summarize(unready)}", f"{kubectl} describe node {unready[0]}")
+    conditions = [(_name(node), key) for node in nodes for key, _ in _blocking_taints(node) if key.startswith(CONDITION_TAINT)]
+    if conditions:
+        finding = summarize([f"{name} has {key.removeprefix(CONDITION_TAINT)}" for name, key in conditions])
+        return Check("nodes", finding, f"{kubectl} describe node {conditions[0][0]}")
+    found = architectures(nodes)
+    if architecture and found != [architecture]:
+        fix = f"on a machine with {found[0]}: lab images push OTHER_REGISTRY; then add --images-from OTHER_REGISTRY here"
+        fix = fix if len(found) == 1 else "give the lab nodes of one architecture"
+        return Check("nodes", f"they are {' and '.join(found)}, but the pushed images are {architecture}", fix)
+    return Check("nodes", f"all are Ready, {' and '.join(found)}")
+
+
+def architectures(nodes: Sequence[Object]) -> list[str]:
+    """Return the CPU architectures of the nodes, sorted."""
+    return sorted({node["status"]["nodeInfo"]["architecture"] for node in nodes})
+
+
+def has_selinux(nodes: Sequence[Object]) -> bool:
+    """Return whether a node runs a system with Red Hat's SELinux policy, as those of OpenShift do."""
+    return any(SELINUX_SYSTEMS.search(node["status"]["nodeInfo"].get("osImage", "")) for node in nodes)
+
+
+def ip_family(pod_addresses: Sequence[str]) -> Check:
+    """Check that the primary addresses or address ranges of pods are IPv4, the only family on which the lab's services listen."""
+    if ipv6 := next((address for address in pod_addresses if ":" in address), None):
+        return Check("network", f"pods get IPv6 addresses ({ipv6})", "use a cluster whose primary IP family is IPv4")
+    return Check("network", "pods get IPv4 addresses")
+
+
+def foreign_pods(pods: Mapping[str, Sequence[Object]], kubectl: str) -> Check:
+    """Check that the nodes run only DaemonSets and static pods. Other pods are deleted with a lost node, despite a disruption budget."""
+    at_risk = {node: [pod for pod in node_pods if not _belongs_to_node(pod)] for node, node_pods in pods.items()}
     if not (used := [node for node in at_risk if at_risk[node]]):
-        return Check("other pods", f"none, but {counted(sum(map(len, pods.values())), 'pod')} of DaemonSets, which starve with their node")
+        return Check("other pods", f"only {counted(sum(map(len, pods.values())), 'pod')} of DaemonSets, which starve with their node")
     names = [f"{pod['metadata']['namespace']}/{_name(pod)}" for node in used for pod in at_risk[node]]
     fix = f"{kubectl} drain --ignore-daemonsets {' '.join(used)} && {kubectl} uncordon {' '.join(used)}"
-    return Check("other pods", f"would be deleted with a lost node: {_some(names)}", fix)
+    return Check("other pods", f"would be deleted with a lost node: {summarize(names)}", fix)
 
 
 def capacity(nodes: Sequence[Object], pods: Mapping[str, Sequence[Object]], objects: Sequence[Object], kubectl: str) -> Check:
-    """The nodes of each role have room for what the lab's pods request."""
-    seen = []
+    """Check that the lab's pods fit on the nodes beside the `pods` that each node already runs."""
+    free = {_name(node): free_resources(node, pods[_name(node)]) for node in nodes}
+    findings = []
     for role in ("core", "app"):
-        some = [node for node in nodes if _role(node) == role]
-        for amount, (unit, size) in AMOUNTS.items():
-            free = sum(max(0.0, _free(node, pods[_name(node)], amount)) for node in some)
-            needed = sum(_requested(pod, amount) * _copies(item, pod, role, len(some)) for item in objects if (pod := pod_of(item)))
-            words = f"{needed / size:.3g} of {free / size:.3g} free {unit}"
-            if needed > free:
-                fix = f"{kubectl} describe node {_name(some[0])} shows what takes it; or use larger nodes"
-                return Check("capacity", f"on the {role} nodes the lab needs {words}", fix + ", or --set workload.pods=N" * (role == "app"))
-            seen += [f"{role} {words}"] * (amount != "pods")
-    return Check("capacity", ", ".join(seen))
+        role_nodes = [node for node in nodes if _role(node) == role]
+        needed, available = total_requests(objects, role_nodes), sum((free[_name(node)] for node in role_nodes), Resources())
+        for resource, (unit, size) in UNITS.items():
+            usage = f"{needed[resource] / size:.4g} of {available[resource] / size:.4g} free {unit}"
+            if needed[resource] > available[resource]:
+                fewer = ", or --set workload.pods=N" if role == "app" else ""
+                fix = f"{kubectl} describe node {_name(role_nodes[0])} shows what uses it; use larger nodes{fewer}"
+                return Check("capacity", f"on the {role} nodes the lab needs {usage}", fix)
+            if resource != "pods":
+                findings.append(f"{role} {usage}")
+    if unschedulable := first_unschedulable(objects, nodes, free):
+        item, count = unschedulable
+        fix = "use larger nodes, smaller requests or --set workload.pods=N, and check the pod's nodeSelector"
+        return Check("capacity", f"no node has room for {counted(count, 'pod')} of {item['kind']} {_name(item)}", fix)
+    return Check("capacity", ", ".join(findings))
 
 
 def zones(kube: ScopedKube, nodes: Sequence[Object], kubectl: str) -> Check:
-    """The lab's nodes are less than `ZONE_SHARE` of each zone. Lists no more nodes than that takes."""
-    for zone, ours in Counter(node["metadata"]["labels"].get(ZONE, "") for node in nodes).items():
-        enough = math.floor(ours / ZONE_SHARE) + 1
-        total = len(kube.get(NODES, {"labelSelector": f"{ZONE}={zone}" if zone else f"!{ZONE}", "limit": str(enough)})["items"])
-        if total < enough:
-            saw = f"the lab has {ours} of {total} nodes {f'in {zone}' if zone else 'without a zone'}: losing them stops all evictions there"
-            return Check(
-                "zone", saw, f"add {counted(enough - total, 'node')} there, or give the lab fewer: {kubectl} label node NODE {ROLE}-"
-            )
-    return Check("zone", f"the lab's nodes are less than {ZONE_SHARE:.0%} of each")
+    """Check that the lab's nodes are less than `UNHEALTHY_ZONE_PERCENT` of each zone, and list no more nodes than that takes."""
+    for zone, lab_nodes in Counter(node["metadata"]["labels"].get(ZONE_LABEL) for node in nodes).items():
+        required = 100 * lab_nodes // UNHEALTHY_ZONE_PERCENT + 1
+        selector = f"{ZONE_LABEL}={zone}" if zone else f"!{ZONE_LABEL}"
+        total = len(kube.get(NODES, {"labelSelector": selector, "limit": str(required)})["items"])
+        if total < required:
+            where = f"in {zone}" if zone else "without a zone"
+            fix = f"add {counted(required - total, 'node')} there, or give the lab fewer: {kubectl} label node NODE {ROLE}-"
+            return Check("zone", f"the lab has {lab_nodes} of {total} nodes {where}: losing them stops all evictions there", fix)
+    return Check("zone", f"the lab's nodes are less than {UNHEALTHY_ZONE_PERCENT}% of each")
 
 
 def admission(kube: ScopedKube, objects: Sequence[Object]) -> Check:
-    """The cluster would take each of the lab's pods. Policies look at pods, not at what makes them, so this needs the namespace."""
-    for item in objects:
-        if pod := pod_of(item):
-            about = {**pod["metadata"], "name": f"{_name(item)}-trial"}
+    """Check that the cluster admits each of the lab's pods. Policies apply to pods and not to controllers, so the namespace must exist."""
+    for item in {json.dumps(item): item for item in objects}.values():
+        if pod := pod_template(item):
+            metadata = {**pod["metadata"], "name": f"{_name(item)}-trial"}
             try:
-                kube.create(KINDS["Pod"], {"apiVersion": "v1", "kind": "Pod", "metadata": about, "spec": pod["spec"]}, dry_run=True)
+                kube.create(KINDS["Pod"], {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}, dry_run=True)
             except Unavailable as error:
-                fix = (
-                    f"have the namespace {NAMESPACE} exempted from that policy; the agent needs a privileged pod with the node's processes"
-                )
+                fix = f"have the namespace {NAMESPACE} exempted from that policy; the node agent needs a privileged pod with hostPID"
                 return Check("admission", f"the pods of {_name(item)} are refused: {error.cause}", fix)
-    return Check("admission", "privileged pods with the node's processes are admitted")
+    return Check("admission", "privileged pods with hostPID are admitted")
 
 
-def _may(kube: ScopedKube, verb: str, group: str, resource: str, within: str, name: str) -> bool:
-    resource, _, part = resource.partition("/")
-    asked = {"verb": verb, "group": group, "resource": resource, "subresource": part, "namespace": within, "name": name}
-    review = kube.create("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": asked}})
-    return bool(review["status"]["allowed"])
+def _denied(kube: ScopedKube, required: Sequence[Permission]) -> list[Permission]:
+    def is_allowed(permission: Permission) -> bool:
+        resource, _, subresource = permission.resource.partition("/")
+        attributes = {**permission._asdict(), "resource": resource, "subresource": subresource}
+        review = kube.create("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", {"spec": {"resourceAttributes": attributes}})
+        return bool(review["status"]["allowed"])
+
+    with ThreadPoolExecutor(PARALLEL_REQUESTS) as pool:
+        return [permission for permission, allowed in zip(required, pool.map(is_allowed, required), strict=True) if not allowed]
 
 
 def _user(kube: ScopedKube) -> str:
-    with contextlib.suppress(Unavailable):  # before Kubernetes 1.28
+    with contextlib.suppress(Unavailable):  # Kubernetes before 1.28 does not have this API.
         return str(kube.create("/apis/authentication.k8s.io/v1/selfsubjectreviews", {})["status"]["userInfo"]["username"])
     return "USER"
 
 
-def _others_pods(kube: ScopedKube, node: str) -> list[Object]:
+def _foreign_pods(kube: ScopedKube, node: str) -> list[Object]:
     running = f"spec.nodeName={node},status.phase!=Succeeded,status.phase!=Failed"
-    return list(kube.get("/api/v1/pods", {"fieldSelector": running, "labelSelector": f"!{RUN}"})["items"])
+    return list(kube.get("/api/v1/pods", {"fieldSelector": running, "labelSelector": f"!{RUN_LABEL}"})["items"])
 
 
 def _belongs_to_node(pod: Object) -> bool:
     return any(owner["kind"] in ("DaemonSet", "Node") for owner in pod["metadata"].get("ownerReferences", ()))
 
 
-def _free(node: Object, pods: Sequence[Object], amount: str) -> float:
-    return quantity(node["status"]["allocatable"][amount]) - sum(_requested(pod, amount) for pod in pods)
-
-
-def _requested(pod: Object, amount: str) -> float:
-    if amount == "pods":
-        return 1.0
-    return sum(quantity(one.get("resources", {}).get("requests", {}).get(amount, 0)) for one in containers(pod))
-
-
-def _copies(item: Object, pod: Object, role: str, nodes: int) -> int:
-    """How many of its pods the nodes of this role get."""
-    if pod["spec"].get("nodeSelector", {}).get(ROLE, role) != role:
-        return 0
-    return nodes if item["kind"] == "DaemonSet" else int(item["spec"].get("replicas", 1))
+def _blocking_taints(node: Object) -> list[tuple[str, str]]:
+    """Return the key and the effect of each taint that keeps pods off the node."""
+    return [(taint["key"], taint["effect"]) for taint in node["spec"].get("taints", ()) if taint["effect"] != "PreferNoSchedule"]
 
 
 def _name(item: Object) -> str:
@@ -239,5 +302,6 @@ def _role(node: Object) -> str:
     return str(node["metadata"]["labels"][ROLE])
 
 
-def _some(names: Sequence[str]) -> str:
-    return ", ".join(names[:NAMED_MAX]) + (f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else "")
+def summarize(names: Sequence[str]) -> str:
+    """Join the first few names, and say how many more there are."""
+    return ", ".join(names[:NAMES_SHOWN_MAX]) + (f" and {len(names) - NAMES_SHOWN_MAX} more" if len(names) > NAMES_SHOWN_MAX else "")

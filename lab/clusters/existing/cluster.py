@@ -1,4 +1,4 @@
-"""The lab on a team's cluster: its nodes, the way to their agents, and its ports on 127.0.0.1."""
+"""Gives access to the lab on an existing cluster: its nodes, their agents, and its services on ports of 127.0.0.1."""
 
 import contextlib
 import json
@@ -14,11 +14,10 @@ from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
 from lab.agent.commands import Handlers
-from lab.clusters.existing import manifests
 from lab.clusters.existing.agents import Agents
-from lab.clusters.existing.objects import Installation, fitted
+from lab.clusters.existing.objects import Installation, adapt
 from lab.core.nodes import Nodes, in_parallel
-from lab.platform import overlays
+from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 
@@ -31,18 +30,18 @@ PORTS: Mapping[int, str] = {
     **{18200 + number: f"vault-{number}-external:8200" for number in range(3)},
     19092: "kafka-external:19092",
 }
-"""The service behind each port of 127.0.0.1; the same ports as in kind-config.yaml."""
+"""Maps each port of 127.0.0.1 to the service behind it. The ports are the same as in kind-config.yaml."""
 
 
 class ExistingCluster(PlatformCluster):
-    """The nodes of a team's cluster that are set aside for the lab.
+    """The nodes of an existing cluster that are labelled for the lab.
 
     Args:
-        context: leads to the cluster.
-        installation: the lab's stay on it.
+        context: the kubeconfig context of the cluster.
+        installation: the settings of the lab's installation.
 
     Raises:
-        Unavailable: its API server does not answer.
+        Unavailable: the API server does not answer.
     """
 
     def __init__(self, context: Context, installation: Installation) -> None:
@@ -58,54 +57,53 @@ class ExistingCluster(PlatformCluster):
         self.state = context.state
 
     def kube(self) -> ScopedKube:
-        """See `PlatformCluster.kube`."""
+        """Open the API, limited to the lab's nodes and namespace. The caller closes it."""
         return ScopedKube(self.context)
 
     def canary(self) -> tuple[str, int]:
-        """See `PlatformCluster.canary`; the cluster has chosen the address."""
+        """Return the address that the cluster has assigned to the canary service, and its port."""
         with contextlib.closing(self.kube()) as kube:
             return kube.get(f"{KINDS['Service']}/canary")["spec"]["clusterIP"], super().canary()[1]
 
-    def apply(self, arm: Overlay) -> None:
-        """See `PlatformCluster.apply`."""
+    def apply(self, overlay: Overlay) -> None:
+        """Apply the manifests of an overlay, with no workload pods."""
         with contextlib.closing(self.kube()) as kube:
-            for item in fitted(manifests.platform(arm), self.installation):
+            for item in adapt(components.render(overlay), self.installation):
                 kube.apply(item)
             kube.merge(
                 f"{NAMESPACES}/{NAMESPACE}",
-                {"metadata": {"annotations": {overlays.MADE_FROM: overlays.annotations(arm)[overlays.MADE_FROM]}}},
+                {"metadata": {"annotations": {overlays.MADE_FROM: overlays.annotations(overlay)[overlays.MADE_FROM]}}},
             )
 
     def cpu_left(self) -> dict[str, dict[str, float]]:
-        """For each app node its `cores`, and the `kept_cores` of kubelet and runtime when the pods want all."""
-        return dict(
-            zip(self.app_nodes, in_parallel(self.app_nodes, lambda node: self.nodes.send(Handlers.cpu_left, node=node)), strict=True)
-        )
+        """Return for each app node its `cores`, and the `kept_cores` that kubelet and runtime get when the pods want all CPU."""
+        replies = in_parallel(self.app_nodes, lambda node: self.nodes.send(Handlers.cpu_left, node=node))
+        return dict(zip(self.app_nodes, replies, strict=True))
 
     @contextlib.contextmanager
-    def forwarded(self) -> Iterator[None]:
-        """Bring its services to `PORTS` for a block.
+    def forward_ports(self) -> Iterator[None]:
+        """Forward `PORTS` to the services in the cluster until the context manager exits.
 
         Raises:
-            Unavailable: they are not there in time.
+            Unavailable: the ports did not open in time.
         """
-        ways = [f"{port}:{service}" for port, service in PORTS.items()]
-        far_end = in_pod(self.context, COORDINATOR, ["python3", "-S", "-m", "agent.tunnel", *ways])
+        routes = [f"{port}:{service}" for port, service in PORTS.items()]
+        tunnel_command = in_pod(self.context, COORDINATOR, ["python3", "-S", "-m", "agent.tunnel", *routes])
         log = self.state / "kubectl.log"
-        near_end = ChildProcess(
-            [sys.executable, "-m", forwarder.MODULE, forwarder.LEASHED, json.dumps(far_end), *map(str, PORTS)], log, self.context.env
+        local_forwarder = ChildProcess(
+            [sys.executable, "-m", forwarder.MODULE, forwarder.LEASHED, json.dumps(tunnel_command), *map(str, PORTS)], log, self.context.env
         )
         try:
             forwarder.await_port(self.name, list(PORTS)[-1], SystemClock(), log)
             yield
         finally:
-            near_end.end(1.0)
+            local_forwarder.end(1.0)
 
     def close(self) -> None:
-        """End the session with the agents, which then undo what is still open."""
+        """End the session with the agents, which then undo all faults that are still active."""
         self._coordinator.close()
 
 
 def open_to_heal(name: str, files: str, server: str) -> ExistingCluster:
-    """The cluster of a `Context` with these fields, for the watchdog."""
+    """Open the cluster of the `Context` with these fields. The watchdog process calls this."""
     return ExistingCluster(Context(name, files, server), Installation("", ""))

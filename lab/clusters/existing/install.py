@@ -1,187 +1,183 @@
-"""The lab's stay on a team's cluster: moving in, what is there, and moving out. Each step is idempotent."""
+"""Installs the lab on an existing cluster, finds an installation, and uninstalls it. Each step is idempotent."""
 
 import contextlib
 import json
 import secrets
-from collections.abc import Sequence
-from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Object
 from lab.adapters.scoped_kube import KINDS, ScopedKube
 from lab.agent.commands import Handlers
-from lab.clusters.existing import manifests
-from lab.clusters.existing.checks import PART_OF
+from lab.clusters.existing import checks, manifests
+from lab.clusters.existing.checks import NAMESPACE_PATH
 from lab.clusters.existing.cluster import ExistingCluster
-from lab.clusters.existing.objects import PULL_SECRET, RUN, Installation, fitted
+from lab.clusters.existing.objects import PULL_SECRET, RUN_LABEL, Installation, adapt
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from lab.core.progress import Progress
 from lab.platform import overlays
 from lab.platform.reset import held_up, pod_ready
 from lab.platform.settle import until
 
-HOME = f"{NAMESPACES}/{NAMESPACE}"
 RECORD = "installation"
-"""The ConfigMap by which later commands find the stay, also from another machine."""
-HELPERS = ("node-agent", "coordinator")
-STARTS_WITHIN_S = 300.0
-"""Chosen: the nodes pull an image first."""
-ENDS_WITHIN_S = 45.0
-"""Chosen: the lab's pods end within 10 s. Those of a lost node never do."""
-GONE_WITHIN_S = 120.0
-"""Chosen: Kubernetes deletes an empty namespace within 10 s."""
+"""Later commands find the installation by this ConfigMap, also from another machine."""
+AGENT_PODS = "(node-agent,coordinator)"
+START_TIMEOUT_S = 300.0
+"""The nodes have to pull an image before the agents can start."""
+POD_END_TIMEOUT_S = 45.0
+"""The lab's pods terminate within 10 s, except those on a lost node, which never do."""
+DELETE_TIMEOUT_S = 120.0
+"""Kubernetes deletes an empty namespace within about 10 s."""
 CLOCK = SystemClock()
 
 
 def find_installation(kube: ScopedKube) -> Installation | None:
-    """The stay that is under way, or None."""
-    record = kube.find(f"{KINDS['ConfigMap']}/{RECORD}") if _is_ours(kube.find(HOME)) else None
-    if record is None or RUN not in record["metadata"].get("labels", {}):
+    """Return the current installation, if any."""
+    record = kube.find(f"{KINDS['ConfigMap']}/{RECORD}") if _lab_namespace(kube) else None
+    if record is None or RUN_LABEL not in record["metadata"].get("labels", {}):
         return None
-    return Installation(record["metadata"]["labels"][RUN], record["data"]["registry"], bool(record["data"].get("login")))
+    return Installation(record["metadata"]["labels"][RUN_LABEL], record["data"]["registry"], bool(record["data"].get("login")))
 
 
-def login_of(file: Path, registry: str) -> str:
-    """The login for this registry from a file like Docker's config.json, and none of its other logins.
+def ensure_namespace(progress: Progress, kube: ScopedKube, installation: Installation) -> None:
+    """Create the namespace, unless an administrator has done so. Only a namespace that the lab creates gets `RUN_LABEL`.
 
     Raises:
-        Refused: it has none.
+        Refused: somebody else has created a namespace of this name since the checks.
     """
-    host = registry.partition("/")[0]
-    example = json.dumps({"auths": {host: {"username": "USER", "password": "PASSWORD"}}})
-    try:
-        logins = json.loads(file.read_text(encoding="utf-8-sig"))["auths"]
-        ours = {name: login for name, login in logins.items() if name.split("//")[-1].partition("/")[0].removeprefix("index.") == host}
-        usable = any(login.get("auth") or login.get("password") for login in ours.values())
-    except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is not JSON with a field auths"
-        raise Refused(f"read the pull secret {file}", why or "", f"write a file with {example}") from error
-    if not usable:
-        raise Refused(
-            f"use the pull secret {file}", f"it has no password for {host}; a keychain may have it", f"write a file with {example}"
-        )
-    return json.dumps({"auths": ours})
+    if (namespace := kube.find(NAMESPACE_PATH)) is None:
+        namespace = manifests.read("rights")[0]
+        namespace["metadata"]["labels"][RUN_LABEL] = installation.run
+        kube.create(NAMESPACES, namespace)
+    elif not checks.is_lab_namespace(namespace):
+        raise Refused(f"use the namespace {NAMESPACE}", "it exists and is not the lab's", "run the command again to see the checks")
+    account = f"{NAMESPACE_PATH}/serviceaccounts/default"  # No pod is admitted until this service account exists.
+    until(progress, CLOCK, f"the namespace {NAMESPACE}", lambda: "" if kube.find(account) else "no service account yet", POD_END_TIMEOUT_S)
 
 
-def open_namespace(progress: Progress, kube: ScopedKube, installation: Installation) -> None:
-    """Create the namespace, unless an administrator has. Only one that the lab has created carries the run's label."""
-    if kube.find(HOME) is None:
-        home = manifests.read("rights")[0]
-        home["metadata"]["labels"][RUN] = installation.run
-        kube.create(NAMESPACES, home)
-    account = f"{HOME}/serviceaccounts/default"  # no pod is admitted without it
-    until(progress, CLOCK, f"the namespace {NAMESPACE}", lambda: "" if kube.find(account) else "no service account yet", ENDS_WITHIN_S)
-
-
-def install(progress: Progress, cluster: ExistingCluster, login: str) -> None:
-    """Start the lab's helpers, and wait until each agent answers. `login` is a new pull secret, or "".
+def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | None) -> None:
+    """Start the node agents and the coordinator, and wait until every agent answers. A given `pull_secret` replaces the stored one.
 
     Raises:
-        Aborted: they do not start; the message has Kubernetes' reason, such as ImagePullBackOff.
+        Aborted: the pods do not start; the message has Kubernetes' reason, such as ImagePullBackOff.
+        Refused: the pods have IPv6 addresses.
     """
     installation = cluster.installation
-    about = {
+    record = {
         "registry": installation.registry,
-        "login": "yes" * installation.has_login,
+        "login": "yes" if installation.has_pull_secret else "",
         "digests": json.dumps(installation.digests, sort_keys=True),
+        "nodes": json.dumps({"tolerated_taints": installation.tolerated_taints, "selinux": installation.selinux}),
     }
     with contextlib.closing(cluster.kube()) as kube:
-        if (before := kube.find(f"{KINDS['ConfigMap']}/{RECORD}")) and before["data"] != about:
-            overlays.note(kube, overlays.UNFINISHED)  # the next reset gives the platform its new images
-        objects = [manifests.plain("ConfigMap", RECORD, data=about)]
-        if login:
-            objects.append(
-                manifests.plain("Secret", PULL_SECRET, type="kubernetes.io/dockerconfigjson", stringData={".dockerconfigjson": login})
-            )
+        if (previous := kube.find(f"{KINDS['ConfigMap']}/{RECORD}")) and previous["data"] != record:
+            overlays.note(kube, overlays.UNFINISHED)  # The next reset applies the platform again, with the new settings.
+        objects = [manifests.v1_object("ConfigMap", RECORD, data=record)]
+        if pull_secret:
+            content = {".dockerconfigjson": pull_secret}
+            objects.append(manifests.v1_object("Secret", PULL_SECRET, type="kubernetes.io/dockerconfigjson", stringData=content))
         if kube.find(f"{KINDS['Secret']}/agents") is None:
-            objects.append(manifests.plain("Secret", "agents", stringData={"token": secrets.token_hex()}))
-        for item in fitted([*objects, *manifests.helpers()], installation):
+            objects.append(manifests.v1_object("Secret", "agents", stringData={"token": secrets.token_hex()}))
+        for item in adapt([*objects, *manifests.support_objects()], installation):
             kube.apply(item)
-        until(progress, CLOCK, "the coordinator and the agents", lambda: _starting(kube, len(cluster.roles) + 1), STARTS_WITHIN_S)
+        until(progress, CLOCK, "the coordinator and the agents", lambda: _unready_agents(kube, len(cluster.roles) + 1), START_TIMEOUT_S)
     await_agents(progress, cluster)
 
 
 def await_agents(progress: Progress, cluster: ExistingCluster) -> None:
-    """Wait until each agent answers; the kubelet starts one that was killed.
+    """Wait until every node agent answers. The kubelet restarts an agent that was killed.
 
     Raises:
-        Aborted: the time is up.
+        Aborted: an agent did not answer in time.
     """
 
-    def look() -> str:
-        cluster.nodes.consul_agents()  # all of them are asked
+    def call_all_agents() -> str:
+        cluster.nodes.consul_agents()  # This command goes to every node.
         return ""
 
-    until(progress, CLOCK, "an answer of each agent", look, GONE_WITHIN_S)
+    until(progress, CLOCK, "an answer from every agent", call_all_agents, DELETE_TIMEOUT_S)
 
 
 def has_platform(kube: ScopedKube) -> bool:
-    """Were the manifests of an arm applied?"""
-    return kube.find(f"{KINDS['Deployment']}/app") is not None and overlays.MADE_FROM in kube.get(HOME)["metadata"].get("annotations", {})
+    """Return whether the platform's manifests have been applied."""
+    annotations = kube.get(NAMESPACE_PATH)["metadata"].get("annotations", {})
+    return overlays.MADE_FROM in annotations and kube.find(f"{KINDS['Deployment']}/app") is not None
 
 
-def present(kube: ScopedKube) -> list[str]:
-    """All that carries the run's label, as `Kind/name`."""
-    home = kube.find(HOME)
-    if home is None or not _is_ours(home):
+def owned_objects(kube: ScopedKube) -> list[str]:
+    """Return all objects that have `RUN_LABEL`, as `Kind/name`."""
+    if (namespace := _lab_namespace(kube)) is None:
         return []
-    inside = [
-        f"{kind}/{item['metadata']['name']}" for kind, path in KINDS.items() for item in kube.get(path, {"labelSelector": RUN})["items"]
-    ]
-    return [*([f"Namespace/{NAMESPACE}"] if RUN in home["metadata"]["labels"] else []), *inside]
+    owned = [f"Namespace/{NAMESPACE}"] if RUN_LABEL in namespace["metadata"]["labels"] else []
+    for kind, path in KINDS.items():
+        owned.extend(f"{kind}/{item['metadata']['name']}" for item in kube.get(path, {"labelSelector": RUN_LABEL})["items"])
+    return owned
 
 
 def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
-    """Remove all that carries the run's label; returns warnings about what could not be confirmed.
+    """Delete all objects that have `RUN_LABEL`, and return warnings about cleanup that could not be confirmed.
 
     Raises:
-        Refused: a run on another machine uses the lab.
-        Aborted: something is still there; the message names it.
+        Refused: a run on another machine is using the lab.
+        Aborted: an object still exists; the message names it.
     """
     with contextlib.closing(cluster.kube()) as kube:
-        if not _is_ours(home := kube.find(HOME)):
+        if (namespace := _lab_namespace(kube)) is None:
             return []
         warnings = []
-        with contextlib.suppress(Unavailable):  # agents that do not answer must not keep the lab here
+        with contextlib.suppress(Unavailable):  # Agents that do not answer must not block the removal.
             cluster.nodes.claim()
         if kube.find(f"{KINDS['DaemonSet']}/node-agent"):
-            _remove(progress, kube, "the platform's pods to end", f"{RUN},{NAME_LABEL} notin ({','.join(HELPERS)})")
+            _delete_workloads(progress, kube, "the platform's pods to end", f"{RUN_LABEL},{NAME_LABEL} notin {AGENT_PODS}")
             try:
                 cluster.nodes.send(Handlers.remove_files)
             except LabError as error:
                 warnings.append(f"/var/lib/cascade-lab may be left on a node: {error.failure}: {error.cause}")
         cluster.close()
-        _remove(progress, kube, "the agents to end", RUN)
-        if home and RUN in home["metadata"]["labels"]:
-            kube.delete(HOME)
+        _delete_workloads(progress, kube, "the agents to end", RUN_LABEL)
+        if RUN_LABEL in namespace["metadata"]["labels"]:
+            kube.delete(NAMESPACE_PATH)
         else:
-            kube.merge(HOME, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
+            kube.merge(NAMESPACE_PATH, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
             for kind in KINDS:
-                kube.delete_collection(kind, RUN)
-        until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_left(kube)), GONE_WITHIN_S)
+                kube.delete_collection(kind, RUN_LABEL)
+        until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)), DELETE_TIMEOUT_S)
     return warnings
 
 
-def _left(kube: ScopedKube) -> list[str]:
-    home = kube.find(HOME)
-    return [f"Namespace/{NAMESPACE}"] if home and "deletionTimestamp" in home["metadata"] else present(kube)
+def _remaining_objects(kube: ScopedKube) -> list[str]:
+    namespace = kube.find(NAMESPACE_PATH)
+    return [f"Namespace/{NAMESPACE}"] if namespace and "deletionTimestamp" in namespace["metadata"] else owned_objects(kube)
 
 
-def _remove(progress: Progress, kube: ScopedKube, title: str, selector: str) -> None:
-    """Delete pods and what makes them. Those of a lost node would hold the namespace for ever."""
+def _delete_workloads(progress: Progress, kube: ScopedKube, title: str, selector: str) -> None:
+    """Delete pods and their controllers. Pods on a lost node are deleted by force, because they would block the namespace forever."""
     for kind in ("Deployment", "StatefulSet", "DaemonSet", "Pod"):
         kube.delete_collection(kind, selector)
     try:
-        until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else "", ENDS_WITHIN_S)
+        until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else "", POD_END_TIMEOUT_S)
     except Aborted:
         kube.delete_pods(selector)
 
 
-def _starting(kube: ScopedKube, wanted: int) -> str:
-    pods: Sequence[Object] = kube.pods(f"{NAME_LABEL} in ({','.join(HELPERS)})")
+def _unready_agents(kube: ScopedKube, expected: int) -> str:
+    """Say why the agents and the coordinator are not ready, or return an empty string when they are.
+
+    Raises:
+        Refused: a pod has an IPv6 address.
+    """
+    pods = kube.pods(f"{NAME_LABEL} in {AGENT_PODS}")
+    if (network := checks.ip_family([pod["status"].get("podIP", "") for pod in pods])).fix:
+        raise Refused("use this cluster", network.finding, network.fix)
     ready = sum(map(pod_ready, pods))
-    return "" if ready == wanted == len(pods) else f"{ready} of {wanted} ready{held_up(pods)}"
+    if ready == expected == len(pods):
+        return ""
+    # A policy may admit the user's trial pod and still refuse a controller's pod, as OpenShift does. Only an event reports that.
+    events = kube.get(f"{NAMESPACE_PATH}/events", {"fieldSelector": "reason=FailedCreate"})["items"] if len(pods) < expected else []
+    latest = max(events, key=lambda event: event.get("lastTimestamp") or "", default=None)
+    return f"{ready} of {expected} ready{held_up(pods)}" + (f"; {latest['message'][:400]}" if latest else "")
 
 
-def _is_ours(home: Object | None) -> bool:
-    return home is not None and home["metadata"].get("labels", {}).get(PART_OF) == "cascade-lab"
+def _lab_namespace(kube: ScopedKube) -> Object | None:
+    """Return the lab's namespace, or None if it does not exist or belongs to somebody else."""
+    namespace = kube.find(NAMESPACE_PATH)
+    return namespace if namespace and checks.is_lab_namespace(namespace) else None

@@ -1,94 +1,94 @@
-"""Fits the lab's manifests to a cluster that the lab did not make. Pure.
+"""Adapts the lab's manifests to an existing cluster. The functions have no side effects.
 
-There the lab has no fixed addresses and no ports on the nodes, its nodes have a taint, and its images come from a registry.
+On an existing cluster the lab has no fixed addresses and no node ports, its nodes are tainted, and its images come from a registry.
 """
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 from lab.adapters.kube import NAMESPACE, Object
 from lab.adapters.scoped_kube import KINDS, ROLE
 from lab.core.errors import Refused
+from lab.core.image_names import name_in_registry, with_tag
+from lab.platform.components import all_containers, pod_template
 
-RUN = "cascade-lab/run"
-"""Label of all that the lab has put on the cluster, and by which it is removed."""
-PULL_SECRET = "pull"  # noqa: S105  # its name
+RUN_LABEL = "cascade-lab/run"
+"""Every object that the lab creates has this label, and the lab deletes only objects that have it."""
+PULL_SECRET = "pull"  # noqa: S105  # This is the name of the Secret, not its content.
 NO_SIDECARS = {"sidecar.istio.io/inject": "false", "linkerd.io/inject": "disabled"}
 CONSUL_ADDRESS = re.compile(r"198[.]19[.]192[.]2(?=[012]:|[$][(]NUMBER)")
-"""The servers' fixed addresses (manifests/core/consul-address-*.yaml) without their last digit, which is the server's number."""
+"""Matches the fixed address of a Consul server (manifests/core/consul-address-*.yaml) up to its last digit, the server's number."""
 SERVERS_JOIN = re.compile(r"(retry_join +=).*?]")
-"""In the servers' settings. Each finds itself by its name at once and would stop looking, so all join the first."""
+"""Matches the servers' join list. A server would resolve its own name first and stop looking, so all of them join the first server."""
 
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """One stay of the lab on a cluster.
+    """The settings of one installation of the lab on an existing cluster.
 
     Args:
-        run: value of the label `RUN`.
-        registry: where its images are.
-        has_login: the namespace has `PULL_SECRET`.
-        digests: of the images that were pushed from this machine, by tag. Others are pulled by their tag.
+        run: the value of `RUN_LABEL`.
+        registry: the registry that has the images.
+        has_pull_secret: whether the namespace has the Secret `PULL_SECRET`.
+        digests: the digest of each image that this machine has pushed, by tag. Other images are pulled by their tag.
+        tolerated_taints: the keys of the node taints that the user lets the lab's pods tolerate.
+        selinux: whether the nodes have Red Hat's SELinux policy, which keeps unprivileged pods from writing to host paths.
     """
 
     run: str
     registry: str
-    has_login: bool = False
+    has_pull_secret: bool = False
     digests: Mapping[str, str] = field(default_factory=dict)
+    tolerated_taints: tuple[str, ...] = ()
+    selinux: bool = False
 
-    def image(self, tag: str) -> str:
-        """What the nodes pull."""
-        tag = tag if ":" in tag.rpartition("/")[2] else f"{tag}:latest"
-        return in_registry(self.registry, tag) + (f"@{self.digests[tag]}" if tag in self.digests else "")
+    def is_copied(self, image: str) -> bool:
+        """Return whether the nodes pull a copy of this image from the registry.
+
+        An image that is named by digest, or that is in the registry already, is pulled as it is named, unless a copy was pushed before.
+        """
+        return with_tag(image) in self.digests or not ("@" in image or image.startswith(f"{self.registry}/"))
+
+    def image(self, image: str) -> str:
+        """Return the reference that the nodes pull for an image of the manifests."""
+        if not self.is_copied(image):
+            return image
+        tag = with_tag(image)
+        return name_in_registry(self.registry, tag) + (f"@{self.digests[tag]}" if tag in self.digests else "")
 
 
-def in_registry(registry: str, tag: str) -> str:
-    """The name of an image in the user's registry."""
-    name, _, version = tag.rpartition(":")
-    return f"{registry}/{name.replace(':', '-')}:{version}"
-
-
-def fitted(objects: Iterable[Object], installation: Installation) -> list[Object]:
-    """The objects as the cluster gets them.
+def adapt(objects: Iterable[Object], installation: Installation) -> list[Object]:
+    """Return copies of the objects that are ready to be applied to the cluster.
 
     Raises:
-        Refused: one lies outside the lab's namespace, or is of a kind that the lab would not remove.
+        Refused: an object is outside the lab's namespace, or of a kind that the lab would not delete.
     """
-    named = (SERVERS_JOIN.sub(r'\1 [\\"consul-0:8301\\"]', CONSUL_ADDRESS.sub("consul-", json.dumps(item))) for item in objects)
-    return [_fitted(json.loads(text), installation) for text in named]
+    texts = (SERVERS_JOIN.sub(r'\1 [\\"consul-0:8301\\"]', CONSUL_ADDRESS.sub("consul-", json.dumps(item))) for item in objects)
+    return [_adapt_object(json.loads(text), installation) for text in texts]
 
 
-def pod_of(item: Object) -> Object | None:
-    """The pod or the template of pods in an object, or None."""
-    return item if item["kind"] == "Pod" else item.get("spec", {}).get("template")
-
-
-def containers(pod: Object) -> Iterator[dict[str, Any]]:
-    """All containers of a pod or template."""
-    yield from (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"])
-
-
-def _fitted(item: Object, installation: Installation) -> Object:
-    about = item["metadata"]
-    if item["kind"] not in KINDS or about.setdefault("namespace", NAMESPACE) != NAMESPACE:
+def _adapt_object(item: Object, installation: Installation) -> Object:
+    metadata = item["metadata"]
+    if item["kind"] not in KINDS or metadata.setdefault("namespace", NAMESPACE) != NAMESPACE:
         raise Refused(
-            f"put {item['kind']} {about['name']} on this cluster",
-            f"there the lab only creates {', '.join(KINDS)}, and only in the namespace {NAMESPACE}",
-            "take it out of your component",
+            f"create {item['kind']} {metadata['name']} on this cluster",
+            f"on an existing cluster the lab only creates {', '.join(KINDS)}, and only in the namespace {NAMESPACE}",
+            "remove it from your component",
         )
-    about.setdefault("labels", {})[RUN] = installation.run
+    metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
     if item["kind"] == "Service":
-        _inside(item["spec"])
-    elif pod := pod_of(item):
-        _set_aside(pod, installation)
+        _make_internal(item["spec"])
+    elif pod := pod_template(item):
+        _adapt_pod(pod, installation)
+        for container in all_containers([item]):
+            container |= {"image": installation.image(container["image"]), "imagePullPolicy": "IfNotPresent"}
     return item
 
 
-def _inside(service: dict[str, Any]) -> None:
-    """No port on the nodes, and no address of our choice."""
+def _make_internal(service: Object) -> None:
+    """Remove the node ports and the fixed cluster IP from the spec of a Service."""
     service["type"] = "ClusterIP"
     if service.get("clusterIP") != "None":
         service.pop("clusterIP", None)
@@ -96,14 +96,17 @@ def _inside(service: dict[str, Any]) -> None:
         port.pop("nodePort", None)
 
 
-def _set_aside(pod: Object, installation: Installation) -> None:
-    about, spec = pod.setdefault("metadata", {}), pod["spec"]
-    about.setdefault("labels", {})[RUN] = installation.run
-    about.setdefault("annotations", {}).update(NO_SIDECARS)
-    spec.setdefault("tolerations", []).append({"key": ROLE, "operator": "Exists", "effect": "NoSchedule"})
+def _adapt_pod(pod: Object, installation: Installation) -> None:
+    """Confine a pod to the lab's nodes, and add what it needs to start there."""
+    metadata, spec = pod.setdefault("metadata", {}), pod["spec"]
+    metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
+    metadata.setdefault("annotations", {}).update(NO_SIDECARS)
+    tolerations = spec.setdefault("tolerations", [])
+    tolerations.append({"key": ROLE, "operator": "Exists", "effect": "NoSchedule"})
+    tolerations.extend({"key": key, "operator": "Exists"} for key in installation.tolerated_taints)
     if ROLE not in json.dumps(spec.get("affinity", {}).get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")):
         spec.setdefault("nodeSelector", {}).setdefault(ROLE, "app")
-    if installation.has_login:
-        spec["imagePullSecrets"] = [{"name": PULL_SECRET}]
-    for container in containers(pod):
-        container |= {"image": installation.image(container["image"]), "imagePullPolicy": "IfNotPresent"}
+    if installation.has_pull_secret and {"name": PULL_SECRET} not in spec.setdefault("imagePullSecrets", []):
+        spec["imagePullSecrets"].append({"name": PULL_SECRET})
+    if installation.selinux and any("hostPath" in volume for volume in spec.get("volumes", ())):
+        spec.setdefault("securityContext", {}).setdefault("seLinuxOptions", {"type": "spc_t"})

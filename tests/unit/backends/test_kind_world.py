@@ -122,7 +122,7 @@ def test_neighbours_are_created_before_the_pods_and_images_are_loaded_without_po
 
 
 def test_an_image_of_the_users_own_is_loaded_and_must_exist(did: list[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    (tmp_path / "kustomization.yaml").write_text("containers: [{name: logger, image: mine:1}]", encoding="utf-8")
+    (tmp_path / "kustomization.yaml").write_text("kind: Component\nimages: [{name: cascade-lab/workload, newName: mine}]", encoding="utf-8")
     fresh(did, Overlay(components=(str(tmp_path),)))
     assert did == ["clear", "load_image 0", "fresh"]
     monkeypatch.setattr(kind_world, "image_id", lambda _: None)

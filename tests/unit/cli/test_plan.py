@@ -46,7 +46,8 @@ def test_every_fault_says_how_it_is_undone(fault: str) -> None:
 def test_what_an_arm_needs_is_named_and_no_key_is_made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(gossip_key, "FOLDER", tmp_path / "secrets")
     lines = planned("gossip-cure", "consul.version=1.2.3", "consul.encryption=on", "vault.storage=raft")
-    assert "load the image cascade-lab/vault:1.4.3 into the core nodes that lack it" in lines
+    assert "image cascade-lab/vault:1.4.3: built by the lab if it is missing; loaded into the core nodes that lack it" in lines
+    assert "image cascade-lab/workload:1: part of the lab's node images" in lines
     assert [line for line in lines if '"newTag": "1.2.3"' in line]
     assert [line for line in lines if "inject redeploy-agents" in line]
     assert not [line for line in lines if "probe kafka" in line]

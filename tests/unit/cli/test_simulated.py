@@ -73,7 +73,7 @@ def test_a_cpu_limit_on_the_sidecars_is_the_one_component_that_is_simulated(cpu:
     (tmp_path / "kustomization.yml").write_text((remedy / "kustomization.yaml").read_text())
     (tmp_path / "logger.yaml").write_text((remedy / "logger.yaml").read_text().replace("cpu: 10m", f"cpu: {cpu}"))
     assert sidecar_cores(str(tmp_path)) == cores
-    (tmp_path / "logger.yaml").write_text((tmp_path / "logger.yaml").read_text() + "  replicas: 3\n")
+    (tmp_path / "logger.yaml").write_text((tmp_path / "logger.yaml").read_text() + "  minReadySeconds: 3\n")
     assert sidecar_cores(str(tmp_path)) is None
 
 

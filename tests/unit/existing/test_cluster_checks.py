@@ -1,23 +1,28 @@
-"""The checks before anything is broken, on hand-written nodes; tests/cluster/test_existing.py has them on a cluster."""
+"""The checks of an existing cluster are tested on hand-written nodes. tests/cluster/test_existing.py runs them on a real cluster."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from lab.adapters import kubeconfig
 from lab.backends.dispatch import refuse_unsupported
-from lab.clusters.existing import checks, install
+from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.clusters.existing import checks
+from lab.clusters.existing.capacity import pod_requests
 from lab.core.errors import Refused
-from lab.experiments.load import load_experiment
-from lab.images import push
+from lab.experiments.load import Written, load_experiment, read
 
-ASIDE = {"key": "lab.role", "effect": "NoSchedule"}
+LAB_TAINT = {"key": "lab.role", "effect": "NoSchedule"}
 
 
-def node(name, role="app", taints=(ASIDE,), ready="True", architecture="amd64"):
+def node(name, role="app", taints=(LAB_TAINT,), ready="True", architecture="amd64"):
     status = {"conditions": [{"type": "Ready", "status": ready}], "nodeInfo": {"architecture": architecture}}
     status["allocatable"] = {"cpu": "2", "memory": "4Gi", "pods": "10"}
     return {"metadata": {"name": name, "labels": {"lab.role": role}}, "spec": {"taints": list(taints)}, "status": status}
+
+
+SPOT_NODES = [node(name, taints=(LAB_TAINT, {"key": "spot", "effect": "NoSchedule"})) for name in "ab"]
 
 
 def pod(owner, **requests):
@@ -25,36 +30,97 @@ def pod(owner, **requests):
     return {"metadata": about, "spec": {"containers": [{"resources": {"requests": requests}}]}}
 
 
-def room(replicas, theirs, **requests):
+def check_capacity(replicas, theirs, app_nodes="a", **requests):
     template = pod("", **requests)
     template["spec"]["nodeSelector"] = {"lab.role": "app"}
-    wanted = {"kind": "Deployment", "spec": {"replicas": replicas, "template": template}}
-    return checks.capacity([node("c", "core"), node("a")], {"c": [], "a": [theirs]}, [wanted], "kubectl")
+    wanted = {"kind": "Deployment", "metadata": {"name": "app"}, "spec": {"replicas": replicas, "template": template}}
+    return checks.capacity(
+        [node("c", "core"), *map(node, app_nodes)], {"c": []} | {name: [theirs] for name in app_nodes}, [wanted], "kubectl"
+    )
 
 
 @pytest.mark.parametrize(
     ("check", "fix"),
     [
-        (checks.labels([node("c", "core"), node("a")], "kubectl"), ""),
+        (checks.labels([node("c", "core"), node("a")], "kubectl"), None),
         (checks.labels([node("c", "core"), node("d", "core"), node("a")], "kubectl"), "lab.role=core"),
-        (checks.taints([node("a")], "kubectl"), ""),
-        (checks.taints([node("a"), node("b", taints=())], "kubectl"), "kubectl taint node b lab.role:NoSchedule"),
-        (checks.taints([node("a", taints=(ASIDE, {"key": "lab.role", "effect": "NoExecute"}))], "kubectl"), "a lab.role:NoExecute-"),
-        (checks.health([node("a", ready="Unknown")], "", "kubectl"), "describe node a"),
+        (checks.taints([node("a")], (), "kubectl"), None),
+        (checks.taints([node("a"), node("b", taints=())], (), "kubectl"), "kubectl taint node b lab.role:NoSchedule"),
+        (
+            checks.taints([node("a", taints=(LAB_TAINT, {"key": "lab.role", "effect": "NoExecute"}))], (), "kubectl"),
+            "a lab.role:NoExecute-",
+        ),
+        (checks.health([node("a", ready="Unknown")], None, "kubectl"), "describe node a"),
         (checks.health([node("a", architecture="arm64")], "amd64", "kubectl"), "on a machine with arm64"),
-        (checks.health([node("a", architecture="arm64")], "", "kubectl"), ""),
-        (checks.others({"a": [pod("DaemonSet")]}, "kubectl"), ""),
-        (checks.others({"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"), "drain --ignore-daemonsets b &&"),
+        (checks.health([node("a", architecture="arm64")], None, "kubectl"), None),
+        (checks.foreign_pods({"a": [pod("DaemonSet")]}, "kubectl"), None),
+        (checks.foreign_pods({"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"), "drain --ignore-daemonsets b &&"),
+        (checks.health([node("a", taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}])], None, "k"), "node a"),
+        (checks.taints(SPOT_NODES, (), "kubectl"), "annotate --overwrite node a b cascade-lab/tolerate=spot"),
+        (checks.taints(SPOT_NODES, ("spot",), "kubectl"), None),
+        (checks.ip_family(["10.0.0.0/24", ""]), None),
+        (checks.ip_family(["fd00::/64"]), "IPv4"),
+        (check_capacity(2, pod("DaemonSet"), "ab", cpu="1200m"), None),
+        (check_capacity(3, pod("DaemonSet"), "ab", cpu="1200m"), "smaller requests"),
         (checks.namespace({"metadata": {}}, "kubectl"), "label namespace lab"),
-        (room(5, pod("DaemonSet", cpu="1500m"), cpu="100m"), ""),
-        (room(6, pod("DaemonSet", cpu="1500m"), cpu="100m"), "workload.pods=N"),
-        (room(3, pod("DaemonSet", memory="2Gi"), memory="1G"), "workload.pods=N"),
-        (room(10, pod("DaemonSet")), "workload.pods=N"),
+        (check_capacity(5, pod("DaemonSet", cpu="1500m"), cpu="100m"), None),
+        (check_capacity(6, pod("DaemonSet", cpu="1500m"), cpu="100m"), "workload.pods=N"),
+        (check_capacity(3, pod("DaemonSet", memory="2Gi"), memory="1G"), "workload.pods=N"),
+        (check_capacity(10, pod("DaemonSet")), "workload.pods=N"),
     ],
 )
 def test_a_failed_check_names_its_command(check, fix):
-    assert fix in check.fix
-    assert bool(check.fix) == bool(fix), check
+    assert fix in check.fix if fix else check.fix is None
+
+
+def container(cpu, field="requests", **fields):
+    return {"resources": {field: {"cpu": cpu}}, **fields}
+
+
+@pytest.mark.parametrize(
+    ("spec", "millicores"),
+    [
+        ({"initContainers": [container("300m")] * 6}, 300),
+        ({"initContainers": [container("50m")]}, 100),
+        ({"initContainers": [container("50m", restartPolicy="Always")]}, 150),
+        ({"initContainers": [container("50m", restartPolicy="Always"), container("300m")]}, 350),
+        ({"containers": [container(2, "limits")]}, 2000),
+        ({"containers": [{"resources": {"limits": {"cpu": 2}, "requests": {"cpu": 0}}}]}, 0),
+        ({"overhead": {"cpu": "250m"}}, 350),
+        ({"resources": {"requests": {"cpu": "1"}}}, 1000),
+    ],
+)
+def test_a_pod_requests_what_the_scheduler_reserves(spec, millicores):
+    assert pod_requests({"spec": {"containers": [container("100m")], **spec}})["cpu"] == millicores
+
+
+def test_a_taint_is_tolerated_only_by_an_annotation_or_a_component():
+    annotated, tolerant = node("c"), {"kind": "Pod", "spec": {"tolerations": [{"key": "spot"}, {"key": "absent"}]}}
+    annotated["metadata"]["annotations"] = {"cascade-lab/tolerate": "gpu, spot"}
+    assert checks.tolerated_taints(SPOT_NODES, []) == ()
+    assert checks.tolerated_taints(SPOT_NODES, [tolerant]) == checks.tolerated_taints([*SPOT_NODES, annotated], []) == ("spot",)
+
+
+@pytest.mark.parametrize(("lab_nodes", "total", "passes"), [(33, 60, False), (33, 61, True), (11, 20, False), (4, 7, False), (4, 8, True)])
+def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, total, passes):
+    kube = SimpleNamespace(get=lambda path, query: {"items": [{}] * min(total, int(query["limit"]))})
+    assert (checks.zones(kube, [node("a")] * lab_nodes, "kubectl").fix is None) == passes
+
+
+@pytest.mark.parametrize(
+    ("source", "changes", "expected"),
+    [
+        (read("cascade"), [], ("held", [])),
+        (Written("copy.yaml", read("cascade").text.replace("name: cascade", "name: mine")), [], ("held", [])),
+        (Written("own.yaml", read("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")), [], ("deviated", [0, 1, 2, 3])),
+        (read("cascade"), ["expected.verdict=deviated", "expected.links=[3]"], ("deviated", [3])),
+        (read("gossip-poison"), [], ("deviated", [5])),
+        (read("flood-only"), [], ("deviated", [1])),
+    ],
+)
+def test_only_the_built_in_collapse_is_not_expected_of_an_existing_cluster(source, changes, expected):
+    experiment = load_experiment(source, changes_for_existing_cluster(source, changes))
+    assert (experiment.expected.verdict, experiment.expected.links) == expected
 
 
 @pytest.mark.parametrize(
@@ -65,25 +131,11 @@ def test_experiments_that_would_change_the_nodes_are_refused(name, why):
         refuse_unsupported(load_experiment(name), "kind", of_a_team=True)
 
 
-def test_thousands_of_pods_are_for_a_teams_cluster():
+def test_thousands_of_pods_need_an_existing_cluster():
     large = load_experiment("cascade", ["workload.pods=2000"])
     refuse_unsupported(large, "kind", of_a_team=True)
     with pytest.raises(Refused, match="1 to 110"):
         refuse_unsupported(large, "kind")
-
-
-@pytest.mark.parametrize("registry", ["team", "team/lab", "https://registry.example", "registry.example/a b", "-x.y", ""])
-def test_a_name_that_is_no_registry_is_refused(registry):
-    with pytest.raises(Refused):
-        push.checked(registry)
-
-
-def test_only_the_login_for_that_registry_goes_to_the_cluster(tmp_path):
-    file, ours = tmp_path / "config.json", {"https://registry.example/v1/": {"auth": "YTpi"}}
-    file.write_text("\ufeff" + json.dumps({"auths": {**ours, "other.example": {"auth": "Yzpk"}, "keychain.example": {}}}))
-    assert json.loads(install.login_of(file, "registry.example/team")) == {"auths": ours}
-    with pytest.raises(Refused, match="keychain"):
-        install.login_of(file, "keychain.example")
 
 
 @pytest.fixture
