@@ -1,1 +1,1 @@
-"""All access to other systems: shell, Docker, Kubernetes, Kafka, Consul, clock. Their exceptions become `LabError` here."""
+"""These modules hold all access to other systems, such as Docker, Kubernetes and Kafka, and turn their exceptions into `LabError`."""

@@ -1,4 +1,4 @@
-"""Client of the load balancer: the page that users get, the loaded backends, and how often its configuration was rendered."""
+"""Provides a client for HAProxy that requests pages and reads the backends and the number of configuration renders."""
 
 import csv
 from typing import Final
@@ -11,15 +11,14 @@ LAB_PORT: Final = 18404
 """On 127.0.0.1 (kind-config.yaml)."""
 
 CANARY: Final = ("198.19.192.90", 8090)
-"""Address and port of the service behind every canary (manifests/core/canary-service.yaml); reachable from the balancer, not from the
-host."""
+"""The Service behind every canary has this address (manifests/core/canary-service.yaml). Only pods can reach it."""
 
 _OK: Final = 200
 _NOT_SERVERS: Final = ("FRONTEND", "BACKEND")
 
 
 class Balancer:
-    """Thread-safe: each request opens its own connection.
+    """Queries the load balancer. It is thread-safe, because each request opens its own connection.
 
     Args:
         timeout_s: time until the first byte of an answer.
@@ -29,38 +28,36 @@ class Balancer:
         self._timeout_s = timeout_s
 
     def page(self) -> None:
-        """Request a page from any pod through the balancer. The pods log nothing for it.
+        """Request a page from any pod through the balancer. The pods do not log this request.
 
         Raises:
-            Unavailable: no answer in time, or an error such as 503 (no backend). The same applies to all methods.
+            Unavailable: the request timed out or got an error such as 503 (no backend). All other methods raise it too.
         """
-        self._got(USERS_PORT, "/healthz")
+        self._get(USERS_PORT, "/healthz")
 
     def serves(self, canary: str) -> bool:
-        """Does this canary answer through the balancer? False if the balancer does not have it."""
+        """Return whether this canary answers through the balancer."""
         path = f"/canary/{canary}"
-        answer = plain_http.ask("GET", USERS_PORT, path, timeout_s=self._timeout_s)
+        answer = plain_http.request("GET", USERS_PORT, path, timeout_s=self._timeout_s)
         return answer.status == _OK and answer.body.decode(errors="replace").strip() == path
 
     def renders(self) -> int:
-        """How often the configuration was rendered since the balancer's pod started."""
-        said = self._got(LAB_PORT, "/renders").strip()
-        if not said.isdecimal():
-            raise Unavailable("read the balancer's render count", f"it answered {said[:40]!r}")
-        return int(said)
+        """Return how often the configuration was rendered since the balancer's pod started."""
+        text = self._get(LAB_PORT, "/renders").strip()
+        if not text.isdecimal():
+            raise Unavailable("read the balancer's render count", f"it answered {text[:40]!r}")
+        return int(text)
 
     def backends(self) -> dict[str, bool]:
-        """The loaded backends of the app, `NODE:SERVICE` as the catalog names them; True for those that pass the balancer's health
-        checks.
-        """
-        rows = csv.DictReader(self._got(LAB_PORT, "/stats;csv").removeprefix("# ").splitlines())
+        """Map each loaded backend of the app, named `NODE:SERVICE` as in the catalog, to whether it passes the health checks."""
+        rows = csv.DictReader(self._get(LAB_PORT, "/stats;csv").removeprefix("# ").splitlines())
         try:
             return {row["svname"]: row["status"].startswith("UP") for row in rows if row["svname"] not in _NOT_SERVERS}
-        except KeyError as absent:
-            raise Unavailable("read the balancer's backends", f"its table has no column {absent}") from absent
+        except KeyError as error:
+            raise Unavailable("read the balancer's backends", f"its table has no column {error}") from error
 
-    def _got(self, port: int, path: str) -> str:
-        answer = plain_http.ask("GET", port, path, timeout_s=self._timeout_s)
+    def _get(self, port: int, path: str) -> str:
+        answer = plain_http.request("GET", port, path, timeout_s=self._timeout_s)
         if answer.status != _OK:
             raise Unavailable(f"GET {path} at the balancer", f"status {answer.status}")
         return answer.body.decode(errors="replace")

@@ -1,7 +1,7 @@
-"""Runs a program in its own process group that ends when the lab ends.
+"""Runs a program in its own process group, and makes it exit when the lab exits.
 
-The program reads its standard input and exits when that closes, which also happens if the lab is killed. PR_SET_PDEATHSIG would react to the end of the
-thread that started it, not of the process.
+The program must exit when its standard input closes, which also happens if the lab is killed. PR_SET_PDEATHSIG does not work here,
+because it fires when the starting thread ends.
 """
 
 import contextlib
@@ -18,11 +18,11 @@ from lab.core.errors import Unavailable
 
 
 class ChildProcess:
-    """A running program, and our end of its standard input.
+    """Starts a program and holds the write end of its standard input.
 
     Args:
         argv: program and arguments; not interpreted by a shell.
-        log: file for both output streams; appended to. Without one, standard output is `output`.
+        log: a file to append both output streams to. Without it, the caller reads standard output from `output`.
         env: variables that override the inherited ones.
         errors: file for standard error if there is no `log`; dropped by default.
 
@@ -37,35 +37,35 @@ class ChildProcess:
             with (log or errors or Path(os.devnull)).open("ab") as sink:
                 out, env = sink if log else subprocess.PIPE, {**os.environ, **(env or {})}
                 self._child = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=out, stderr=sink, env=env, start_new_session=True)
-        except OSError as refused:
-            raise Unavailable(f"run {shlex.join(argv)}", str(refused)) from refused
+        except OSError as error:
+            raise Unavailable(f"run {shlex.join(argv)}", str(error)) from error
         assert self._child.stdin is not None
-        self._leash = self._child.stdin
+        self._stdin = self._child.stdin
         self._sending = threading.Lock()
 
     @property
     def code(self) -> int | None:
-        """Its exit code, or None while it runs."""
+        """Return the exit code, or None while the program runs."""
         return self._child.poll()
 
     @property
     def output(self) -> IO[bytes]:
-        """Standard output of a program without a log; the caller closes it."""
+        """Return the standard output of a program that has no log file. The caller closes it."""
         assert self._child.stdout is not None
         return self._child.stdout
 
-    def send(self, word: bytes) -> None:
-        """Write to its standard input, unless it has ended or is released. Thread-safe."""
+    def send(self, message: bytes) -> None:
+        """Write to the program's standard input, unless that is closed. This method is thread-safe."""
         with self._sending, contextlib.suppress(OSError, ValueError):
-            os.write(self._leash.fileno(), word)
+            os.write(self._stdin.fileno(), message)
 
     def release(self, within_s: float | None) -> None:
-        """Close its standard input and wait for it to end; after `within_s` it is left running. Idempotent."""
-        self._leash.close()
+        """Close the program's standard input and wait for it to exit. After `within_s`, the program is left running."""
+        self._stdin.close()
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._child.wait(within_s)
 
     def end(self, grace_s: float) -> None:
-        """End it now, as `shell.end` does. Idempotent."""
+        """Terminate the program, and kill it after `grace_s`. This method is idempotent."""
         shell.end(self._child, grace_s)
-        self._leash.close()
+        self._stdin.close()

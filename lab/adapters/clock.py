@@ -1,4 +1,4 @@
-"""The system clock. Only this module reads the time or sleeps."""
+"""Provides the real clocks. No other module on the host reads the time or sleeps."""
 
 import time
 from datetime import UTC, datetime, timedelta
@@ -7,49 +7,45 @@ from functools import cached_property
 from lab.agent.commands import Handlers
 from lab.agent.protocol import Transport, send
 
-COMPARISONS = 5
-"""Chosen: the quickest of a few answers has the smallest error."""
+OFFSET_SAMPLES = 5
+"""The clock offset is measured this often, and the fastest round trip is used because it has the smallest error."""
 
 
 class SystemClock:
-    """`Clock` on `time.monotonic`."""
+    """Implements `Clock` with the system's clocks."""
 
     def now_s(self) -> float:
-        """Monotonic seconds since an arbitrary start."""
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
-        """Sleep; returns at once when `seconds` is not positive."""
         if seconds > 0:
             time.sleep(seconds)
 
     def utc(self) -> datetime:
-        """Now, UTC."""
         return datetime.now(UTC)
 
 
 class NodesClock(SystemClock):
-    """Its wall time is that of the nodes' machine, as in the times that Kubernetes tells."""
+    """Reports the wall time of the machine that runs the nodes, so that it matches Kubernetes timestamps."""
 
     def __init__(self, agent: Transport) -> None:
         self._agent = agent
 
     @cached_property
     def ahead_s(self) -> float:
-        """Seconds by which that machine's wall clock is ahead of this one's; 0 if the difference is within the error of the measurement.
+        """Return how many seconds the nodes' clock is ahead of the local one, or 0 if that is within the measurement error.
 
         Raises:
-            Unavailable: the node agent does not answer. Later calls do not ask again.
+            Unavailable: the node agent does not answer. A successful measurement is cached.
         """
-        error_s, ahead_s = min(self._compare() for _ in range(COMPARISONS))
+        error_s, ahead_s = min(self._measure_offset() for _ in range(OFFSET_SAMPLES))
         return round(ahead_s, 3) if abs(ahead_s) > error_s else 0.0
 
     def utc(self) -> datetime:
-        """Now on the nodes' machine, UTC."""
         return super().utc() + timedelta(seconds=self.ahead_s)
 
-    def _compare(self) -> tuple[float, float]:
+    def _measure_offset(self) -> tuple[float, float]:
         before_s = time.time()
-        there_s = send(self._agent, Handlers.utc_s)
+        remote_s = send(self._agent, Handlers.utc_s)
         after_s = time.time()
-        return (after_s - before_s) / 2, there_s - (before_s + after_s) / 2
+        return (after_s - before_s) / 2, remote_s - (before_s + after_s) / 2

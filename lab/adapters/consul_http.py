@@ -1,4 +1,4 @@
-"""HTTP transport for py-consul: one connection, one time-out, no pool, no proxy.
+"""Provides an HTTP transport for py-consul with one connection, one timeout and no proxy.
 
 py-consul's own transport (requests) uses 1.9 ms of CPU per request, this one 0.3 ms. That matters: the probes send several requests per
 second, and the lab may use 5 % of a core.
@@ -23,47 +23,44 @@ class PlainHttp(base.HTTPClient):
     Args:
         host: host name or address.
         port: TCP port.
-        timeout_s: time for connecting and the first byte of the answer, and between later parts of it.
-        keep: keep the connection open; not thread-safe then. Otherwise each request opens and closes its own.
+        timeout_s: the limit for connecting and receiving the first byte, and then for each later read.
+        keep: reuse one connection, which is not thread-safe. Otherwise each request opens and closes its own.
     """
 
     def __init__(self, host: str, port: int, timeout_s: float, *, keep: bool) -> None:
         super().__init__(host, port)
         self._timeout_s = timeout_s
         self._keep = keep
-        self._kept: http.client.HTTPConnection | None = None
+        self._idle: http.client.HTTPConnection | None = None
 
     def get(self, callback: Callback, path: str, params: Params = None, headers: Headers = None, raw: bool = False) -> Any:
-        """GET; `raw` leaves the body as bytes."""
+        """Send a GET request. With `raw`, the body is not decoded."""
         return callback(self._request("GET", path, params, b"", headers, raw=raw))
 
     def put(self, callback: Callback, path: str, params: Params = None, data: str | bytes = "", headers: Headers = None) -> Any:
-        """PUT `data`."""
         return callback(self._request("PUT", path, params, data, headers))
 
     def post(self, callback: Callback, path: str, params: Params = None, data: str | bytes = "", headers: Headers = None) -> Any:
-        """POST `data`."""
         return callback(self._request("POST", path, params, data, headers))
 
     def delete(self, callback: Callback, path: str, params: Params = None, data: str | bytes = "", headers: Headers = None) -> Any:
-        """DELETE."""
         return callback(self._request("DELETE", path, params, data, headers))
 
     def close(self) -> None:
         """Close the connection, if one is open."""
-        if self._kept is not None:
-            self._kept.close()
-            self._kept = None
+        if self._idle is not None:
+            self._idle.close()
+            self._idle = None
 
     def _request(self, method: str, path: str, params: Params, sent: str | bytes, headers: Headers, *, raw: bool = False) -> base.Response:
         target = self.uri(path, list(params or ()))[len(self.base_uri) :]
         body = sent.encode() if isinstance(sent, str) else sent
-        kept, self._kept = self._kept, None
-        if kept is not None:
+        idle, self._idle = self._idle, None
+        if idle is not None:
             try:
-                return self._exchange(kept, method, target, body, headers, raw=raw)
+                return self._exchange(idle, method, target, body, headers, raw=raw)
             except (http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError):
-                kept.close()  # the server closed an idle connection: retry on a new one
+                idle.close()  # The server has closed the idle connection, so the request is repeated on a new one.
         fresh = http.client.HTTPConnection(self.host, self.port, timeout=self._timeout_s)
         return self._exchange(fresh, method, target, body, headers, raw=raw)
 
@@ -76,7 +73,7 @@ class PlainHttp(base.HTTPClient):
             connection.close()
             raise
         if self._keep and not response.will_close:
-            self._kept = connection
+            self._idle = connection
         else:
             connection.close()
         return base.Response(response.status, response.headers, received if raw else received.decode())

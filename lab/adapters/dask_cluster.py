@@ -16,10 +16,10 @@ from lab.core.paths import add_packages
 Key = TypeVar("Key", bound=Hashable)
 Result = TypeVar("Result")
 
-ANSWER_S = 10.0
-"""Chosen: a scheduler answers in milliseconds; longer only delays the error if its machine is down."""
-WORKER_S = 60.0
-"""Chosen: workers connect some seconds after the scheduler starts. With a slower batch system, wait for the workers first."""
+CONNECT_TIMEOUT_S = 10.0
+"""A scheduler answers in milliseconds, so a longer wait would only delay the error when its machine is down."""
+WORKER_TIMEOUT_S = 60.0
+"""Workers connect a few seconds after the scheduler starts. With a slower batch system, start the workers first."""
 
 
 def as_finished(jobs: Mapping[Key, Callable[[], Result]], scheduler: str, allowed_s: float) -> Iterator[tuple[Key, Result]]:
@@ -28,32 +28,32 @@ def as_finished(jobs: Mapping[Key, Callable[[], Result]], scheduler: str, allowe
     If a worker is lost, another one repeats its job, up to three times (`distributed.scheduler.allowed-failures`).
 
     Args:
-        jobs: pickled, like their results. Their code must be installed on the scheduler and the workers.
-        scheduler: its address, such as tcp://10.0.0.5:8786.
+        jobs: functions that can be pickled, like their results. Their code must be installed on the scheduler and the workers.
+        scheduler: the scheduler's address, such as tcp://10.0.0.5:8786.
         allowed_s: time limit for all jobs together.
 
     Raises:
         Refused: Dask is not installed, or the address is invalid.
         Unavailable: no scheduler or no worker answers.
         Aborted: the time is up, a job failed, or the scheduler was lost.
-        LabError: what a job raised.
+        LabError: a job raised this error.
     """
-    dask = _dask(scheduler)
+    dask = _import_dask(scheduler)
     with _client(dask, scheduler) as client:
         sent = [(key, client.submit(job, pure=False)) for key, job in jobs.items()]
         keys, done = {future.key: key for key, future in sent}, 0
         ended = dask.as_completed([future for _, future in sent], loop=client.loop, timeout=allowed_s)
-        sent.clear()  # lets the workers free the results
+        sent.clear()  # This lets the workers free the results.
         try:
             for future in ended:
-                yield keys[future.key], _given(future, scheduler)
+                yield keys[future.key], _result(future, scheduler)
                 done += 1
-        except TimeoutError as late:
+        except TimeoutError as error:
             cause = f"{done} of {len(keys)} finished within {allowed_s:.0f} s"
-            raise Aborted(f"finish the jobs at {scheduler}", cause, "add workers, or run fewer jobs") from late
+            raise Aborted(f"finish the jobs at {scheduler}", cause, "add workers, or run fewer jobs") from error
 
 
-def _dask(scheduler: str) -> Any:
+def _import_dask(scheduler: str) -> Any:
     try:
         return import_module("distributed")
     except ImportError as error:
@@ -65,23 +65,27 @@ def _dask(scheduler: str) -> Any:
 def _client(dask: Any, scheduler: str) -> Iterator[Any]:
     tried = f"send jobs to the Dask scheduler {scheduler}"
     try:
-        _reach(dask, scheduler)
-        client = dask.Client(scheduler, timeout=ANSWER_S, set_as_default=False, name="cascade-lab")
+        _check_scheduler(dask, scheduler)
+        client = dask.Client(scheduler, timeout=CONNECT_TIMEOUT_S, set_as_default=False, name="cascade-lab")
     except ValueError as error:
         raise Refused(tried, str(error), "copy the address that `dask scheduler` prints, such as tcp://10.0.0.5:8786") from error
-    except OSError as error:  # a TimeoutError is one
+    except OSError as error:  # This includes TimeoutError.
         raise Unavailable(tried, str(error), "dask scheduler") from error
     with client:
         try:
-            client.wait_for_workers(1, timeout=WORKER_S)
+            client.wait_for_workers(1, timeout=WORKER_TIMEOUT_S)
         except TimeoutError as error:
-            raise Unavailable(tried, f"no worker connected within {WORKER_S:.0f} s", f"dask worker {scheduler} --nthreads 1") from error
+            raise Unavailable(
+                tried, f"no worker connected within {WORKER_TIMEOUT_S:.0f} s", f"dask worker {scheduler} --nthreads 1"
+            ) from error
         yield client
 
 
-def _reach(dask: Any, scheduler: str) -> None:
-    """Wait for the greeting that a scheduler sends first. Dask's client retries a closed port for a long time and then fails badly, and waits
-    without limit for the greeting of another program, such as the scheduler's own dashboard.
+def _check_scheduler(dask: Any, scheduler: str) -> None:
+    """Wait for the handshake that a scheduler sends first.
+
+    Dask's client retries a closed port for a long time and then fails with an unclear error. It waits forever if another program, such
+    as the scheduler's dashboard, listens on the port.
     """
     address = urlsplit(scheduler)
     if address.scheme not in {"tcp", "tls"} or not address.hostname or not address.port:
@@ -91,7 +95,7 @@ def _reach(dask: Any, scheduler: str) -> None:
         cause = "Dask's configuration has no certificates"
         raise Refused(f"send jobs to the Dask scheduler {scheduler}", cause, "set distributed.comm.tls.ca-file and client.cert there")
     with ExitStack() as opened:
-        connection = opened.enter_context(socket.create_connection((address.hostname, address.port), timeout=ANSWER_S))
+        connection = opened.enter_context(socket.create_connection((address.hostname, address.port), timeout=CONNECT_TIMEOUT_S))
         if address.scheme == "tls":
             connection = opened.enter_context(context.wrap_socket(connection))
         try:
@@ -102,7 +106,7 @@ def _reach(dask: Any, scheduler: str) -> None:
         raise ConnectionError("the program at this port does not answer like a scheduler; the scheduler's dashboard has another port")
 
 
-def _given(ended: Any, scheduler: str) -> Any:
+def _result(ended: Any, scheduler: str) -> Any:
     if ended.status == "finished":
         return ended.result()
     error = ended.exception() if ended.status == "error" else None

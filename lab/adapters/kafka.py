@@ -1,6 +1,6 @@
-"""Client of the Kafka broker: does it answer, and how many log lines has it received.
+"""Provides a Kafka client that checks whether the broker answers and reads the end offset of a topic.
 
-Uses kafka-python's protocol classes on its own socket. kafka-python's clients retry in background threads, which does not suit a probe.
+It uses kafka-python's protocol classes on its own socket, because that package's clients retry in background threads.
 Here each request has one deadline, nothing runs between requests, and a frozen broker costs one socket.
 """
 
@@ -12,7 +12,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 
 with warnings.catch_warnings():
-    warnings.simplefilter("ignore", DeprecationWarning)  # it uses a call that Python 3.11 deprecates
+    warnings.simplefilter("ignore", DeprecationWarning)  # kafka-python uses a call that Python 3.11 deprecates.
     from kafka.errors import KafkaError
     from kafka.protocol.consumer import ListOffsetsRequest
     from kafka.protocol.metadata import MetadataRequest
@@ -24,15 +24,16 @@ PORT: Final = 19092
 _Protocol: Any = KafkaProtocol
 _METADATA: Final = MetadataRequest[9]
 _LIST_OFFSETS: Final = ListOffsetsRequest[6]
-"""API versions that Kafka 2.4 to 4.3 support."""
+"""Kafka 2.4 to 4.3 support these API versions."""
 
 _UNANSWERED_MAX: Final = 5
-"""Unanswered requests before the connection is closed. Chosen: few enough to notice a dead connection, and enough to keep a frozen broker's
-listen queue (50 by default) from filling up."""
+"""The connection is closed after this many unanswered requests. The number is low enough to notice a dead connection, and high enough to
+keep the listen queue of a frozen broker (50 by default) from filling up.
+"""
 
 
 class Broker:
-    """One connection to one broker, opened when needed. Not thread-safe."""
+    """Holds one connection to one broker, which it opens on demand. It is not thread-safe."""
 
     def __init__(self, clock: Clock, host: str = HOST, port: int = PORT) -> None:
         self._clock = clock
@@ -49,7 +50,7 @@ class Broker:
         self._ask(_METADATA(topics=[], allow_auto_topic_creation=False), timeout_s)
 
     def answers(self, timeout_s: float) -> bool:
-        """True if a metadata request is answered within `timeout_s`."""
+        """Return whether the broker answers a metadata request within `timeout_s`."""
         try:
             self.check(timeout_s)
         except Unavailable:
@@ -57,14 +58,14 @@ class Broker:
         return True
 
     def end_offset(self, topic: str, timeout_s: float) -> int:
-        """The offset that the next message of `topic` will get.
+        """Return the offset that the next message of `topic` will get.
 
         Raises:
             Unavailable: no answer within `timeout_s`, or the broker has no such topic.
         """
-        named = _LIST_OFFSETS.ListOffsetsTopic
-        part = named.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
-        request = _LIST_OFFSETS(replica_id=-1, isolation_level=0, topics=[named(name=topic, partitions=[part])])
+        topic_type = _LIST_OFFSETS.ListOffsetsTopic
+        part = topic_type.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
+        request = _LIST_OFFSETS(replica_id=-1, isolation_level=0, topics=[topic_type(name=topic, partitions=[part])])
         answer = self._ask(request, timeout_s).topics[0].partitions[0]
         if answer.error_code:
             raise Unavailable(f"read the end offset of {topic}", f"Kafka error code {answer.error_code}")
@@ -79,19 +80,19 @@ class Broker:
     def _ask(self, request: Any, timeout_s: float) -> Any:
         deadline_s = self._clock.now_s() + timeout_s
         try:
-            connected = self._connected(timeout_s)
-            wanted = self._protocol.send_request(request)
-            connected.settimeout(max(0.001, deadline_s - self._clock.now_s()))
-            connected.sendall(self._protocol.send_bytes())
-            return self._answer_to(wanted, connected, deadline_s)
+            connection = self._connection(timeout_s)
+            correlation_id = self._protocol.send_request(request)
+            connection.settimeout(max(0.001, deadline_s - self._clock.now_s()))
+            connection.sendall(self._protocol.send_bytes())
+            return self._read_response(correlation_id, connection, deadline_s)
         except TimeoutError as error:
             raise Unavailable(self._tried(), f"timed out after {timeout_s:g} s") from error
         except (OSError, KafkaError) as error:
             self.close()
             raise Unavailable(self._tried(), f"{type(error).__name__}: {error}") from error
 
-    def _connected(self, timeout_s: float) -> socket.socket:
-        """The open connection, or a new one. Late answers to earlier requests can still arrive on an open one."""
+    def _connection(self, timeout_s: float) -> socket.socket:
+        """Return the open connection, or a new one. Late responses to earlier requests can still arrive on an open connection."""
         if self._socket is not None and len(self._protocol.in_flight_requests) >= _UNANSWERED_MAX:
             self.close()
         if self._socket is None:
@@ -100,14 +101,14 @@ class Broker:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return self._socket
 
-    def _answer_to(self, wanted: int, connected: socket.socket, deadline_s: float) -> Any:
+    def _read_response(self, correlation_id: int, connection: socket.socket, deadline_s: float) -> Any:
         while (left_s := deadline_s - self._clock.now_s()) > 0:
-            connected.settimeout(left_s)
-            received = connected.recv(65536)
+            connection.settimeout(left_s)
+            received = connection.recv(65536)
             if not received:
                 raise ConnectionResetError("the broker closed the connection")
             for number, response in self._protocol.receive_bytes(received):
-                if number == wanted:
+                if number == correlation_id:
                     return response
         raise TimeoutError
 

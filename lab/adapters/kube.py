@@ -1,7 +1,6 @@
-"""Client of the Kubernetes API: objects as plain JSON, watches, and the changes that the lab makes.
+"""Provides a Kubernetes API client that reads, watches and changes objects.
 
-Uses the kubernetes package for configuration, TLS and requests. Objects stay plain JSON, because converting them to the package's models
-takes ten times as much CPU.
+Objects stay plain JSON, because converting them to the models of the kubernetes package takes ten times as much CPU.
 """
 
 import base64
@@ -40,30 +39,25 @@ _APPS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}"
 DEPLOYMENTS: Final = f"{_APPS}/deployments"
 
 _REQUEST_TIMEOUT_S: Final = 10.0
-"""Time limit for one request. Chosen; a busy API server takes seconds to answer."""
+"""A busy API server can take several seconds to answer."""
 _WATCH_S: Final = 300
-"""Duration of one watch request before it is renewed. Chosen: well below the server's limit of 30 to 60 minutes."""
+"""The client renews a watch after this time, well below the server's own limit of 30 to 60 minutes."""
 _DELETE_ALL_TIMEOUT_S: Final = 60.0
-"""Time limit for deleting a collection: the server deletes all objects before it answers. Chosen: 50 pods take 11 s on a busy machine."""
+"""The server deletes a whole collection before it answers, which takes 11 s for 50 pods on a busy machine."""
 _MESSAGE_CHARS_MAX: Final = 200
 _APPLY: Final = "application/apply-patch+yaml"
-"""Server-side apply, which creates missing objects. JSON is valid YAML."""
+"""This content type selects server-side apply, which creates missing objects. JSON is valid YAML."""
 _THROTTLED_S_MAX: Final = 30.0
 """A request that gets status 429 is repeated for this long. kubectl makes ten attempts, usually one second apart."""
 
 
 def labelled(name: str) -> str:
-    """Label selector for one component of the lab."""
+    """Return the label selector for one component of the lab."""
     return f"{NAME_LABEL}={name}"
 
 
 def answers(server: str, timeout_s: float = 1.0) -> bool:
-    """Does an API server answer there? Does not check its certificate, and sends no credentials.
-
-    Args:
-        server: `https://host:port`.
-        timeout_s: seconds to wait.
-    """
+    """Return whether an API server answers at this URL. The check sends no credentials and does not verify the certificate."""
     with urllib3.PoolManager(cert_reqs="CERT_NONE", retries=False, timeout=timeout_s) as pool, warnings.catch_warnings():
         warnings.simplefilter("ignore", urllib3.exceptions.InsecureRequestWarning)
         try:
@@ -73,7 +67,7 @@ def answers(server: str, timeout_s: float = 1.0) -> bool:
 
 
 class VersionTooOld(Unavailable):
-    """The resource version is too old to watch from: list again."""
+    """The resource version is too old to watch from, so the caller must list again."""
 
 
 class NotFound(Unavailable):
@@ -87,7 +81,7 @@ class Throttled(Unavailable):
 
 
 class KubeWatch:
-    """A running watch. Iterate for (type, object); `close` ends the iteration from any thread."""
+    """Iterates over the (type, object) events of a running watch. Any thread may call `close` to end the iteration."""
 
     def __init__(self, response: Any, tried: str) -> None:
         self._response = response
@@ -95,7 +89,7 @@ class KubeWatch:
         self._closed = False
 
     def __iter__(self) -> Iterator[tuple[str, Object]]:
-        """Events until the server ends the watch or `close` is called.
+        """Yield events until the server ends the watch or `close` is called.
 
         Raises:
             VersionTooOld: the server no longer has the resource version.
@@ -113,12 +107,12 @@ class KubeWatch:
             self._response.close()
 
     def close(self) -> None:
-        """End the iteration. Thread-safe and idempotent."""
+        """End the iteration. This method is thread-safe and idempotent."""
         self._closed = True
         try:
             self._response.shutdown()
         except (ValueError, RuntimeError, OSError):
-            return  # it has already ended
+            return  # The watch has already ended.
 
     def _event(self, line: bytes) -> tuple[str, Object]:
         event = json.loads(line)
@@ -131,12 +125,11 @@ class KubeWatch:
 
 @dataclass(frozen=True, slots=True)
 class KubeCollection:
-    """A collection of objects to list and watch.
+    """Lists and watches one collection of objects.
 
     Args:
-        kube: the API.
         path: API path of the collection.
-        query: selectors, as in the API.
+        query: label and field selectors, as query parameters.
         from_now: skip existing objects.
     """
 
@@ -146,7 +139,7 @@ class KubeCollection:
     from_now: bool = False
 
     def list(self) -> tuple[list[Object], str]:
-        """All objects, and the resource version to watch from.
+        """Return all objects and the resource version to watch from.
 
         Raises:
             Unavailable: the API server does not answer.
@@ -156,7 +149,7 @@ class KubeCollection:
         return [] if self.from_now else listing["items"], listing["metadata"]["resourceVersion"]
 
     def watch(self, version: str) -> KubeWatch:
-        """Follow the collection from `version`.
+        """Watch the collection, starting at resource version `version`.
 
         Raises:
             VersionTooOld: `version` is too old.
@@ -217,16 +210,16 @@ class Kube:
         self._transport: Transport = DirectTransport(kubeconfig)
 
     def get(self, path: str, query: Mapping[str, str] | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> Object:
-        """The object or list at `path`.
+        """Return the object or list at `path`.
 
         Raises:
-            Unavailable: no answer in time, or an error status. The same applies to all methods.
+            Unavailable: the request timed out or got an error status. All other methods raise it too.
         """
         with _as_unavailable(f"GET {path}"):
             return dict(json.loads(self._call("GET", path, query or {}, timeout_s=timeout_s)))
 
     def text(self, path: str, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> str:
-        """A response that is not JSON, such as metrics."""
+        """Return a plain text response, such as metrics. Probes use this method, so it does not retry a throttled request."""
         with _as_unavailable(f"GET {path}"):
             return self._send("GET", path, {}, None, timeout_s).read().decode()
 
@@ -246,16 +239,16 @@ class Kube:
             )
 
     def nodes(self) -> list[Object]:
-        """All nodes."""
+        """Return all nodes."""
         return list(self.get(NODES)["items"])
 
     def pods(self, selector: str = "", *, namespace: str = NAMESPACE) -> list[Object]:
-        """Pods of a namespace, or of all namespaces if it is "", filtered by a label selector."""
+        """Return the pods that match a label selector. An empty `namespace` means all namespaces."""
         path = f"/api/v1/namespaces/{namespace}/pods" if namespace else "/api/v1/pods"
         return list(self.get(path, {"labelSelector": selector} if selector else None)["items"])
 
     def statefulsets_counting(self) -> list[str]:
-        """Stateful sets that still have pods, or whose controller has not seen their latest change."""
+        """Return the StatefulSets that still have pods, or whose controller has not observed their latest generation."""
         return [
             str(stateful["metadata"]["name"])
             for stateful in self.get(f"{_APPS}/statefulsets")["items"]
@@ -264,7 +257,7 @@ class Kube:
         ]
 
     def scale(self, name: str, replicas: int, *, kind: str = "deployments") -> None:
-        """Scale a deployment (or one of `statefulsets`)."""
+        """Scale a Deployment, or a StatefulSet if `kind` is "statefulsets"."""
         self._call("PATCH", f"{_APPS}/{kind}/{name}/scale", {}, {"spec": {"replicas": replicas}})
 
     def merge(self, path: str, change: Object) -> None:
@@ -280,7 +273,7 @@ class Kube:
         self._call("PATCH", f"{NAMESPACES}/{NAMESPACE}/secrets/{name}", manager, secret)
 
     def delete(self, path: str) -> None:
-        """Delete the object at `path`; objects that it owns follow later. Idempotent."""
+        """Delete the object at `path` if it exists. Kubernetes deletes its dependents in the background."""
         try:
             self._call("DELETE", path, {}, {"propagationPolicy": "Background"})
         except NotFound:
@@ -291,19 +284,19 @@ class Kube:
         self._call("DELETE", PODS, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_DELETE_ALL_TIMEOUT_S)
 
     def pods_source(self) -> KubeCollection:
-        """The workload's pods."""
+        """Return the collection of the workload's pods."""
         return KubeCollection(self, PODS, {"labelSelector": labelled("app")})
 
     def nodes_source(self) -> KubeCollection:
-        """All nodes."""
+        """Return the collection of all nodes."""
         return KubeCollection(self, NODES)
 
     def leases_sources(self) -> list[KubeCollection]:
-        """The kubelets' leases."""
+        """Return the collections that contain the kubelets' leases."""
         return [KubeCollection(self, LEASES)]
 
     def events_source(self) -> KubeCollection:
-        """New Kubernetes events of all namespaces."""
+        """Return the collection of new Kubernetes events in all namespaces."""
         return KubeCollection(self, EVENTS, from_now=True)
 
     def close(self) -> None:
@@ -338,7 +331,7 @@ class Kube:
 
 
 def _message(answer: bytes) -> str:
-    """The server's own words in an error."""
+    """Extract the server's message from an error response."""
     try:
         return str(json.loads(answer)["message"])[: 2 * _MESSAGE_CHARS_MAX]
     except (ValueError, LookupError, TypeError):

@@ -1,4 +1,4 @@
-"""A context of the user's kubeconfig, resolved once and as `kubectl` does it. The current context is never taken by itself."""
+"""Resolves a kubeconfig context by asking kubectl. The lab never falls back to the current context."""
 
 import hashlib
 import json
@@ -19,11 +19,11 @@ LISTED_CONTEXTS_MAX = 10
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """One context.
+    """Identifies a kubeconfig context.
 
     Args:
-        name: as in the kubeconfig.
-        files: absolute paths of the kubeconfig, joined as in KUBECONFIG.
+        name: the context's name.
+        files: absolute paths of the kubeconfig files, joined as in KUBECONFIG.
         server: address of its API server.
     """
 
@@ -33,30 +33,30 @@ class Context:
 
     @property
     def state(self) -> Path:
-        """Folder for ledger, lock and Vault's keys of the lab on this cluster."""
+        """Return the local folder that holds the ledger, the lock and the Vault keys for this cluster."""
         return paths.contexts() / hashlib.sha256(self.server.encode()).hexdigest()[:12]
 
     @property
     def options(self) -> str:
-        """What a command of the lab or of kubectl needs to name it, for a message."""
+        """Return the command-line options that select this context in `lab` or kubectl, for use in messages."""
         file = [] if self.files == _default_files() else ["--kubeconfig", self.files]
         return shlex.join([*file, "--context", self.name])
 
     @property
     def env(self) -> dict[str, str]:
-        """The variables for `kubectl`."""
+        """Return the environment variables that kubectl needs for this context."""
         return {"KUBECONFIG": self.files}
 
-    def kubectl(self, *words: str) -> list[str]:
-        """A kubectl command for this context; run it with `env`."""
-        return [kubectl(), "--context", self.name, *words]
+    def kubectl(self, *arguments: str) -> list[str]:
+        """Return a kubectl command for this context. The caller must run it with `env`."""
+        return [kubectl(), "--context", self.name, *arguments]
 
 
 def kubectl() -> str:
-    """The lab's kubectl, whose kustomize is known to read the manifests; otherwise the user's.
+    """Return the path of kubectl. The lab prefers its own copy, whose kustomize version is known to build the manifests.
 
     Raises:
-        Refused: there is none.
+        Refused: kubectl is not installed.
     """
     own = paths.cache() / "bin" / "kubectl"
     if found := own if own.is_file() else shell.found("kubectl"):
@@ -65,14 +65,14 @@ def kubectl() -> str:
 
 
 def resolve(name: str | None, kubeconfig: Path | None) -> Context:
-    """Find a context.
+    """Look up a context by name.
 
     Args:
-        name: of the context.
-        kubeconfig: the file; None for those of KUBECONFIG, or ~/.kube/config.
+        name: the context's name.
+        kubeconfig: the file to read. None means the files in KUBECONFIG, or else ~/.kube/config.
 
     Raises:
-        Refused: none is named, it does not exist, or its login plugin is not installed.
+        Refused: no name is given, the context does not exist, or its login plugin is not installed.
     """
     files = str(paths.given(kubeconfig).absolute()) if kubeconfig else _default_files()
     return _read_context(name, files)[0]
@@ -91,10 +91,10 @@ def login_plugin(context: Context) -> str | None:
 
 
 def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
-    shown = shell.attempt([kubectl(), "config", "view", "--output=json"], timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
-    if shown.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
-        raise Refused(f"read the kubeconfig {files}", shown.err.strip()[-300:] or "there is no such file", "--kubeconfig FILE")
-    config = json.loads(shown.out)
+    result = shell.attempt([kubectl(), "config", "view", "--output=json"], timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
+    if result.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
+        raise Refused(f"read the kubeconfig {files}", result.err.strip()[-300:] or "there is no such file", "--kubeconfig FILE")
+    config = json.loads(result.out)
     contexts, clusters, users = (_by_name(config, part) for part in ("context", "cluster", "user"))
     available = f"{files} has {', '.join(list(contexts)[:LISTED_CONTEXTS_MAX]) or 'no context'}"
     if not name:

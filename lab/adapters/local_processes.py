@@ -1,4 +1,4 @@
-"""The processes of this machine, which need not be the machine of the nodes: those are the node agent's."""
+"""Finds and kills processes on the machine that runs `lab`. The node agent handles processes on the nodes' machine."""
 
 import contextlib
 import os
@@ -6,40 +6,40 @@ from collections.abc import Callable, Sequence
 
 import psutil
 
-SAW_NOBODY = (psutil.Error, OSError)
-"""A process that has ended, or that another user's command line hides."""
+_GONE_OR_HIDDEN = (psutil.Error, OSError)
+"""These errors mean that a process has exited or belongs to another user."""
 
 
 def family(pid: int) -> dict[int, tuple[str, float]]:
-    """Command line and CPU seconds of a process and all its descendants."""
+    """Return the command line and CPU seconds of a process and of each descendant, by pid."""
     children: dict[int, list[psutil.Process]] = {}
     for process in psutil.process_iter(["ppid"]):
         children.setdefault(process.info["ppid"], []).append(process)
     members: dict[int, tuple[str, float]] = {}
-    with contextlib.suppress(*SAW_NOBODY):
+    with contextlib.suppress(*_GONE_OR_HIDDEN):
         waiting = [psutil.Process(pid)]
         while waiting:
             process = waiting.pop()
             waiting += children.get(process.pid, [])
-            with contextlib.suppress(*SAW_NOBODY):
+            with contextlib.suppress(*_GONE_OR_HIDDEN):
                 used = process.cpu_times()
                 members[process.pid] = (" ".join(process.cmdline()), used.user + used.system)
     return members
 
 
-def matching(wanted: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
-    """Pid and command line of each process whose command line is `wanted`."""
+def matching(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
+    """Return the command line of each process that `predicate` accepts, by pid."""
     lines = {process.pid: process.info["cmdline"] or [] for process in psutil.process_iter(["cmdline"])}
-    return {pid: words for pid, words in lines.items() if wanted(words)}
+    return {pid: argv for pid, argv in lines.items() if predicate(argv)}
 
 
 def kill(pid: int) -> None:
-    """End a process and all its descendants."""
+    """Kill a process and all its descendants."""
     for member in family(pid):
-        with contextlib.suppress(*SAW_NOBODY):
+        with contextlib.suppress(*_GONE_OR_HIDDEN):
             psutil.Process(member).kill()
 
 
 def started_s() -> float:
-    """When this process was started, in seconds since 1970."""
+    """Return the start time of this process in seconds since the epoch."""
     return float(psutil.Process(os.getpid()).create_time())

@@ -1,4 +1,4 @@
-"""One HTTP request on its own connection, with one time-out, no pool and no proxy. Used for Vault and HAProxy."""
+"""Sends HTTP requests to local ports with one timeout, without a connection pool and without a proxy."""
 
 import http.client
 import time
@@ -10,64 +10,55 @@ from typing import Final
 from lab.core.errors import Unavailable
 
 HOST: Final = "127.0.0.1"
-_SHORT: Final = 200
+_MESSAGE_CHARS_MAX: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A response. The body may have a secret, so it is not in the repr."""
+    """Holds an HTTP response. The repr omits the body, which may contain a secret."""
 
     status: int
     body: bytes = field(repr=False)
 
 
-def ask(method: str, port: int, path: str, *, timeout_s: float, body: bytes = b"", headers: Mapping[str, str] | None = None) -> Answer:
-    """Send a request and return the response, whatever its status.
+def request(method: str, port: int, path: str, *, timeout_s: float, body: bytes = b"", headers: Mapping[str, str] | None = None) -> Answer:
+    """Send a request on a new connection and return the response, whatever its status.
 
     Args:
         method: GET, PUT or POST.
-        port: on 127.0.0.1.
-        path: including the query.
-        timeout_s: time for connecting and the first byte of the answer, and between later parts of it.
-        body: request body; never part of a message.
-        headers: likewise.
+        port: the port on 127.0.0.1.
+        path: the path with its query.
+        timeout_s: the limit for connecting and receiving the first byte, and then for each later read.
+        body: the request body, which never appears in an error message.
+        headers: the request headers, which never appear in an error message.
 
     Raises:
         Unavailable: no answer in time, or the connection failed.
     """
     connection = http.client.HTTPConnection(HOST, port, timeout=timeout_s)
-    with translated(f"{method} {path} at {HOST}:{port}", timeout_s), closing(connection):
+    with as_unavailable(f"{method} {path} at {HOST}:{port}", timeout_s), closing(connection):
         response, received = exchange(connection, method, path, body, {"Connection": "close", **(headers or {})}, timeout_s=timeout_s)
         return Answer(response.status, received)
 
 
 @contextmanager
-def translated(tried: str, timeout_s: float, *others: type[Exception]) -> Iterator[None]:
-    """Raise `Unavailable` for a block's failed requests, and for these other errors."""
+def as_unavailable(tried: str, timeout_s: float, *others: type[Exception]) -> Iterator[None]:
+    """Convert network errors, HTTP errors and the exceptions in `others` to `Unavailable`."""
     failures: tuple[type[Exception], ...] = (OSError, http.client.HTTPException, *others)
     try:
         yield
     except TimeoutError as error:
         raise Unavailable(tried, f"timed out after {timeout_s:g} s") from error
     except failures as error:
-        raise Unavailable(tried, f"{type(error).__name__}: {error}"[:_SHORT]) from error
+        raise Unavailable(tried, f"{type(error).__name__}: {error}"[:_MESSAGE_CHARS_MAX]) from error
 
 
 def exchange(
     connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: Mapping[str, str], *, timeout_s: float
 ) -> tuple[http.client.HTTPResponse, bytes]:
-    """Send a request on a connection, which is opened if needed, and read the response. The caller closes it.
+    """Send a request and read the response. The connection is opened if necessary, and the caller closes it.
 
-    Args:
-        connection: open or not.
-        method: GET, PUT, POST or DELETE.
-        path: including the query.
-        body: request body.
-        headers: likewise.
-        timeout_s: time for connecting and the first byte of the answer, and between later parts of it.
-
-    Raises:
-        OSError, http.client.HTTPException: no answer.
+    The arguments are those of `request`. Failures raise `OSError` or `http.client.HTTPException`.
     """
     deadline_s = time.monotonic() + timeout_s
     if connection.sock is None:

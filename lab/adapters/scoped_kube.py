@@ -1,4 +1,4 @@
-"""The API of a team's cluster. It asks only for the lab's nodes and namespace, so its cost does not grow with the cluster."""
+"""Provides the API client for an existing cluster. It reads only the lab's nodes and namespace, so a large cluster costs no more."""
 
 import contextlib
 import json
@@ -11,7 +11,7 @@ from lab.adapters.kubeconfig import Context
 from lab.adapters.kubectl_proxy import KubectlProxy
 
 ROLE = "lab.role"
-"""Key of the label and of the taint that set a node aside for the lab; the label's value is core or app."""
+"""A label and a taint with this key reserve a node for the lab. The label's value is core or app."""
 LAB_NODES = {"labelSelector": f"{ROLE} in (core,app)"}
 KINDS: Mapping[str, str] = {
     "Deployment": f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments",
@@ -23,16 +23,16 @@ KINDS: Mapping[str, str] = {
     "Secret": f"{NAMESPACES}/{NAMESPACE}/secrets",
     "NetworkPolicy": f"/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/networkpolicies",
 }
-"""Every kind of object that the lab puts into its namespace, with the path of its collection."""
+"""Maps each kind of object that the lab creates in its namespace to the path of its collection."""
 
 
 def quantity(text: str | float) -> float:
-    """A quantity of Kubernetes, such as 100m or 2Gi, as a number."""
+    """Convert a Kubernetes quantity, such as 100m or 2Gi, to a number."""
     return float(parse_quantity(text))  # type: ignore[no-untyped-call]
 
 
 class ScopedKube(Kube):
-    """The API behind a context.
+    """Accesses the cluster of a kubeconfig context as the same user as kubectl.
 
     Raises:
         Refused: kubectl rejects the context, the login fails, or the context now names another server.
@@ -49,35 +49,35 @@ class ScopedKube(Kube):
             super().close()
 
     def nodes(self) -> list[Object]:
-        """The nodes that are set aside for the lab."""
+        """Return the nodes that are reserved for the lab."""
         return list(self.get(NODES, LAB_NODES)["items"])
 
     def nodes_source(self) -> KubeCollection:
-        """The same."""
+        """Return the collection of the nodes that are reserved for the lab."""
         return KubeCollection(self, NODES, LAB_NODES)
 
     def leases_sources(self) -> list[KubeCollection]:
-        """The lease of each of them. Leases have no labels, and a selector takes one name."""
+        """Return one collection per node lease, because leases have no labels and a field selector takes only one name."""
         return [KubeCollection(self, LEASES, {"fieldSelector": f"metadata.name={node['metadata']['name']}"}) for node in self.nodes()]
 
     def events_source(self) -> KubeCollection:
-        """New events in the lab's namespace."""
+        """Return the collection of new events in the lab's namespace."""
         return KubeCollection(self, f"{NAMESPACES}/{NAMESPACE}/events", from_now=True)
 
     def find(self, path: str) -> Object | None:
-        """The object at `path`, or None if there is none."""
+        """Return the object at `path`, or None if it does not exist."""
         with contextlib.suppress(NotFound):
             return self.get(path)
         return None
 
     def create(self, path: str, item: Object, *, dry_run: bool = False) -> Object:
-        """Create an object in the collection at `path`, and return it as the server has it."""
+        """Create an object in the collection at `path`, and return the server's version of it."""
         return dict(json.loads(self._call("POST", path, {"dryRun": "All"} if dry_run else {}, item)))
 
     def apply(self, item: Object) -> None:
-        """Create or change an object of one of `KINDS`. Fields that it no longer has are removed."""
+        """Create or update an object with server-side apply. Its kind must be in `KINDS`."""
         self._call("PATCH", f"{KINDS[item['kind']]}/{item['metadata']['name']}", {"fieldManager": "cascade-lab", "force": "true"}, item)
 
     def delete_collection(self, kind: str, selector: str) -> None:
-        """Delete all objects of one of `KINDS` with these labels; objects that they own follow later."""
+        """Delete all objects of a kind that match a label selector. Kubernetes deletes their dependents in the background."""
         self._call("DELETE", KINDS[kind], {"labelSelector": selector}, {"propagationPolicy": "Background"}, timeout_s=60.0)

@@ -1,6 +1,6 @@
-"""The secrets of the lab's Vault, and the file that stores them. Their values are hidden in every repr.
+"""Stores the secrets of the lab's Vault, and hides their values in every repr.
 
-Each lab has its own secrets, which `lab down` deletes. They must never be in a history, a message, a command line or an environment
+Each lab has its own secrets, which `lab down` deletes. They must never appear in a history, a message, a command line or an environment
 variable.
 """
 
@@ -15,26 +15,26 @@ from lab.core.strict import Strict
 
 
 class Deployer(Strict):
-    """Credentials with which the deploy engine gets a short-lived token."""
+    """Holds the AppRole credentials with which the deploy engine gets a short-lived token."""
 
     role_id: SecretStr
     secret_id: SecretStr
 
 
 class VaultKeys(Strict):
-    """The keys and credentials of the lab's Vault. `deployer` is None until it is set up."""
+    """Holds the keys and credentials of the lab's Vault. `deployer` is None until its role exists."""
 
     unseal_key: SecretStr
     root_token: SecretStr
     deployer: Deployer | None = Field(None)
 
     def keep(self, path: Path) -> None:
-        """Write them to `path` atomically, readable only by the owner."""
+        """Write the keys atomically to a file that only its owner can read."""
         write_whole(path, json.dumps(self.model_dump(), default=SecretStr.get_secret_value), mode=0o600)
 
     @classmethod
     def recall(cls, path: Path) -> "VaultKeys | None":
-        """Read the file that `keep` wrote; None if it does not exist.
+        """Read the keys from a file, or return None if it does not exist.
 
         Raises:
             Refused: the file is damaged; the message does not quote it.

@@ -1,4 +1,4 @@
-"""Runs programs with a time-out, a log file, and errors that name the command.
+"""Runs programs with a timeout and an optional log file, and raises errors that name the command.
 
 Every program gets its own session, so that a time-out or an interrupt also ends its children.
 """
@@ -20,32 +20,32 @@ from lab.adapters.engine_address import address
 from lab.core.errors import LabError, Unavailable
 
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024
-"""Chosen: `docker inspect` of the cluster prints less than 1 MB; more is a mistake and would fill the memory."""
+"""The largest expected output, that of `docker inspect`, is below 1 MB. The limit keeps runaway output from filling the memory."""
 
 TAIL_BYTES = 2_000
-"""Output shown in an error message. Chosen: about 25 lines, one screen."""
+"""An error message shows this much output, which is about one screen."""
 
 GRACE_S = 5.0
-"""Chosen: seconds between SIGTERM and SIGKILL; Maven and Docker clients exit within one."""
+"""SIGKILL follows SIGTERM after this time. Maven and Docker clients exit within a second."""
 
-_live: set[subprocess.Popen[bytes]] = set()
+_running: set[subprocess.Popen[bytes]] = set()
 _lock = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
 class Exited:
-    """A program that ended: exit code, and output if it had no log."""
+    """Holds the exit code of a finished program, and its output unless that went to a log file."""
 
     code: int
     out: str
     err: str
 
 
-class Surroundings(TypedDict, total=False):
-    """What a program runs with.
+class RunOptions(TypedDict, total=False):
+    """Describes the input, output and environment of a program.
 
     Args:
-        log: file for both output streams; appended to. No output is returned then.
+        log: a file to append both output streams to, instead of returning them.
         env: variables that override the inherited ones.
         cwd: working directory.
         stdin: a file for its standard input; empty by default.
@@ -57,32 +57,32 @@ class Surroundings(TypedDict, total=False):
     stdin: Path | None
 
 
-def run(argv: Sequence[str], *, timeout_s: float, **surroundings: Unpack[Surroundings]) -> str:
-    """Run a program to its end, without a shell, and return its standard output. After `timeout_s` it is killed with its children.
+def run(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions]) -> str:
+    """Run a program without a shell and return its standard output. After `timeout_s`, the program and its children are killed.
 
     Raises:
         LabError: the exit code is not 0; the message has the end of the output.
         Unavailable: the program is not installed, or did not end in time.
     """
-    ran = attempt(argv, timeout_s=timeout_s, **surroundings)
-    if ran.code != 0:
-        shown = (ran.err.strip() or ran.out.strip())[-TAIL_BYTES:]
-        hint = f"read {log}" if (log := surroundings.get("log")) else f"run it by hand: {shlex.join(argv)}"
-        raise LabError(f"run {shlex.join(argv)}", f"exit {ran.code}: {shown}", hint)
-    return ran.out
+    result = attempt(argv, timeout_s=timeout_s, **options)
+    if result.code != 0:
+        shown = (result.err.strip() or result.out.strip())[-TAIL_BYTES:]
+        hint = f"read {log}" if (log := options.get("log")) else f"run it by hand: {shlex.join(argv)}"
+        raise LabError(f"run {shlex.join(argv)}", f"exit {result.code}: {shown}", hint)
+    return result.out
 
 
-def attempt(argv: Sequence[str], *, timeout_s: float, **surroundings: Unpack[Surroundings]) -> Exited:
-    """Like `run`, but returns any exit code instead of raising an error."""
-    log = surroundings.get("log")
-    with _sinks(log) as (out, err), (surroundings.get("stdin") or Path(os.devnull)).open("rb") as stdin:
-        child = _start(argv, surroundings.get("env"), stdin=stdin, stdout=out, stderr=err, cwd=surroundings.get("cwd"))
+def attempt(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions]) -> Exited:
+    """Run a program like `run`, but return a non-zero exit code instead of raising an error."""
+    log = options.get("log")
+    with _output_files(log) as (out, err), (options.get("stdin") or Path(os.devnull)).open("rb") as stdin:
+        child = _start(argv, options.get("env"), stdin=stdin, stdout=out, stderr=err, cwd=options.get("cwd"))
         try:
             code = child.wait(timeout_s)
-        except subprocess.TimeoutExpired as late:
+        except subprocess.TimeoutExpired as error:
             end(child)
             seen = tail(log) if log else _read(err)[-TAIL_BYTES:]
-            raise Unavailable(f"run {shlex.join(argv)}", f"timed out after {timeout_s:.0f} s: {seen}") from late
+            raise Unavailable(f"run {shlex.join(argv)}", f"timed out after {timeout_s:.0f} s: {seen}") from error
         finally:
             end(child)
         if log:
@@ -99,33 +99,33 @@ def pipe(left: Sequence[str], right: Sequence[str], *, timeout_s: float, log: Pa
         timeout_s: time limit for both.
         log: file for the output of `right` and the errors of `left`.
     """
-    said = f"run {shlex.join(left)} | {shlex.join(right)}"
-    with _sinks(log) as (out, err):
+    tried = f"run {shlex.join(left)} | {shlex.join(right)}"
+    with _output_files(log) as (out, err):
         first = _start(left, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=err)
         second = _start(right, stdin=first.stdout, stdout=out, stderr=err)
         assert first.stdout is not None
         first.stdout.close()
         try:
             codes = (second.wait(timeout_s), first.wait(timeout_s))
-        except subprocess.TimeoutExpired as late:
-            raise Unavailable(said, f"timed out after {timeout_s:.0f} s") from late
+        except subprocess.TimeoutExpired as error:
+            raise Unavailable(tried, f"timed out after {timeout_s:.0f} s") from error
         finally:
             end(first)
             end(second)
         if any(codes):
-            raise LabError(said, f"exits {codes[1]} and {codes[0]}: {tail(log) if log else _read(err)[-TAIL_BYTES:]}")
+            raise LabError(tried, f"exits {codes[1]} and {codes[0]}: {tail(log) if log else _read(err)[-TAIL_BYTES:]}")
 
 
 def spawn(argv: Sequence[str], *, log: Path) -> int:
     """Start a program in the background, in its own session, and return its pid. It keeps running after the lab exits."""
-    with _sinks(log) as (out, err):
-        child = _in_session(argv, env=_merged(None), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
-    threading.Thread(target=child.wait, daemon=True, name=f"reap-{child.pid}").start()  # or it would stay a zombie
+    with _output_files(log) as (out, err):
+        child = _start_in_new_session(argv, env=_environment(None), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
+    threading.Thread(target=child.wait, daemon=True, name=f"reap-{child.pid}").start()  # Waiting prevents a zombie.
     return child.pid
 
 
 def found(program: str) -> Path | None:
-    """Path of a program, or None. Also searches the sbin folders, which a user's PATH may lack."""
+    """Return the path of a program, or None. The search includes the sbin folders, which a user's PATH may lack."""
     path = os.environ.get("PATH", os.defpath) + ":/usr/local/sbin:/usr/sbin:/sbin"
     place = shutil.which(program, path=path)
     return Path(place) if place else None
@@ -134,47 +134,47 @@ def found(program: str) -> Path | None:
 def end_all() -> None:
     """Kill every program that `run` or `pipe` is waiting for in any thread. The main thread calls this on an interrupt."""
     with _lock:
-        living = list(_live)
-    for child in living:
+        children = list(_running)
+    for child in children:
         end(child)
 
 
-def _merged(env: Mapping[str, str] | None) -> dict[str, str]:
-    """The environment of a program. docker and kind get the lab's engine, and images for its platform, whatever else the user has chosen."""
+def _environment(env: Mapping[str, str] | None) -> dict[str, str]:
+    """Return a program's environment. It points docker and kind to the lab's Docker daemon and to that daemon's own platform."""
     chosen = {**address().variables, "DOCKER_DEFAULT_PLATFORM": ""}
     return {**os.environ, **chosen, **(env or {})}
 
 
-def _in_session(argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
+def _start_in_new_session(argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
     try:
         return subprocess.Popen(argv, start_new_session=True, **options)
-    except OSError as refused:
-        raise Unavailable(f"run {shlex.join(argv)}", str(refused)) from refused
+    except OSError as error:
+        raise Unavailable(f"run {shlex.join(argv)}", str(error)) from error
 
 
 def _start(argv: Sequence[str], env: Mapping[str, str] | None = None, **options: Any) -> subprocess.Popen[bytes]:
-    child = _in_session(argv, env=_merged(env), **options)
+    child = _start_in_new_session(argv, env=_environment(env), **options)
     with _lock:
-        _live.add(child)
+        _running.add(child)
     return child
 
 
 def end(child: subprocess.Popen[bytes], grace_s: float = GRACE_S) -> None:
-    """SIGTERM to a program's process group, SIGKILL after `grace_s`. Idempotent."""
+    """Send SIGTERM to a program's process group, and SIGKILL after `grace_s`. This function is idempotent."""
     with _lock:
-        _live.discard(child)
+        _running.discard(child)
     if child.poll() is not None:
         return
-    for sign in (signal.SIGTERM, signal.SIGKILL):
+    for number in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(child.pid, sign)
+            os.killpg(child.pid, number)
         with contextlib.suppress(subprocess.TimeoutExpired):
             child.wait(grace_s)
             return
 
 
 @contextlib.contextmanager
-def _sinks(log: Path | None) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+def _output_files(log: Path | None) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
     if log:
         log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("ab") as both:
@@ -190,7 +190,7 @@ def _read(sink: IO[bytes]) -> str:
 
 
 def tail(log: Path) -> str:
-    """The end of a log, for an error message."""
-    with log.open("rb") as made:
-        made.seek(max(0, log.stat().st_size - TAIL_BYTES))
-        return made.read().decode(errors="replace").strip()
+    """Return the end of a log file for an error message."""
+    with log.open("rb") as file:
+        file.seek(max(0, log.stat().st_size - TAIL_BYTES))
+        return file.read().decode(errors="replace").strip()

@@ -1,7 +1,6 @@
-"""Client of one Vault instance: its state, initialisation and unsealing, and the logins of a deploy engine.
+"""Provides a client for one Vault instance that reads its health, initialises and unseals it, and logs in as a deploy engine.
 
-Every call has a time-out, and every failure becomes `Unavailable`. Messages quote Vault's error text with all secrets of the request
-removed.
+Every call has a timeout, and every failure raises `Unavailable`. Messages quote Vault's error text without the secrets of the request.
 """
 
 import json
@@ -19,27 +18,27 @@ PORTS: Final = (18200, 18201, 18202)
 """Ports of the instances on 127.0.0.1 (kind-config.yaml). The third exists only if Vault has its own storage."""
 
 ROLE: Final = "auth/approle/role/deployer"
-DEPLOYER_LIFE: Final = "60s"
-"""Lifetime of a token. Chosen: a deploy takes seconds, and a token that was not revoked should expire soon."""
+DEPLOYER_TTL: Final = "60s"
+"""A deploy takes seconds, and a token that was not revoked should expire soon."""
 
-_NOT_MADE: Final = 300
-"""A standby that cannot forward a request redirects to the active instance, at an address inside the cluster."""
-_TAKEN: Final = "path is already in use"
-_SHORT: Final = 200
+_FIRST_FAILURE_STATUS: Final = 300
+"""A redirect counts as a failure, because a standby redirects to an address that is only reachable inside the cluster."""
+_ALREADY_ENABLED: Final = "path is already in use"
+_MESSAGE_CHARS_MAX: Final = 200
 
 Body = Mapping[str, str | int | SecretStr]
 
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The health of an instance. `sealed` is None if unknown."""
+    """Holds the HTTP status of an instance's health check. `sealed` is None if the response does not say."""
 
     status: int
     sealed: bool | None
 
 
 class Vault:
-    """One instance. Thread-safe: each request opens its own connection.
+    """Queries one Vault instance. It is thread-safe, because each request opens its own connection.
 
     Args:
         number: its index in `PORTS`.
@@ -52,12 +51,12 @@ class Vault:
         self._timeout_s = timeout_s
 
     def health(self) -> Health:
-        """Its state.
+        """Return the health of this instance.
 
         Raises:
-            Unavailable: no answer in time. The same applies to all methods.
+            Unavailable: the request timed out. All other methods raise it too.
         """
-        answer = self._ask("GET", "sys/health")
+        answer = self._request("GET", "sys/health")
         try:
             sealed = json.loads(answer.body).get("sealed")
         except ValueError:
@@ -65,57 +64,57 @@ class Vault:
         return Health(answer.status, sealed if isinstance(sealed, bool) else None)
 
     def initialized(self) -> bool:
-        """Is this Vault initialised? An instance with its own storage is not until it has joined the others."""
-        return bool(self._checked("GET", "sys/init")["initialized"])
+        """Return whether this instance is initialised. With Raft storage, that happens only when it joins the others."""
+        return bool(self._request_json("GET", "sys/init")["initialized"])
 
     def init(self) -> VaultKeys:
         """Initialise Vault, once for all instances, with a single key share."""
-        made = self._checked("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
-        return VaultKeys(unseal_key=SecretStr(made["keys_base64"][0]), root_token=SecretStr(made["root_token"]))
+        keys = self._request_json("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
+        return VaultKeys(unseal_key=SecretStr(keys["keys_base64"][0]), root_token=SecretStr(keys["root_token"]))
 
     def unseal(self, key: SecretStr) -> None:
-        """Unseal this instance. Idempotent."""
-        self._checked("PUT", "sys/unseal", {"key": key})
+        """Unseal this instance if it is sealed."""
+        self._request_json("PUT", "sys/unseal", {"key": key})
 
     def make_deployer(self, root: SecretStr) -> Deployer:
-        """Create a role whose short-lived tokens can only look up and revoke themselves. Idempotent."""
+        """Create or update a role whose short-lived tokens can only look up and revoke themselves."""
         try:
-            self._checked("POST", "sys/auth/approle", {"type": "approle"}, token=root)
+            self._request_json("POST", "sys/auth/approle", {"type": "approle"}, token=root)
         except Unavailable as error:
-            if _TAKEN not in error.cause:
+            if _ALREADY_ENABLED not in error.cause:
                 raise
-        self._checked("POST", ROLE, {"policies": "default", "token_ttl": DEPLOYER_LIFE, "token_max_ttl": DEPLOYER_LIFE}, token=root)
-        role = self._checked("GET", f"{ROLE}/role-id", token=root)["data"]["role_id"]
-        secret = self._checked("POST", f"{ROLE}/secret-id", token=root)["data"]["secret_id"]
+        self._request_json("POST", ROLE, {"policies": "default", "token_ttl": DEPLOYER_TTL, "token_max_ttl": DEPLOYER_TTL}, token=root)
+        role = self._request_json("GET", f"{ROLE}/role-id", token=root)["data"]["role_id"]
+        secret = self._request_json("POST", f"{ROLE}/secret-id", token=root)["data"]["secret_id"]
         return Deployer(role_id=SecretStr(role), secret_id=SecretStr(secret))
 
     def login(self, deployer: Deployer) -> SecretStr:
         """Get a token for one deploy; this causes several writes to Vault's storage."""
         body = {"role_id": deployer.role_id, "secret_id": deployer.secret_id}
-        return SecretStr(self._checked("POST", "auth/approle/login", body)["auth"]["client_token"])
+        return SecretStr(self._request_json("POST", "auth/approle/login", body)["auth"]["client_token"])
 
     def revoke(self, token: SecretStr) -> None:
-        """Revoke a token, with its own permission."""
-        self._checked("POST", "auth/token/revoke-self", token=token)
+        """Make a token revoke itself."""
+        self._request_json("POST", "auth/token/revoke-self", token=token)
 
-    def _checked(self, method: str, path: str, body: Body | None = None, *, token: SecretStr | None = None) -> dict[str, Any]:
-        answer = self._ask(method, path, body, token)
-        said = answer.body.decode(errors="replace")
-        if answer.status >= _NOT_MADE:
+    def _request_json(self, method: str, path: str, body: Body | None = None, *, token: SecretStr | None = None) -> dict[str, Any]:
+        answer = self._request(method, path, body, token)
+        text = answer.body.decode(errors="replace")
+        if answer.status >= _FIRST_FAILURE_STATUS:
             for secret in (*(body or {}).values(), token):
-                said = said.replace(secret.get_secret_value(), "...") if isinstance(secret, SecretStr) else said
-            raise Unavailable(f"{method} {path} at {self.name}", f"{answer.status} {said.strip()}"[:_SHORT])
+                text = text.replace(secret.get_secret_value(), "...") if isinstance(secret, SecretStr) else text
+            raise Unavailable(f"{method} {path} at {self.name}", f"{answer.status} {text.strip()}"[:_MESSAGE_CHARS_MAX])
         try:
-            return dict(json.loads(said)) if said else {}
+            return dict(json.loads(text)) if text else {}
         except ValueError:
             raise Unavailable(f"{method} {path} at {self.name}", f"{answer.status} without JSON") from None
 
-    def _ask(self, method: str, path: str, body: Body | None = None, token: SecretStr | None = None) -> plain_http.Answer:
-        sent = b"" if body is None else json.dumps(body, default=_open).encode()
+    def _request(self, method: str, path: str, body: Body | None = None, token: SecretStr | None = None) -> plain_http.Answer:
+        sent = b"" if body is None else json.dumps(body, default=_reveal).encode()
         headers = {} if token is None else {"X-Vault-Token": token.get_secret_value()}
-        return plain_http.ask(method, self._port, f"/v1/{path}", timeout_s=self._timeout_s, body=sent, headers=headers)
+        return plain_http.request(method, self._port, f"/v1/{path}", timeout_s=self._timeout_s, body=sent, headers=headers)
 
 
-def _open(secret: object) -> str:
+def _reveal(secret: object) -> str:
     assert isinstance(secret, SecretStr)
     return secret.get_secret_value()

@@ -1,1 +1,1 @@
-"""Turns an experiment into a history."""
+"""The runner executes an experiment and records its history."""

@@ -1,4 +1,4 @@
-"""Finds the folder for a run: empty, with enough free space, checked before anything is changed."""
+"""Chooses the folder for a run, and checks that it is empty and has enough free space before anything is changed."""
 
 import contextlib
 import itertools
@@ -13,44 +13,44 @@ from lab.core.files import write_whole
 from lab.experiments.experiment import Experiment
 
 FREE_MB_MIN = 200
-"""Chosen: a run writes 10-40 MB, and a full disk would end it."""
+"""A run writes 10 to 40 MB, and a full disk would abort it."""
 
 EXPERIMENT_FILE = "experiment.json"
 
 
 @contextmanager
 def run_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Iterator[Path]:
-    """Create the folder that `choose_folder` finds, which reserves it for this run; removed after the block if it is still empty.
+    """Create and thereby reserve the folder that `choose_folder` returns. On exit, remove it if it is new and still empty.
 
     Raises:
-        Refused: as `choose_folder` and `make_folder`.
+        Refused: the folder is not empty, cannot be created, or has too little space.
     """
     while True:
         folder = choose_folder(name, out, runs, clock)
-        there = folder.exists()
-        with contextlib.suppress(FileExistsError):  # another run was faster
+        existed = folder.exists()
+        with contextlib.suppress(FileExistsError):  # Another run has just taken this name.
             make_folder(folder, new=out is None)
             break
     try:
         yield folder
     finally:
-        if not there:
-            with contextlib.suppress(OSError):  # it contains a run
+        if not existed:
+            with contextlib.suppress(OSError):  # The folder contains a run.
                 folder.rmdir()
 
 
 def choose_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Path:
-    """`out`, which must be empty if it exists, or `runs/UTC-name`, with a number if that is taken. Creates nothing.
+    """Return `out`, which must be empty if it exists, or else an unused `runs/UTC-name`. This function creates nothing.
 
     Raises:
-        Refused: not empty, not a folder, or too little space.
+        Refused: the path is not an empty folder, or the disk has too little space.
     """
-    own = runs / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
+    default = runs / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
     try:
-        folder = _free(own) if out is None else _empty(out)
+        folder = _unused_name(default) if out is None else _require_empty(out)
     except OSError as error:
-        raise _unwritable(out or own, error) from error
-    need_space(folder)
+        raise _unwritable(out or default, error) from error
+    require_free_space(folder)
     return folder
 
 
@@ -58,7 +58,7 @@ def _unwritable(folder: Path, error: OSError) -> Refused:
     return Refused(f"store the run in {folder}", error.strerror or str(error), "choose a folder that you can write to with --out")
 
 
-def _empty(folder: Path) -> Path:
+def _require_empty(folder: Path) -> Path:
     what = f"store the run in {folder}"
     if folder.exists() and not folder.is_dir():
         raise Refused(what, "it is not a folder", "choose a folder with --out")
@@ -67,17 +67,17 @@ def _empty(folder: Path) -> Path:
     return folder
 
 
-def _free(folder: Path) -> Path:
-    """The folder, with a number if it is taken: two runs can start within the same second."""
+def _unused_name(folder: Path) -> Path:
+    """Return the folder, with a number appended if it exists, because two runs can start within the same second."""
     names = (folder.with_name(f"{folder.name}-{number}") for number in itertools.count(2))
     return folder if not folder.exists() else next(name for name in names if not name.exists())
 
 
-def need_space(path: Path) -> None:
+def require_free_space(path: Path) -> None:
     """Check that the disk is not nearly full.
 
     Raises:
-        Refused: less than `FREE_MB_MIN` free.
+        Refused: fewer than `FREE_MB_MIN` megabytes are free.
     """
     parent = next(place for place in (path.absolute(), *path.absolute().parents) if place.exists())
     free_mb = shutil.disk_usage(parent).free // 1_000_000
@@ -90,11 +90,7 @@ def need_space(path: Path) -> None:
 
 
 def make_folder(folder: Path, *, new: bool = False) -> None:
-    """Create the folder.
-
-    Args:
-        folder: created with its parents.
-        new: it must not exist yet.
+    """Create the folder with its parents. With `new`, it must not exist yet.
 
     Raises:
         Refused: it cannot be created.

@@ -1,6 +1,6 @@
 """Injects and heals the faults of a run.
 
-Before a fault is injected, it is in the ledger on disk, so that any process can heal it, and the node agent has written down how to undo it.
+Before a fault is injected, it is in the ledger on disk, so that any process can heal it, and the node agent has stored its undo commands.
 """
 
 from collections.abc import Callable
@@ -11,31 +11,33 @@ from typing import Any
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError
 from lab.core.ledger import Entry, Ledger
+from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
 from lab.runner.heal import Failure, close, heal_entry
 from lab.runner.watchdog_client import Watchdog
 
 OVERDUE_S = 30.0
-"""Chosen: delay after a planned heal before the watchdog steps in; a busy container engine needs seconds."""
+"""The watchdog heals a fault this long after its planned end, because a busy Docker daemon needs seconds to answer the runner."""
 
-ACTS_WITHIN_S = 5.0
-"""Chosen: time until a fault must be active; on a busy machine a signal takes milliseconds to reach its process."""
+ACTIVE_TIMEOUT_S = 5.0
+"""A fault must become active within this time. Even on a busy machine, a signal reaches its process in milliseconds."""
 
-WITNESS_WITHIN_S = 30.0
-"""Chosen: time to wait for a fault's effect, at most until its heal; without one the verdict is unknown. On two busy cores Kubernetes can
-take more than 10 s to create the first pod of a redeployment."""
+EFFECT_TIMEOUT_S = 30.0
+"""The verdict is unknown unless a fault shows its effect within this time and before it is healed. On two busy cores, Kubernetes can
+take more than 10 s to create the first pod of a redeployment.
+"""
 
-LOOK_EVERY_S = 0.05
+POLL_INTERVAL_S = 0.05
 
 
 def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
-    """The orders that undo a fault: those that `heal` gives to a copy of the cluster whose nodes only write them down."""
-    orders: list[dict[str, Any]] = []
-    noted = copy(cluster)
-    noted.nodes = cluster.nodes.recording(orders)
-    fault.heal(noted)
-    return orders
+    """Return the commands that undo a fault, by running its `heal` on a copy of the cluster that only records commands."""
+    commands: list[dict[str, Any]] = []
+    recording = copy(cluster)
+    recording.nodes = cluster.nodes.recording(commands)
+    fault.heal(recording)
+    return commands
 
 
 @dataclass(slots=True)
@@ -46,38 +48,38 @@ class _OpenFault:
 
 
 class FaultInjector:
-    """The faults of one run.
+    """Injects and heals the faults of one run.
 
     Args:
         run: name of the run.
-        cluster: where they are injected.
+        cluster: the cluster to inject the faults into.
         ledger: gets each fault before it is injected.
-        recorder: records what happens to them.
-        guard: heals them if this process dies.
+        recorder: records each state change of a fault.
+        watchdog: heals the faults if this process dies.
     """
 
-    def __init__(self, run: str, cluster: Cluster, ledger: Ledger, recorder: Recorder, guard: Watchdog) -> None:
+    def __init__(self, run: str, cluster: Cluster, ledger: Ledger, recorder: Recorder, watchdog: Watchdog) -> None:
         self._cluster = cluster
         self._ledger = ledger
         self._recorder = recorder
-        self._guard = guard
+        self._watchdog = watchdog
         self._run = run
         self._open: dict[int, _OpenFault] = {}
-        self._used: dict[int, Entry] = {}
+        self._injected: dict[int, Entry] = {}
 
     def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
         """Record the fault in the ledger and at the node agent, inject it, check that it is active, and look for its effect.
 
         Args:
-            number: index of the fault or remedy in the experiment's acts.
+            number: index of the fault or remedy in the experiment's actions.
             fault: the fault or remedy.
             heal_by_s: planned heal, on the system's monotonic clock.
             cause: the step of the timeline.
 
         Raises:
-            Aborted: the ledger or the agent cannot write it down (nothing was injected), or the fault does not become active.
+            Aborted: the ledger or the agent cannot store the undo step (nothing was injected), or the fault does not become active.
         """
-        self._guard.ensure()
+        self._watchdog.ensure()
         entry = Entry(f"{self._run}/{number}", fault.name, fault.model_dump(mode="json"), heal_by_s + OVERDUE_S)
         try:
             self._ledger.open(entry)
@@ -87,22 +89,24 @@ class FaultInjector:
             ) from error
         opened = _OpenFault(entry, fault, cause)
         self._open[number] = opened
-        self._guard.ledger_changed()
+        self._watchdog.ledger_changed()
         if isinstance(fault, Fault):
-            self._hold(number, entry, fault)
-        self._used[number] = entry
-        self._note(opened, "open", blast_radius=fault.blast_radius)
+            self._register_undo(number, entry, fault)
+        self._injected[number] = entry
+        self._record(opened, "open", blast_radius=fault.blast_radius)
         fault.inject(self._cluster)
-        if missing := self._missing(fault.is_active, ACTS_WITHIN_S):
+        if problem := self._wait_for(fault.is_active, ACTIVE_TIMEOUT_S):
             raise Aborted(
-                f"inject {fault.name} on {fault.target}", f"the fault was applied but is not active{missing}", "lab doctor; then run again"
+                f"inject {fault.name} on {fault.target}",
+                f"the fault was applied but is not active: {problem}",
+                "lab doctor; then run again",
             )
-        self._note(opened, "injected")
-        if not self._missing(fault.witness, min(WITNESS_WITHIN_S, heal_by_s - self._cluster.clock.now_s())):
-            self._note(opened, "witnessed")
+        self._record(opened, "injected")
+        if self._wait_for(fault.witness, min(EFFECT_TIMEOUT_S, heal_by_s - self._cluster.clock.now_s())) is None:
+            self._record(opened, "witnessed")
 
-    def _hold(self, number: int, entry: Entry, fault: Fault) -> None:
-        """Let the node agent write down how to undo the fault."""
+    def _register_undo(self, number: int, entry: Entry, fault: Fault) -> None:
+        """Make the node agent store the commands that undo the fault."""
         try:
             after_s = entry.heal_by_s - self._cluster.clock.now_s()
             self._cluster.nodes.register_undo(entry.id, undo_commands(fault, self._cluster), after_s)
@@ -110,51 +114,45 @@ class FaultInjector:
             del self._open[number]
             close(self._ledger, entry)
             why = f"{error.tried}: {error.cause}; nothing was injected"
-            raise Aborted(f"let the node agent write down how to undo {fault.name}", why, "lab doctor; then run again") from error
+            raise Aborted(f"register the undo commands of {fault.name} with the node agent", why, "lab doctor; then run again") from error
 
     def heal(self, number: int, cause: int | None) -> Failure | None:
-        """Heal one fault, confirm it and close it in the ledger; returns the failure, if any. Does nothing if the fault is not open."""
+        """Heal one fault if it is open, confirm that, and close it in the ledger. Return the failure, if any."""
         opened = self._open.get(number)
         if opened is None:
             return None
         opened.event = opened.event if cause is None else cause
         why = heal_entry(opened.entry, self._cluster)
         if why is None:
-            self._note(opened, "healed")
+            self._record(opened, "healed")
             why = close(self._ledger, opened.entry)
-        self._guard.ledger_changed()
+        self._watchdog.ledger_changed()
         if why is not None:
             return Failure(opened.entry, why)
-        self._note(opened, "closed")
+        self._record(opened, "closed")
         del self._open[number]
         return None
 
     def heal_all(self) -> list[Failure]:
-        """Heal every open fault, newest first, then check all faults of this run again; returns the failures."""
+        """Heal every open fault, newest first, check all faults of this run again, and return the failures."""
         failed = [failure for number in reversed(list(self._open)) if (failure := self.heal(number, None))]
-        again = [entry for number, entry in self._used.items() if number not in self._open]
+        again = [entry for number, entry in self._injected.items() if number not in self._open]
         return failed + [Failure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
 
-    def _missing(self, look: Callable[[Cluster], bool], within_s: float) -> str:
-        """Check until `look` is true; returns "", or after the time limit the end of a sentence with the last answer.
+    def _wait_for(self, condition: Callable[[Cluster], bool], timeout_s: float) -> str | None:
+        """Return None once `condition` holds, or the last problem after the timeout. Errors are retried, as the fault may cause them."""
 
-        A service that does not answer is asked again: the fault itself may be the reason.
-        """
-        until_s = self._cluster.clock.now_s() + within_s
-        while True:
+        def check() -> str | None:
             try:
-                if look(self._cluster):
-                    return ""
-                last = f" after {within_s:g} s"
+                return None if condition(self._cluster) else f"timed out after {timeout_s:g} s"
             except LabError as error:
-                last = f"; the last check failed: {error.tried}: {error.cause}"
-            except ValueError as error:  # a busy container engine can lose what a program printed
-                last = f"; the last check had no usable answer: {error}"
-            if self._cluster.clock.now_s() >= until_s:
-                return last
-            self._cluster.clock.sleep(LOOK_EVERY_S)
+                return f"the last check failed: {error.tried}: {error.cause}"
+            except ValueError as error:  # A busy Docker daemon can lose a program's output.
+                return f"the last check had no usable answer: {error}"
 
-    def _note(self, opened: _OpenFault, change: str, **more: str) -> None:
+        return poll(self._cluster.clock, check, timeout_s, POLL_INTERVAL_S)
+
+    def _record(self, opened: _OpenFault, change: str, **more: str) -> None:
         """Record a change of a fault. A history that cannot be written must not stop the healing."""
         fields: dict[str, Any] = {"fault": opened.fault.name, "target": opened.fault.target, "change": change, **more}
         try:

@@ -1,4 +1,4 @@
-"""Ctrl-C, SIGTERM and a closed terminal heal all faults, then end the run."""
+"""Handles Ctrl-C, SIGTERM and a closed terminal, so that a run heals all faults before it ends."""
 
 import signal
 import threading
@@ -11,11 +11,11 @@ _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Interrupted(KeyboardInterrupt):
-    """A signal asked the run to end. Not an `Exception`, so that no client's retry swallows it."""
+    """A signal asked the run to end. This class is not an `Exception`, so that no client's retry loop swallows it."""
 
 
 class Interrupts:
-    """Turns the first signal into `Interrupted` in the main thread; further ones are counted and change nothing.
+    """Raises `Interrupted` in the main thread for the first signal, and ignores later signals.
 
     Inside `shielded` the signal waits until the end of the block, so that no history line and no heal is cut short.
     """
@@ -28,7 +28,7 @@ class Interrupts:
 
     @contextmanager
     def installed(self) -> Iterator[None]:
-        """Handle the signals in this block; a signal that is ignored (nohup) stays ignored. Does nothing outside the main thread."""
+        """Handle the signals inside this block, if it runs in the main thread. An ignored signal, as under nohup, stays ignored."""
         before: dict[signal.Signals, Any] = {}
         if threading.current_thread() is threading.main_thread():
             before = {number: signal.getsignal(number) for number in _SIGNALS}
@@ -55,8 +55,8 @@ class Interrupts:
         if not self._raised:
             self.check()
 
-    def no_more(self) -> None:
-        """From now on only count signals: the run is already ending."""
+    def stop_raising(self) -> None:
+        """Stop raising `Interrupted`, because the run is already ending."""
         self._final = True
 
     def check(self) -> None:

@@ -1,4 +1,4 @@
-"""Allows one run at a time on a machine: two would disturb each other's steady state and heal each other's faults."""
+"""Allows one run at a time, because two runs would disturb each other's steady state and heal each other's faults."""
 
 import fcntl
 import json
@@ -12,16 +12,16 @@ from lab.core.clock import Clock
 from lab.core.errors import Refused
 
 
-class Held:
-    """The lock while this process has it. Its file tells other processes who uses the lab."""
+class RunLock:
+    """Represents the lock while this process holds it. The lock file tells other processes who is using the lab."""
 
     def __init__(self, file: int, clock: Clock) -> None:
         self._file = file
         self._since = clock.utc().isoformat(timespec="seconds")
         self._write({})
 
-    def note_run(self, folder: Path) -> None:
-        """Write down the run's folder, so that `lab watch` finds it."""
+    def record_run_folder(self, folder: Path) -> None:
+        """Write the run's folder to the lock file, so that `lab watch` finds it."""
         self._write({"run": str(folder.absolute())})
 
     def _write(self, more: dict[str, str]) -> None:
@@ -30,7 +30,7 @@ class Held:
 
 
 @contextmanager
-def run_lock(path: Path, clock: Clock) -> Iterator[Held]:
+def run_lock(path: Path, clock: Clock) -> Iterator[RunLock]:
     """Hold the lock file `path` in this block. The kernel releases it when the process ends for any reason.
 
     Raises:
@@ -38,19 +38,19 @@ def run_lock(path: Path, clock: Clock) -> Iterator[Held]:
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _own(path.parent)
+        _require_owned(path.parent)
         file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o644)
     except OSError as error:
         raise Refused(f"take the lock {path}", error.strerror or str(error), "check the free disk space: df -h /var/tmp") from error
     try:
-        _take(file, path)
-        yield Held(file, clock)
+        _acquire(file, path)
+        yield RunLock(file, clock)
     finally:
         os.close(file)
 
 
-def _own(folder: Path) -> None:
-    """The lab obeys what is in this folder (credentials, open faults), and anybody could have created it in /var/tmp.
+def _require_owned(folder: Path) -> None:
+    """Check who owns the folder. The lab trusts its credentials and open faults, and any user could have created it in /var/tmp.
 
     Raises:
         Refused: it belongs to another user, or is a link.
@@ -65,21 +65,21 @@ def _own(folder: Path) -> None:
     folder.chmod(stat.S_IMODE(status.st_mode) & ~0o022)
 
 
-def _take(file: int, path: Path) -> None:
+def _acquire(file: int, path: Path) -> None:
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
         holder = os.pread(file, 1000, 0).decode(errors="replace")
         try:
-            noted = json.loads(holder)
-            who = f"process {noted['pid']} has been using it since {noted['since']}"
+            owner = json.loads(holder)
+            who = f"process {owner['pid']} has been using it since {owner['since']}"
         except (ValueError, KeyError, TypeError):
             who = "another process holds the lock"
         raise Refused(f"use the lab (lock {path})", who, "wait until it ends, or stop it with Ctrl-C") from error
 
 
 def running(path: Path) -> Path | None:
-    """The folder of the run that holds the lock file `path`, or None. Read-only."""
+    """Return the folder of the run that holds the lock file, or None. This function changes nothing."""
     if not is_held(path):
         return None
     try:
@@ -89,7 +89,7 @@ def running(path: Path) -> Path | None:
 
 
 def is_held(path: Path) -> bool:
-    """Does a running process hold the lock file `path`, of any user? Read-only. One that cannot be read counts as held."""
+    """Return whether a process of any user holds the lock file. An unreadable file counts as held."""
     try:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:

@@ -1,4 +1,4 @@
-"""One run: heals what earlier runs left, runs the experiment, heals everything, and leaves a complete history in the run's folder."""
+"""Executes one run: it heals leftover faults, runs the experiment, heals again, and leaves a complete history in the run's folder."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -16,7 +16,7 @@ from lab.core.requests import to_record
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
 from lab.history.recorder import Recorder
-from lab.runner.folder import EXPERIMENT_FILE, choose_folder, make_folder, need_space, write_experiment
+from lab.runner.folder import EXPERIMENT_FILE, choose_folder, make_folder, require_free_space, write_experiment
 from lab.runner.heal import not_healed, take_over
 from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
@@ -28,20 +28,20 @@ from lab.runner.watchdog_client import Watchdog
 Status = Literal["completed", "aborted", "interrupted"]
 
 
-class Onlooker(Protocol):
-    """Shows the run on a terminal; implemented by `lab.live.view.LiveView`."""
+class RunView(Protocol):
+    """Shows the run on a terminal. `lab.live.view.LiveView` implements this protocol."""
 
     def opened(self, folder: Path) -> None:
-        """The run's folder exists and has a history."""
+        """Start showing the run, whose folder now contains a history."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What to run, and where to keep it.
+    """Describes what to run and where to store the results.
 
     Args:
-        experiment: validated, with every default filled in.
+        experiment: the validated experiment, with every default filled in.
         command: the command line, for the history.
         git: commit, and whether the checkout has changes.
         out: folder of the run; None for `runs/UTC-name`.
@@ -57,25 +57,25 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class RunContext:
-    """The parts that a run uses.
+    """Holds the components that a run uses.
 
     Args:
         observers: get each event as it is written.
-        around: entered when the run has the lock, and left when it is over. Nothing may ask the node agent before that.
+        around: a context manager that is active while the run holds the lock. Nothing may call the node agent before it is entered.
     """
 
     world: World
     clock: Clock
     progress: Progress
-    guard: Watchdog
+    watchdog: Watchdog
     observers: Sequence[Observer] = ()
-    onlooker: Onlooker | None = None
+    view: RunView | None = None
     around: AbstractContextManager[object] = field(default_factory=nullcontext)
 
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
-    """How a run ended. The folder has the history, whatever the status. The caller raises `error` after judging the run."""
+    """Describes how a run ended. The folder always contains the history, and the caller raises `error` after judging the run."""
 
     folder: Path
     status: Status
@@ -83,7 +83,7 @@ class RunOutcome:
     error: LabError | None
 
 
-def run_experiment(request: Request, parts: RunContext) -> RunOutcome:
+def run_experiment(request: Request, context: RunContext) -> RunOutcome:
     """Heal leftover faults, run the experiment, heal again, and return how it ended.
 
     Raises:
@@ -92,40 +92,42 @@ def run_experiment(request: Request, parts: RunContext) -> RunOutcome:
         Aborted: interrupted before the run's folder existed.
     """
     interrupts = Interrupts()
-    with run_lock(request.state / LOCK.name, parts.clock) as held, parts.around, interrupts.installed():
+    with run_lock(request.state / LOCK.name, context.clock) as lock, context.around, interrupts.installed():
         try:
-            folder = choose_folder(request.experiment.name, request.out, Path("runs"), parts.clock)
-            need_space(request.state)
-            with parts.progress.step("Healing faults of earlier runs") as step:
-                step.say(", ".join(take_over(Ledger(request.state / LEDGER.name), parts.world.cluster)) or "nothing to heal")
-            parts.world.provide()
-            facts = parts.world.facts()
+            folder = choose_folder(request.experiment.name, request.out, Path("runs"), context.clock)
+            require_free_space(request.state)
+            with context.progress.step("Healing faults of earlier runs") as step:
+                step.say(", ".join(take_over(Ledger(request.state / LEDGER.name), context.world.cluster)) or "nothing to heal")
+            context.world.provide()
+            facts = context.world.facts()
             make_folder(folder)
-            held.note_run(folder)
-            run = _Run(request, parts, folder, interrupts)
-            if parts.onlooker is not None:
-                parts.onlooker.opened(folder)
+            lock.record_run_folder(folder)
+            run = _Run(request, context, folder, interrupts)
+            if context.view is not None:
+                context.view.opened(folder)
         except Interrupted as interrupted:
             raise Aborted("start the run", f"interrupted by {interrupted}", "run it again") from interrupted
-        return run.go(facts)
+        return run.execute(facts)
 
 
 class _Run:
-    def __init__(self, request: Request, parts: RunContext, folder: Path, interrupts: Interrupts) -> None:
+    def __init__(self, request: Request, context: RunContext, folder: Path, interrupts: Interrupts) -> None:
         self._request = request
-        self._parts = parts
+        self._context = context
         self._folder = folder
         self._interrupts = interrupts
         experiment = request.experiment
         gate = Gate(experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2))
-        self._history = HistoryWriter(folder / HISTORY_FILE, parts.clock, (gate.see, *parts.observers))
+        self._history = HistoryWriter(folder / HISTORY_FILE, context.clock, (gate.see, *context.observers))
         self._recorder = Recorder(self._history, interrupts.shielded)
         ledger = Ledger(request.state / LEDGER.name)
-        injector = FaultInjector(folder.name, parts.world.cluster, ledger, self._recorder, parts.guard)
-        load = parts.world.load(folder)
-        self._phases = Phases(experiment, parts.world, parts.clock, parts.progress, self._recorder, gate, injector, load, self._alive)
+        injector = FaultInjector(folder.name, context.world.cluster, ledger, self._recorder, context.watchdog)
+        load = context.world.load(folder)
+        self._phases = Phases(
+            experiment, context.world, context.clock, context.progress, self._recorder, gate, injector, load, self._check_for_abort
+        )
 
-    def go(self, facts: Mapping[str, Any]) -> RunOutcome:
+    def execute(self, facts: Mapping[str, Any]) -> RunOutcome:
         """Run the experiment. After any signal or error, heal."""
         status: Status = "completed"
         error: BaseException | None = None
@@ -133,12 +135,12 @@ class _Run:
             try:
                 self._begin(facts)
                 self._phases.run()
-            except Exception as caught:  # noqa: BLE001  # heal after any error, then report it
+            except Exception as caught:  # noqa: BLE001  # The run heals after any error, and reports it afterwards.
                 status, error = "aborted", caught
-            self._interrupts.no_more()
+            self._interrupts.stop_raising()
         except Interrupted as interrupted:
             status, error = "interrupted", interrupted
-        self._interrupts.no_more()
+        self._interrupts.stop_raising()
         return self._finish(status, error)
 
     def _begin(self, facts: Mapping[str, Any]) -> None:
@@ -156,26 +158,26 @@ class _Run:
                 "seed": experiment.seed,
                 "command": self._request.command,
                 "git": dict(self._request.git or {}),
-                "started_utc": self._parts.clock.utc().isoformat(timespec="seconds"),
+                "started_utc": self._context.clock.utc().isoformat(timespec="seconds"),
             },
         )
-        self._parts.guard.start()
+        self._context.watchdog.start()
 
-    def _alive(self) -> None:
-        """Check for a reason to stop; called twice a second while the run waits."""
+    def _check_for_abort(self) -> None:
+        """Raise an error if the run must stop. The run calls this twice a second while it waits."""
         self._interrupts.check()
         self._recorder.check()
-        self._parts.guard.ensure()
+        self._context.watchdog.ensure()
 
     def _finish(self, status: Status, error: BaseException | None) -> RunOutcome:
-        with self._parts.progress.step("Healing") as step:
+        with self._context.progress.step("Healing") as step:
             failed = self._phases.heal()
             step.say("not healed" if failed else "all faults healed")
-        troubles = self._phases.end(completed=status == "completed")
+        problems = self._phases.end(completed=status == "completed")
         failure = not_healed(failed) if failed else _as_lab_error(status, error)
         if failed and status == "completed":
             status = "aborted"
-        reason = "; ".join([*([_reason(failure)] if failure else []), *troubles])
+        reason = "; ".join([*([_reason(failure)] if failure else []), *problems])
         if (requests := to_record(self._folder)) is not None:
             self._phases.note("requests", rows=requests)
         self._phases.note("end", sync=True, status=status, reason=reason)
@@ -183,12 +185,12 @@ class _Run:
             self._history.close()
         except OSError as full:
             failure = failure or _as_lab_error("aborted", full)
-        self._parts.guard.end()
+        self._context.watchdog.end()
         return RunOutcome(self._folder, status, reason, failure)
 
 
 def _as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
-    """The error of a run that ended with all faults healed."""
+    """Return the error, if any, of a run that ended with all faults healed."""
     if isinstance(error, NotHealed):
         aborted = Aborted("heal a fault on time", f"{error.cause}; it was healed late", "run it again")
     elif error is None or isinstance(error, LabError):

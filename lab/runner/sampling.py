@@ -14,15 +14,15 @@ from lab.history.recorder import Recorder
 LATE_RATIO = 0.2
 """A sample that starts later than this share of its interval is marked as late. The lab promises that 99 % of its samples are on time."""
 
-NAP_S = 0.5
-"""Chosen: how often a waiting thread checks whether to stop; longer delays the end of a run, shorter costs CPU."""
+STOP_CHECK_INTERVAL_S = 0.5
+"""A waiting thread checks this often whether to stop. A longer interval delays the end of a run, and a shorter one costs CPU."""
 
-JOIN_S = 2.0
-"""Time for a watch to stop (`Watch.run`), and the time added to a probe's own time-out."""
+JOIN_TIMEOUT_S = 2.0
+"""A watch must stop within this time. A probe gets this time in addition to its own timeout."""
 
 
-WATCH_AGAIN_S = 1.0
-"""Chosen: delay before a failed watch restarts; shorter would busy-loop while the API server is down."""
+WATCH_RESTART_DELAY_S = 1.0
+"""A failed watch restarts after this delay, which prevents a busy loop while the API server is down."""
 
 
 class Asker:
@@ -34,13 +34,13 @@ class Asker:
         self._last_series: tuple[tuple[str, str], ...] = ((probe.name, ""),)
 
     def ask(self, *, late: bool) -> None:
-        """Take one sample: one history line per reading, with the time at which the sample started."""
+        """Take one sample, and record each reading with the time at which the sample started."""
         at_s = self._recorder.now_s()
         readings = self._readings()
         took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
         marks: dict[str, Any] = {"late": True} if late else {}
         for reading in readings:
-            value, reason = _checked(reading)
+            value, reason = _value_and_reason(reading)
             missing: dict[str, Any] = {} if reason is None else {"reason": reason}
             fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
             self._recorder.record("sample", at_s=at_s, **fields, probe=self.probe.name, took_ms=took_ms, **missing, **marks)
@@ -48,15 +48,15 @@ class Asker:
     def _readings(self) -> Sequence[Reading]:
         try:
             readings = self.probe.sample()
-        except Exception as error:  # noqa: BLE001  # a probe must not raise; if one does, only its samples are missing
+        except Exception as error:  # noqa: BLE001  # A probe that raises loses only its own samples.
             reason = f"the probe raised {type(error).__name__}: {error}"[:300]
             return [Reading(series, target, None, reason) for series, target in self._last_series]
         self._last_series = tuple((reading.series, reading.target) for reading in readings) or self._last_series
         return readings
 
 
-def _checked(reading: Reading) -> tuple[float | None, str | None]:
-    """Value and reason; a value that is not a finite number counts as missing."""
+def _value_and_reason(reading: Reading) -> tuple[float | None, str | None]:
+    """Return the value of a reading and the reason why it is missing. A value that is not finite counts as missing."""
     if reading.value is None:
         return None, reading.reason or "the probe gave no reason"
     if not math.isfinite(reading.value):
@@ -65,7 +65,7 @@ def _checked(reading: Reading) -> tuple[float | None, str | None]:
 
 
 class Sampling:
-    """The sampling threads of a run. `samples` counts all that were due, `samples_late` those that were late or skipped."""
+    """Runs the sampling threads. `samples` counts all samples that were due, and `samples_late` those that were late or skipped."""
 
     def __init__(self, probes: Sequence[Probe], watches: Sequence[Watch], recorder: Recorder, clock: Clock) -> None:
         self.samples = self.samples_late = 0
@@ -73,10 +73,15 @@ class Sampling:
         self._clock = clock
         self._recorder = recorder
         self._stop = threading.Event()
-        self._threads = [(_thread(f"watch-{watch.name}", partial(self._follow, watch)), JOIN_S) for watch in watches]
+        self._threads = [(_thread(f"watch-{watch.name}", partial(self._follow, watch)), JOIN_TIMEOUT_S) for watch in watches]
         for number, probe in enumerate(probes):
             offset = probe.interval_s * number / len(probes)
-            self._threads.append((_thread(f"probe-{probe.name}", partial(self._sample, probe, offset)), probe.timeout_s + NAP_S + JOIN_S))
+            self._threads.append(
+                (
+                    _thread(f"probe-{probe.name}", partial(self._sample, probe, offset)),
+                    probe.timeout_s + STOP_CHECK_INTERVAL_S + JOIN_TIMEOUT_S,
+                )
+            )
 
     def start(self) -> None:
         """Start all threads. Probes with the same interval are staggered, so that they do not all run at once."""
@@ -84,7 +89,7 @@ class Sampling:
             thread.start()
 
     def stop(self) -> list[str]:
-        """Stop all threads; returns the names of those that did not stop in time."""
+        """Stop all threads, and return the names of the threads that did not stop in time."""
         self._stop.set()
         for thread, allowed_s in self._threads:
             if thread.ident is not None:
@@ -95,13 +100,13 @@ class Sampling:
         while not self._stop.is_set():
             try:
                 watch.run(self._recorder.emit, self._stop)
-            except Exception as error:  # noqa: BLE001  # a watch must not raise; if one does, it is restarted
+            except Exception as error:  # noqa: BLE001  # A watch that raises is restarted.
                 reason = f"the watch raised {type(error).__name__}: {error}"[:300]
                 self._recorder.emit("sample", {"series": f"watch_{watch.name}", "target": "", "value": None, "reason": reason})
-            self._stop.wait(WATCH_AGAIN_S)
+            self._stop.wait(WATCH_RESTART_DELAY_S)
 
     def _sample(self, probe: Probe, offset_s: float) -> None:
-        """Sample at fixed times. Of the ticks that pass during a slow sample, the last is still taken: a late sample is better than none."""
+        """Sample at fixed times. If several ticks pass during a slow sample, only the last one is made up for."""
         asker = Asker(probe, self._recorder)
         start_s, tick = self._clock.now_s() + offset_s, 0
         while self._wait_until(due_s := start_s + tick * probe.interval_s):
@@ -117,12 +122,12 @@ class Sampling:
             tick += 1 + skipped
 
     def _wait_until(self, due_s: float) -> bool:
-        """Wait; returns True at `due_s`, or False if the run is over."""
+        """Return True at `due_s`, or False as soon as the run is over."""
         while not self._stop.is_set():
             left_s = due_s - self._clock.now_s()
             if left_s <= 0:
                 return True
-            self._clock.sleep(min(left_s, NAP_S))
+            self._clock.sleep(min(left_s, STOP_CHECK_INTERVAL_S))
         return False
 
 

@@ -10,7 +10,7 @@ Action = Literal["begin-phase", "heal", "inject", "flood", "steady-load"]
 
 @dataclass(frozen=True, slots=True)
 class TimelineStep:
-    """One thing to do.
+    """Describes one scheduled action of a run.
 
     Args:
         at_s: seconds after the steady phase.
@@ -26,21 +26,21 @@ class TimelineStep:
 
 
 _PRIORITY: dict[Action, int] = {"heal": 0, "begin-phase": 1, "inject": 2, "flood": 3, "steady-load": 4}
-"""Order of steps at the same time: Kafka is back before the flood phase begins, and a phase begins before its faults are injected."""
+"""Sorts simultaneous steps, so that Kafka is back before the flood phase begins, and a phase begins before its faults."""
 
 
 def timeline(experiment: Experiment) -> list[TimelineStep]:
-    """All steps in order of `(at_s, priority, place in the file)`. Phases of length 0 are skipped, except recovery."""
+    """Return all steps sorted by time, priority and position in the file. Empty phases are skipped, except recovery."""
     flood_s = experiment.outage_s
-    calm_s = flood_s + experiment.flood_s
+    recovery_at_s = flood_s + experiment.flood_s
     steps: list[TimelineStep] = []
     if experiment.outage_s:
         steps.append(TimelineStep(0, "begin-phase", "outage"))
     if experiment.flood_s:
         steps.append(TimelineStep(flood_s, "begin-phase", "flood"))
     if experiment.flood_s and experiment.workload.flood_lines_per_s:
-        steps += [TimelineStep(flood_s, "flood", "flood"), TimelineStep(calm_s, "steady-load", "flood")]
-    steps.append(TimelineStep(calm_s, "begin-phase", "recovery"))
+        steps += [TimelineStep(flood_s, "flood", "flood"), TimelineStep(recovery_at_s, "steady-load", "flood")]
+    steps.append(TimelineStep(recovery_at_s, "begin-phase", "recovery"))
     for number, act in enumerate(experiment.actions):
         over = "release" if number < len(experiment.faults) else "remedy-over"
         steps.append(TimelineStep(act.inject_at_s, "inject", act.name, number))
@@ -49,5 +49,5 @@ def timeline(experiment: Experiment) -> list[TimelineStep]:
 
 
 def end_s(experiment: Experiment) -> float:
-    """When the recovery watch ends, in seconds after the steady phase."""
+    """Return the end of the recovery phase in seconds after the steady phase."""
     return experiment.outage_s + experiment.flood_s + experiment.recovery_s

@@ -1,7 +1,7 @@
-"""The watchdog process: heals open faults when the runner was killed or is stuck.
+"""The watchdog process heals open faults when the runner is killed or stuck.
 
-It waits for its standard input. A byte `l` means that the ledger changed, `e` that the run is over; the end of the stream without `e` means
-that the runner died. In any case it heals a fault that is open past its `heal_by_s`.
+It reads its standard input, where `l` means that the ledger changed and `e` means that the run is over. If the stream ends without `e`,
+the runner has died. The watchdog also heals any fault that is still open after its `heal_by_s`.
 """
 
 import contextlib
@@ -22,18 +22,19 @@ from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.errors import NotHealed
 from lab.core.ledger import Ledger
+from lab.core.polling import poll
 from lab.runner.heal import heal_open
 
-LOOK_EVERY_S = 5.0
-"""Chosen: interval of its own checks of the ledger; the CPU cost is not measurable."""
+LEDGER_CHECK_INTERVAL_S = 5.0
+"""The watchdog reads the ledger this often even without a notification, which costs no measurable CPU."""
 
-TRY_FOR_S = 120.0
-"""Chosen: time limit for healing; a container engine restarts within a minute. After that the user has to run `lab heal`."""
+HEAL_TIMEOUT_S = 120.0
+"""A Docker daemon restarts within a minute. After this time, the user has to run `lab heal`."""
 
-TRY_EVERY_S = 0.5
+RETRY_INTERVAL_S = 0.5
 
 
-def note(state: Path, what: str, **fields: Any) -> None:
+def log_event(state: Path, what: str, **fields: Any) -> None:
     """Add a line to `watchdog.jsonl` in the folder `state`. A failed write does not stop the healing."""
     line = {"at_utc": SystemClock().utc().isoformat(timespec="milliseconds"), "pid": os.getpid(), "what": what, **fields}
     with contextlib.suppress(OSError), (state / "watchdog.jsonl").open("a", encoding="utf-8") as file:
@@ -42,7 +43,7 @@ def note(state: Path, what: str, **fields: Any) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Healer:
-    """The main loop of the watchdog."""
+    """Runs the main loop of the watchdog."""
 
     ledger: Ledger
     state: Path
@@ -50,43 +51,43 @@ class Healer:
     clock: Clock
 
     def run(self, stdin: int) -> int:
-        """Watch until the runner is done or dead; returns the exit code, 0 if all faults are healed."""
+        """Watch until the runner finishes or dies, and return the exit code, which is 0 if all faults are healed."""
         while True:
             entries = self.ledger.open_entries()
-            left_s = min([LOOK_EVERY_S, *(entry.heal_by_s - self.clock.now_s() for entry in entries)])
+            left_s = min([LEDGER_CHECK_INTERVAL_S, *(entry.heal_by_s - self.clock.now_s() for entry in entries)])
             if left_s <= 0:
-                note(self.state, "overdue", faults=[entry.id for entry in entries])
+                log_event(self.state, "overdue", faults=[entry.id for entry in entries])
                 self.heal()
-            readable, _, _ = select([stdin], [], [], left_s if left_s > 0 else TRY_EVERY_S)
-            words = os.read(stdin, 100) if readable else None
-            if words is not None and (not words or b"e" in words):
-                return self._over(said_so=bool(words))
+            readable, _, _ = select([stdin], [], [], left_s if left_s > 0 else RETRY_INTERVAL_S)
+            received = os.read(stdin, 100) if readable else None
+            if received is not None and (not received or b"e" in received):
+                return self._finish(runner_finished=bool(received))
 
     def heal(self) -> bool:
-        """Heal all open faults, retrying with new connections; returns True if all are healed."""
-        until_s = self.clock.now_s() + TRY_FOR_S
+        """Heal all open faults, retrying with new connections, and return whether all are healed."""
+        return poll(self.clock, self._try_healing, HEAL_TIMEOUT_S, RETRY_INTERVAL_S) is None
+
+    def _try_healing(self) -> str | None:
         while self.ledger.open_entries():
             try:
                 healed = heal_open(self.ledger, self.open_cluster())
-                note(self.state, "healed", faults=healed)
+                log_event(self.state, "healed", faults=healed)
             except NotHealed as error:
                 why = error.cause
-            except Exception as error:  # noqa: BLE001  # the clients can raise anything: note it and retry
+            except Exception as error:  # noqa: BLE001  # The clients can raise any error, which is logged and retried.
                 why = f"{type(error).__name__}: {error}"
             else:
                 continue
-            note(self.state, "not healed yet", why=why[:500])
-            if self.clock.now_s() >= until_s:
-                return False
-            self.clock.sleep(TRY_EVERY_S)
-        return True
+            log_event(self.state, "not healed yet", why=why[:500])
+            return why
+        return None
 
-    def _over(self, *, said_so: bool) -> int:
-        if not said_so:
-            note(self.state, "the runner died")
+    def _finish(self, *, runner_finished: bool) -> int:
+        if not runner_finished:
+            log_event(self.state, "the runner died")
         healed = self.heal()
-        if not said_so or not healed:
-            note(self.state, "done" if healed else "given up")
+        if not runner_finished or not healed:
+            log_event(self.state, "done" if healed else "given up")
         return 0 if healed else 1
 
 
@@ -97,7 +98,7 @@ def main(cluster: str, ledger: str, state: str, *arguments: str) -> int:
     try:
         open_cluster = partial(pkgutil.resolve_name(cluster), *arguments)
     except (ImportError, AttributeError, ValueError) as error:
-        note(Path(state), "cannot start", why=f"{type(error).__name__}: {error}")
+        log_event(Path(state), "cannot start", why=f"{type(error).__name__}: {error}")
         return 2
     with contextlib.suppress(OSError):
         os.write(1, b"ready\n")

@@ -14,14 +14,14 @@ from lab.core.clock import Clock
 from lab.core.errors import Aborted
 
 READY_WITHIN_S = 30.0
-"""Chosen: importing the clients takes 1-2 s, and up to ten times that on a busy machine."""
+"""Importing the clients takes 1 to 2 s, and up to ten times as long on a busy machine."""
 
 END_WITHIN_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
 class WatchdogSpec:
-    """What a watchdog needs.
+    """Holds the command-line arguments of the watchdog.
 
     Args:
         cluster: `module:function` that opens the cluster, given `arguments`.
@@ -36,7 +36,7 @@ class WatchdogSpec:
 
 
 class Watchdog:
-    """One watchdog process; only the thread of the run uses it."""
+    """Controls one watchdog process. Only the run's own thread may use it."""
 
     def __init__(self, spec: WatchdogSpec, clock: Clock) -> None:
         self._spec = spec
@@ -45,7 +45,7 @@ class Watchdog:
         self._ready = False
 
     def start(self) -> ChildProcess:
-        """Start it in the background, unless it is running; `ensure` waits until it is ready."""
+        """Start the watchdog in the background unless it is running. `ensure` waits until it is ready."""
         if self._process is None or self._process.code is not None:
             self.end()
             spec, self._ready = self._spec, False
@@ -55,27 +55,27 @@ class Watchdog:
         return self._process
 
     def ensure(self) -> None:
-        """Make sure that it is running and ready; restart it if it died.
+        """Wait until the watchdog is ready, and restart it if it has died.
 
         Raises:
-            LabError: it does not start or become ready; nothing may be injected.
+            LabError: the watchdog does not become ready, so nothing may be injected.
         """
         output = self.start().output
         until_s = self._clock.now_s() + READY_WITHIN_S
         while not self._ready and self._clock.now_s() < until_s:
-            if select([output], [], [], 1.0)[0]:  # short waits, because a signal to another thread does not end one
+            if select([output], [], [], 1.0)[0]:  # The wait is short, because a signal to another thread does not interrupt it.
                 self._ready = os.read(output.fileno(), 100).startswith(b"ready")
                 break
         if not self._ready:
             raise Aborted("start the watchdog", f"it is not ready; see {self._spec.state / 'watchdog.jsonl'}", "lab doctor; then run again")
 
     def ledger_changed(self) -> None:
-        """Notify it that the ledger changed; it also checks on its own."""
+        """Notify the watchdog that the ledger has changed."""
         if self._process is not None:
             self._process.send(b"l")
 
     def end(self) -> None:
-        """Notify it that the run is over. If a fault is still open it heals that first, then exits."""
+        """Notify the watchdog that the run is over. It heals any fault that is still open, and then exits."""
         process, self._process = self._process, None
         if process is not None:
             process.send(b"e")

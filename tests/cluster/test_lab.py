@@ -30,7 +30,7 @@ from lab.experiments.neighbour import is_neighbour
 from lab.faults.table import ACTS
 from lab.images import nodes
 from lab.platform import overlays
-from lab.runner.heal import SEEN_WITHIN_S
+from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import Load, LoadSettings
 from tests.cluster.command import LAB, SMALL, cascade_happens, lab, status, verdict, wait_for
 from tests.cluster.inject_fault import action_of
@@ -49,7 +49,7 @@ SETTINGS: dict[str, dict[str, object]] = {
 CLOCK = SystemClock()
 HEALED_WITHIN_S = 10.0
 """Promise of the lab: this long after the runner's death Kafka answers and no fault is open. What is done to the workload is healed within
-`SEEN_WITHIN_S`: half of the agents killed on capped nodes start again at the same time, and an answer of a node then takes seconds."""
+`HEAL_TIMEOUT_S`: half of the agents killed on capped nodes start again at the same time, and an answer of a node then takes seconds."""
 
 DEAD_GROUPS = 100
 """Chosen: 14 to 18 were there a moment after `lab down`, and 320 after one run while nobody took them away."""
@@ -143,7 +143,7 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
     changes = [json.loads(line).get("change") for line in (tmp_path / "history.jsonl").read_text(encoding="utf-8").splitlines()]
     assert changes == [None, "open", "injected", "witnessed"]
     while Ledger(paths.LEDGER).open_entries():
-        assert CLOCK.now_s() - killed_s < (HEALED_WITHIN_S if fault.target == "broker" else SEEN_WITHIN_S)
+        assert CLOCK.now_s() - killed_s < (HEALED_WITHIN_S if fault.target == "broker" else HEAL_TIMEOUT_S)
         CLOCK.sleep(0.2)
     assert not fault.is_active(cluster)
     assert status()["open_faults"] == []
@@ -202,7 +202,7 @@ def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed
     killed_s = CLOCK.now_s()
     assert lab("heal").code == 0
     while (seen := status())["leftovers"]:
-        assert CLOCK.now_s() - killed_s < SEEN_WITHIN_S, seen
+        assert CLOCK.now_s() - killed_s < HEAL_TIMEOUT_S, seen
     assert seen == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
 

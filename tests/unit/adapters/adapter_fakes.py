@@ -1,4 +1,4 @@
-"""Small servers on loopback that answer what they are told."""
+"""Provides a small HTTP server on loopback with configurable responses."""
 
 import json
 import threading
@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 @dataclass
 class Web:
-    """A web server. `routes` maps "METHOD path" to a (status, object), to raw bytes, or to a callable of the handler."""
+    """Holds the routes and recorded requests. `routes` maps "METHOD path" to a (status, object) pair, raw bytes or a handler function."""
 
     routes: dict = field(default_factory=dict)
     asked: list = field(default_factory=list)
@@ -20,7 +20,7 @@ class Web:
 
 
 def silent(handler):
-    """A route that keeps the connection and never answers."""
+    """Keep the connection open without ever responding."""
     handler.rfile.read()
 
 
@@ -70,7 +70,7 @@ def _handler(state):
             self.end_headers()
             self.wfile.write(body)
 
-        do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = answer  # noqa: N815  the names that http.server looks for
+        do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = answer  # noqa: N815  # http.server looks for these names.
 
         def log_message(self, *_):
             pass

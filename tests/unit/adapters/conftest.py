@@ -19,7 +19,7 @@ def server(monkeypatch):
 
 @pytest.fixture
 def closed_port():
-    """Nobody listens on it, and no other test can take it."""
+    """Yield a port that is bound but not listening, so that no other test can take it."""
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
         yield held.getsockname()[1]

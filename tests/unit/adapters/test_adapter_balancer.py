@@ -1,4 +1,4 @@
-"""The balancer's client against what HAProxy 2.6 says, and the addresses against the manifests."""
+"""Tests the balancer client against responses in the format of HAProxy 2.6."""
 
 import pytest
 from ruamel.yaml import YAML
@@ -19,12 +19,12 @@ app,BACKEND,0,UP,,,
 balancer = Balancer(timeout_s=30)
 
 
-def test_backends_are_named_as_in_the_catalog_and_live_while_they_are_up(server):
+def test_backends_have_their_catalog_names_and_health(server):
     server.routes["GET /stats;csv"] = (200, STATS)
     assert balancer.backends() == {"app-1:app": True, "app-2:app": True, "app-3:app": False}
 
 
-def test_renderings_are_a_number(server):
+def test_the_render_count_is_parsed(server):
     server.routes["GET /renders"] = (200, b"17\n")
     assert balancer.renders() == 17
 
@@ -47,11 +47,11 @@ def test_a_wrong_answer_is_a_failure(server, path, answer, call, cause):
     ("answer", "served"),
     [((200, b"/canary/canary-7\n"), True), ((200, b"/canary/canary-6\n"), False), ((404, b""), False), ((503, b"none"), False)],
 )
-def test_a_canary_is_served_when_it_answers_for_itself(server, answer, served):
+def test_a_canary_is_served_only_if_the_response_names_it(server, answer, served):
     server.routes["GET /canary/canary-7"] = answer
     assert balancer.serves("canary-7") is served
 
 
-def test_the_canarys_address_is_its_services():
+def test_the_canary_address_matches_its_service_manifest():
     spec = YAML(typ="safe").load((project() / "manifests/core/canary-service.yaml").read_text())["spec"]
     assert (spec["clusterIP"], spec["ports"][0]["port"]) == adapter.CANARY

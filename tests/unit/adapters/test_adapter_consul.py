@@ -1,4 +1,4 @@
-"""Consul's client against a server that answers, fails, hangs and hangs up."""
+"""Tests the Consul client against a mock server that answers, fails, hangs and disconnects."""
 
 import base64
 import json
@@ -19,13 +19,13 @@ def client(server):
     client.close()
 
 
-def test_a_consistent_read_says_so_and_decodes_the_value(server, client):
+def test_a_consistent_read_sets_the_parameter_and_decodes_the_value(server, client):
     server.routes["GET /v1/kv/lab/probe"] = (200, [{"Key": "lab/probe", "Value": base64.b64encode(b"1").decode()}])
     assert client.read("lab/probe", consistent=True) == b"1"
     assert "consistent" in server.asked[0][2]
 
 
-def test_a_key_that_is_not_there_is_no_failure(client):
+def test_a_missing_key_reads_as_none(client):
     assert client.read("lab/none") is None
 
 
@@ -60,13 +60,13 @@ def test_a_failure_says_its_cause(server, answer, cause):
         Consul(server.port, timeout_s=0.1 if answer is silent else 30, keep=False).write("lab/probe", "17")
 
 
-def test_nobody_there_is_unavailable(closed_port):
+def test_a_refused_connection_raises_unavailable(closed_port):
     with pytest.raises(Unavailable, match="ConnectionRefusedError"):
         Consul(closed_port, timeout_s=30).leader()
 
 
 @pytest.mark.parametrize(("keep", "connections"), [(True, 1), (False, 3)])
-def test_a_kept_client_stays_with_one_agent_and_the_other_meets_a_new_one_each_time(server, keep, connections):
+def test_the_connection_is_reused_only_on_request(server, keep, connections):
     server.routes["GET /v1/status/leader"] = (200, "a")
     client = Consul(server.port, timeout_s=30, keep=keep)
     for _ in range(3):
@@ -75,7 +75,7 @@ def test_a_kept_client_stays_with_one_agent_and_the_other_meets_a_new_one_each_t
     assert server.connections == connections
 
 
-def test_a_kept_connection_that_the_server_closed_is_made_again(server, client):
+def test_the_client_reconnects_after_the_server_closes_an_idle_connection(server, client):
     def hang_up(handler):
         handler.give(200, b'"a"')
         handler.close_connection = True
@@ -85,7 +85,7 @@ def test_a_kept_connection_that_the_server_closed_is_made_again(server, client):
     assert server.connections == 2
 
 
-def test_a_view_is_of_one_agent_asked_on_one_connection(server, client):
+def test_a_pool_view_uses_a_single_connection(server, client):
     server.routes |= {
         "GET /v1/agent/self": (200, {"Config": {"NodeName": "a"}, "Stats": {"serf_lan": {"health_score": "3"}}}),
         "GET /v1/agent/members": (200, MEMBERS),
@@ -94,14 +94,14 @@ def test_a_view_is_of_one_agent_asked_on_one_connection(server, client):
     assert server.connections == 1
 
 
-def test_what_passes_is_named_by_node_and_instance(server, client):
+def test_healthy_instances_are_named_by_node_and_id(server, client):
     entries = [{"Node": {"Node": name}, "Service": {"ID": "app"}} for name in ("app-1", "app-2")]
     server.routes["GET /v1/health/service/app"] = (200, entries)
     assert client.passing("app") == {"app-1:app", "app-2:app"}
     assert "passing" in server.asked[0][2]
 
 
-def test_an_instance_is_put_into_the_catalog_and_taken_out_again(server, client):
+def test_an_instance_is_registered_and_deregistered(server, client):
     server.routes |= {"PUT /v1/catalog/register": (200, b"true"), "PUT /v1/catalog/deregister": (200, b"true")}
     client.register("canary-7", "canary", ("198.19.192.90", 8090))
     client.deregister("canary-7")

@@ -1,4 +1,4 @@
-"""The broker's client against a broker that answers, freezes, thaws and restarts."""
+"""Tests the Kafka client against a mock broker that answers, freezes, resumes and disconnects."""
 
 import socket
 import struct
@@ -17,7 +17,7 @@ LIST_OFFSETS = 2
 
 
 class FakeBroker:
-    """Speaks Kafka's frames: answers every request in order, but not while it is frozen. The kernel goes on accepting for it."""
+    """Answers Kafka requests in sequence unless it is frozen. A frozen broker still accepts connections."""
 
     def __init__(self, end=0, error=0):
         self.end, self.error = end, error
@@ -76,7 +76,7 @@ def broker(**answers):
         fake.listener.close()
 
 
-def test_after_the_thaw_late_answers_are_not_taken_for_the_new_one():
+def test_late_responses_are_not_mistaken_for_the_current_one():
     with broker(end=1) as (fake, client):
         assert client.answers(30)
         fake.thawed.clear()
@@ -88,7 +88,7 @@ def test_after_the_thaw_late_answers_are_not_taken_for_the_new_one():
         assert fake.connections == 1
 
 
-def test_a_long_freeze_costs_a_new_connection_only_now_and_then():
+def test_the_client_reconnects_after_five_unanswered_requests():
     with broker() as (fake, client):
         assert client.answers(30)
         fake.thawed.clear()
@@ -99,7 +99,7 @@ def test_a_long_freeze_costs_a_new_connection_only_now_and_then():
         assert fake.connections == 3
 
 
-def test_a_broker_that_hangs_up_is_asked_again_on_a_new_connection():
+def test_the_client_reconnects_after_the_broker_disconnects():
     with broker() as (fake, client):
         assert client.answers(30)
         fake.hang_up()
@@ -107,11 +107,11 @@ def test_a_broker_that_hangs_up_is_asked_again_on_a_new_connection():
         assert client.answers(30)
 
 
-def test_nobody_there_is_unavailable(closed_port):
+def test_a_refused_connection_raises_unavailable(closed_port):
     with pytest.raises(Unavailable, match=f"127.0.0.1:{closed_port}"):
         Broker(SystemClock(), port=closed_port).check(0.2)
 
 
-def test_a_topic_that_does_not_exist_is_told_apart_from_a_dead_broker():
+def test_a_missing_topic_is_reported_with_its_error_code():
     with broker(error=3) as (_, client), pytest.raises(Unavailable, match="error code 3"):
         client.end_offset("logs", 30)

@@ -1,4 +1,4 @@
-"""The Kubernetes client against a server that lists, watches, refuses and hangs."""
+"""Tests the Kubernetes client against a mock server that lists, watches, fails and hangs."""
 
 import base64
 import json
@@ -34,7 +34,7 @@ def listed(*names):
 
 
 def streaming(*lines, hold=None):
-    """A watch that sends these lines in two pieces each and then ends, or waits for `hold`."""
+    """Return a route that streams these events in two chunks, and then ends or waits for `hold`."""
 
     def stream(handler):
         handler.send_response(200)
@@ -60,7 +60,7 @@ def test_collections_are_listed_as_plain_objects(server, kube):
     assert server.asked[1] == ("GET", PODS, {"labelSelector": "app=app"})
 
 
-def test_a_source_lists_and_then_watches_from_there(server, kube):
+def test_a_watch_starts_at_the_resource_version_of_the_list(server, kube):
     source = kube.pods_source()
     server.routes[f"GET {PODS}"] = (200, listed("a"))
     objects, version = source.list()
@@ -71,7 +71,7 @@ def test_a_source_lists_and_then_watches_from_there(server, kube):
     assert (asked["watch"], asked["resourceVersion"], asked["labelSelector"]) == ("1", "10", "app.kubernetes.io/name=app")
 
 
-def test_events_begin_now(server, kube):
+def test_existing_events_are_skipped(server, kube):
     server.routes[f"GET {EVENTS}"] = (200, listed("old"))
     assert kube.events_source().list() == ([], "10")
     assert server.asked[-1][2] == {"limit": "1"}
@@ -88,7 +88,7 @@ def test_closing_a_watch_from_another_thread_ends_it(server, kube):
     hold.set()
 
 
-def test_a_version_that_is_too_old_is_gone(server, kube):
+def test_status_410_raises_version_too_old(server, kube):
     server.routes[f"GET {NODES}"] = (410, {"message": "too old"})
     with pytest.raises(VersionTooOld):
         kube.nodes_source().watch("1")
@@ -110,7 +110,7 @@ def test_a_watch_cut_in_the_middle_is_unavailable(server, kube):
         list(kube.nodes_source().watch("1"))
 
 
-def test_stateful_sets_that_still_count_pods_or_have_not_seen_their_change_are_named(server, kube):
+def test_statefulsets_with_pods_or_an_unobserved_generation_are_listed(server, kube):
     def stateful(name, generation, **status):
         return {"metadata": {"name": name, "generation": generation}, "status": status}
 
@@ -124,7 +124,7 @@ def test_stateful_sets_that_still_count_pods_or_have_not_seen_their_change_are_n
     assert kube.statefulsets_counting() == ["unseen", "left", "current"]
 
 
-def test_a_secret_is_made_or_filled_by_the_request_s_body_alone_and_no_message_holds_it(server, kube):
+def test_a_secret_is_applied_and_appears_only_in_the_request_body(server, kube):
     path, kinds = "/api/v1/namespaces/lab/secrets/gossip", []
 
     def apply(handler):
@@ -133,7 +133,7 @@ def test_a_secret_is_made_or_filled_by_the_request_s_body_alone_and_no_message_h
 
     server.routes[f"PATCH {path}"] = apply
     kube.fill_secret("gossip", {"gossip.json": SecretStr("precious")})
-    assert kinds == ["application/apply-patch+yaml"]  # a merge patch makes nothing
+    assert kinds == ["application/apply-patch+yaml"]  # A merge patch would not create the Secret.
     sent = json.loads(server.bodies[-1])
     assert (sent["kind"], sent["metadata"]["name"], sent["data"]) == ("Secret", "gossip", {"gossip.json": "cHJlY2lvdXM="})
     server.routes[f"PATCH {path}"] = (500, {"message": "no"})
@@ -157,7 +157,7 @@ def test_a_change_reaches_the_server(server, kube, call, route, query, body):
     assert (server.asked[0][2], json.loads(server.bodies[0])) == (query, body)
 
 
-def test_an_error_status_is_unavailable_with_what_came_back(server, kube):
+def test_an_error_status_raises_unavailable_with_the_servers_message(server, kube):
     server.routes[f"GET {NODES}"] = (503, {"message": "starting"})
     with pytest.raises(Unavailable, match=r"503 .*starting"):
         kube.nodes()
@@ -193,15 +193,15 @@ def test_a_request_that_times_out_is_not_repeated(server, kube):
 
 
 @pytest.mark.parametrize("text", [None, "not: [a kubeconfig"])
-def test_without_a_usable_kubeconfig_the_next_step_is_said(tmp_path, text):
+def test_a_missing_or_invalid_kubeconfig_suggests_lab_up(tmp_path, text):
     if text:
         (tmp_path / "kubeconfig").write_text(text)
     with pytest.raises(Refused, match="lab up"):
         Kube(tmp_path / "kubeconfig")
 
 
-def test_the_key_is_written_beside_the_kubeconfig_so_that_a_killed_process_leaves_it_nowhere_else(tmp_path):
-    data = base64.b64encode(str(tmp_path).encode()).decode()  # the kubernetes package writes the same key once
+def test_the_client_key_is_written_to_the_folder_of_the_kubeconfig(tmp_path):
+    data = base64.b64encode(str(tmp_path).encode()).decode()  # The kubernetes package writes each distinct key only once.
     config = {
         "current-context": "it",
         "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
@@ -214,7 +214,7 @@ def test_the_key_is_written_beside_the_kubeconfig_so_that_a_killed_process_leave
 
 
 @pytest.mark.parametrize(("status", "ready"), [(200, True), (401, True), (503, False)])
-def test_an_api_server_answers_when_it_says_anything_but_an_error_of_its_own(server, closed_port, status, ready):
+def test_any_status_below_500_counts_as_an_answer(server, closed_port, status, ready):
     server.routes["GET /readyz"] = (status, {})
     assert answers(f"http://127.0.0.1:{server.port}", 30) is ready
     assert not answers(f"http://127.0.0.1:{closed_port}")

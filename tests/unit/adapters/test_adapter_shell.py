@@ -15,7 +15,7 @@ def test_input_is_empty_or_a_file(tmp_path):
     assert shell.run(["cat"], timeout_s=60, stdin=tmp_path / "given") == "from a file"
 
 
-def test_a_failure_holds_the_command_the_exit_code_and_the_words():
+def test_an_error_contains_the_command_the_exit_code_and_the_output():
     with pytest.raises(LabError) as seen:
         shell.run(["sh", "-c", "echo broken >&2; exit 3"], timeout_s=60)
     assert "sh -c 'echo broken >&2; exit 3'" in str(seen.value)
@@ -30,17 +30,17 @@ def test_a_failure_with_a_log_shows_its_tail_and_names_it(tmp_path):
     assert log.read_text() == "first\n"
 
 
-def test_a_program_that_is_not_there_is_unavailable():
+def test_a_missing_program_raises_unavailable():
     with pytest.raises(Unavailable, match="no-such-program"):
         shell.run(["no-such-program"], timeout_s=60)
 
 
-def test_a_program_is_given_up_after_its_time():
+def test_a_slow_program_times_out():
     with pytest.raises(Unavailable, match="timed out after 0 s"):
         shell.run(["sleep", "600"], timeout_s=0.05)
 
 
-def test_an_interrupt_ends_what_another_thread_waits_for_with_its_children(tmp_path):
+def test_end_all_kills_the_programs_of_other_threads_with_their_children(tmp_path):
     os.mkfifo(fifo := tmp_path / "fifo")
     with ThreadPoolExecutor() as pool:
         running = pool.submit(shell.attempt, ["sh", "-c", f"(sleep 60; echo survived) >{fifo} & wait"], timeout_s=120)
@@ -69,7 +69,7 @@ def test_a_spawned_program_writes_to_its_log(tmp_path):
     assert (tmp_path / "log").read_text() == "here\n"
 
 
-def test_docker_is_asked_for_the_engine_that_the_lab_found_not_for_its_user_s_context(monkeypatch):
+def test_programs_get_the_labs_docker_daemon_instead_of_the_users_context(monkeypatch):
     monkeypatch.setenv("DOCKER_CONTEXT", "desktop-linux")
     monkeypatch.setenv("DOCKER_HOST", "unix:///theirs")
     monkeypatch.setenv("DOCKER_DEFAULT_PLATFORM", "linux/amd64")

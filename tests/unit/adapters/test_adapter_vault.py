@@ -1,4 +1,4 @@
-"""Vault's client against a server that answers, refuses, and repeats what it was told."""
+"""Tests the Vault client against a mock server that answers, fails and echoes requests."""
 
 import json
 
@@ -29,13 +29,13 @@ def vault(server):
         (502, b"<html>", None),
     ],
 )
-def test_health_is_the_status_whatever_it_is(server, vault, status, body, sealed):
+def test_health_returns_any_status_without_raising(server, vault, status, body, sealed):
     server.routes["GET /v1/sys/health"] = (status, body)
     health = vault.health()
     assert (health.status, health.sealed) == (status, sealed)
 
 
-def test_the_keys_of_a_new_vault_come_hidden(server, vault):
+def test_init_returns_keys_that_the_repr_hides(server, vault):
     server.routes |= {
         "GET /v1/sys/init": (200, {"initialized": False}),
         "PUT /v1/sys/init": (200, {"keys_base64": ["the-key"], "root_token": "the-root"}),
@@ -52,7 +52,7 @@ def test_unsealing_sends_the_key(server, vault):
     assert json.loads(server.bodies[0]) == {"key": "the-key"}
 
 
-def test_a_deployer_is_made_once_or_again(server, vault):
+def test_the_deployer_is_created_even_if_approle_is_already_enabled(server, vault):
     server.routes |= {
         "POST /v1/sys/auth/approle": (400, {"errors": ["path is already in use"]}),
         "POST /v1/auth/approle/role/deployer": (204, b""),
@@ -70,14 +70,14 @@ def test_an_auth_method_that_is_refused_for_another_reason_is_a_failure(server, 
 
 
 @pytest.mark.parametrize(("answer", "cause"), [((307, b""), "307 "), (b"the-token", "200 without JSON"), (silent, "timed out after 0.1 s")])
-def test_a_redirect_nonsense_or_silence_is_a_failure_that_quotes_no_token(server, answer, cause):
+def test_a_redirect_invalid_json_or_timeout_fails_without_quoting_a_token(server, answer, cause):
     server.routes["POST /v1/auth/approle/login"] = answer
     with pytest.raises(Unavailable) as failure:
         Vault(0, timeout_s=0.1 if answer is silent else 30).login(DEPLOYER)
     assert failure.value.cause == cause
 
 
-def test_a_login_gives_a_token_and_its_end_is_asked_for_by_itself(server, vault):
+def test_login_returns_a_token_that_can_revoke_itself(server, vault):
     revoked = []
     server.routes |= {
         "POST /v1/auth/approle/login": (200, {"auth": {"client_token": "the-token"}}),
@@ -89,7 +89,7 @@ def test_a_login_gives_a_token_and_its_end_is_asked_for_by_itself(server, vault)
     assert json.loads(server.bodies[0]) == {"role_id": "the-role", "secret_id": "the-secret"}
 
 
-def test_a_server_that_repeats_what_it_was_told_puts_no_secret_into_a_message(server, vault):
+def test_secrets_that_the_server_echoes_are_removed_from_errors(server, vault):
     def repeat(handler):
         said = {"errors": [f"{handler.headers.get('X-Vault-Token')} {server.bodies[-1].decode()}"]}
         handler.give(400, said)

@@ -1,4 +1,4 @@
-"""Jobs on a Dask cluster: taken back as they end, done again where a worker is lost, and every failure in the lab's own words."""
+"""Tests that Dask jobs return their results, survive a lost worker, and fail with the lab's own errors."""
 
 import operator
 import os
@@ -51,12 +51,12 @@ def test_a_job_whose_worker_is_lost_is_done_by_another(scheduler: str, tmp_path:
     ("job", "raised", "said"),
     [(refuses, Refused, "it is wrong"), (partial(operator.truediv, 1, 0), Aborted, "ZeroDivisionError: division by zero")],
 )
-def test_a_job_that_fails_there_fails_here(scheduler: str, job: Callable[[], Any], raised: type[LabError], said: str) -> None:
+def test_the_error_of_a_job_is_raised_in_the_caller(scheduler: str, job: Callable[[], Any], raised: type[LabError], said: str) -> None:
     with pytest.raises(raised, match=said):
         list(as_finished({1: job}, scheduler, 60.0))
 
 
-def test_time_that_is_up_ends_it(scheduler: str) -> None:
+def test_unfinished_jobs_time_out(scheduler: str) -> None:
     with pytest.raises(Aborted, match="0 of 1 finished within 0 s"):
         list(as_finished({1: partial(operator.add, 1, 1)}, scheduler, 0.0))
 
@@ -74,14 +74,14 @@ def test_an_address_without_a_scheduler_fails_at_once(closed_port, address, rais
         list(as_finished({1: dict}, address.format(f"127.0.0.1:{closed_port}"), 60.0))
 
 
-def test_another_program_at_the_port_is_told_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dask_cluster, "ANSWER_S", 0.1)
+def test_another_program_on_the_port_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dask_cluster, "CONNECT_TIMEOUT_S", 0.1)
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(Unavailable, match="dashboard has another port"):
         list(as_finished({1: dict}, f"tcp://127.0.0.1:{silent.getsockname()[1]}", 60.0))
 
 
-def test_a_scheduler_without_workers_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dask_cluster, "WORKER_S", 0.2)
+def test_a_scheduler_without_workers_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dask_cluster, "WORKER_TIMEOUT_S", 0.2)
     with local_cluster(workers=0) as cluster, pytest.raises(Unavailable, match="no worker connected within 0 s"):
         list(as_finished({1: dict}, cluster.scheduler_address, 60.0))
 

@@ -127,7 +127,7 @@ def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_requ
     ("script", "cause", "shown"),
     [
         ("echo Your session has ended >&2; exit 255", "exit code 255", "Your session has ended\n"),
-        ("""printf '{\\n"status": {"expirationTimestamp": "secret-1"}}'""", "not a valid ExecCredential", ""),
+        (f"{PRINT_TOKEN} secret-1 | sed s,token,expirationTimestamp,", "not a valid ExecCredential", ""),
     ],
 )
 def test_a_failed_login_is_refused_with_the_plugins_message_and_without_the_token(cluster, capsys, script, cause, shown):

@@ -1,4 +1,4 @@
-"""The wall time of the nodes' machine, as the node agent there tells it."""
+"""Tests the measurement of the offset between the local clock and the nodes' clock."""
 
 from itertools import cycle
 from types import SimpleNamespace
@@ -9,7 +9,7 @@ from lab.adapters.clock import NodesClock, SystemClock
 
 
 @pytest.mark.parametrize(("there_s", "ahead_s"), [(191.0, 90.0), (101.9, 0.0)])
-def test_a_difference_counts_if_the_time_that_the_answer_took_does_not_explain_it(monkeypatch, there_s, ahead_s):
+def test_an_offset_counts_only_if_it_exceeds_half_the_round_trip(monkeypatch, there_s, ahead_s):
     monkeypatch.setattr("lab.adapters.clock.time", SimpleNamespace(time=cycle([100.0, 102.0]).__next__))
     clock, before = NodesClock(lambda *_, **__: there_s), SystemClock().utc()
     assert clock.ahead_s == ahead_s <= (clock.utc() - before).total_seconds()

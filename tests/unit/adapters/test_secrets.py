@@ -1,4 +1,4 @@
-"""Secrets hide, and are kept for their owner alone."""
+"""Tests that Vault's secrets are never displayed and that only their owner can read the file."""
 
 import stat
 
@@ -20,7 +20,7 @@ def test_no_form_of_a_key_shows_it(shown):
     assert "the-" not in shown
 
 
-def test_they_come_back_whole_from_a_file_that_only_the_owner_reads(tmp_path):
+def test_keys_round_trip_through_a_file_with_mode_0600(tmp_path):
     place = tmp_path / "vault.json"
     assert VaultKeys.recall(place) is None
     place.touch(0o644)

@@ -1,4 +1,4 @@
-"""A cluster whose broker is a real process: the one whose number is in CHILD. Imported by the watchdog under test."""
+"""Provides a fake cluster whose broker is the real process with the pid in CHILD. The watchdog under test imports this module."""
 
 import itertools
 import os
@@ -10,7 +10,7 @@ from tests.fakes import FakeAgent, FakeCluster, silent
 
 
 class ProcessAgent(FakeAgent):
-    """Sends its signals to that process."""
+    """Sends signals to the process in CHILD."""
 
     def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
         os.kill(int(os.environ["CHILD"]), number)
@@ -30,5 +30,5 @@ ATTEMPTS = itertools.count()
 
 
 def open_flaky_cluster() -> FakeCluster:
-    """Cannot be opened the first two times, as an engine that restarts."""
+    """Fail on the first two calls, like a Docker daemon that is restarting."""
     return silent() if next(ATTEMPTS) < 2 else open_cluster()

@@ -1,4 +1,4 @@
-"""An experiment short enough for real threads; built past the checks, which want at least 10 s of steady state."""
+"""Builds an experiment that is short enough for real threads. It skips the validation that requires 10 s of steady state."""
 
 from lab.experiments.experiment import Expected, Experiment, Workload
 from lab.faults.pause_broker import PauseBroker
@@ -6,7 +6,7 @@ from lab.faults.pause_broker import PauseBroker
 
 def experiment(*, faults: bool = True, flood: float = 0.2, **changed: float) -> Experiment:
     spec = PauseBroker(fault="pause-broker", inject_at_s=0, heal_at_s=0.2)
-    whole = Experiment(
+    validated = Experiment(
         name="short",
         title="t",
         hypothesis="h",
@@ -18,4 +18,4 @@ def experiment(*, faults: bool = True, flood: float = 0.2, **changed: float) -> 
         faults=[spec] if faults else [],
         expected=Expected(verdict="held"),
     )
-    return whole.model_copy(update={"steady_s": 0.3, **changed})
+    return validated.model_copy(update={"steady_s": 0.3, **changed})

@@ -1,4 +1,4 @@
-"""Where a run is kept: a folder of its own, whoever else starts within the same second, and none for what was refused."""
+"""Tests that every run gets its own folder, and that a refused run leaves none."""
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -24,10 +24,10 @@ def test_runs_that_start_in_the_same_second_get_a_folder_each(tmp_path: Path) ->
     assert {"20190115T001640Z-cascade", "20190115T001640Z-cascade-2"} <= {folder.name for folder in taken}
 
 
-def test_a_folder_that_another_run_took_just_now_is_left_to_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_run_that_loses_the_race_for_a_folder_takes_the_next(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     seemed_free = iter([tmp_path / "taken", tmp_path / "free"])
     (tmp_path / "taken").mkdir()
-    monkeypatch.setattr("lab.runner.folder._free", lambda _: next(seemed_free))
+    monkeypatch.setattr("lab.runner.folder._unused_name", lambda _: next(seemed_free))
     with run_folder("cascade", None, tmp_path, FakeClock()) as folder:
         assert folder.name == "free"
     assert (tmp_path / "taken").is_dir()
@@ -40,7 +40,7 @@ def test_a_refused_run_leaves_no_folder(tmp_path: Path, out: str | None) -> None
     assert list(tmp_path.iterdir()) == []
 
 
-def test_an_empty_folder_of_the_users_stays(tmp_path: Path) -> None:
+def test_an_existing_empty_folder_is_not_removed(tmp_path: Path) -> None:
     with pytest.raises(Refused), run_folder("cascade", tmp_path, tmp_path, FakeClock()):
         raise Refused("simulate it")
     assert tmp_path.is_dir()

@@ -1,4 +1,4 @@
-"""Healing from the ledger: all of it, whatever fails."""
+"""Tests that all faults in the ledger are healed, even if some attempts fail."""
 
 from pathlib import Path
 from typing import Any
@@ -18,18 +18,18 @@ def ledger(tmp_path: Path) -> Ledger:
 
 @pytest.fixture
 def cluster() -> Any:
-    """Its broker is frozen."""
+    """Return a cluster whose broker is frozen."""
     cluster = FakeCluster(clock=FakeClock())
     cluster.agent.frozen = {"java"}
     return cluster
 
 
-def test_nothing_open_heals_nothing_and_asks_no_cluster(ledger: Ledger) -> None:
+def test_an_empty_ledger_needs_no_cluster(ledger: Ledger) -> None:
     nobody: Any = None
     assert heal_open(ledger, nobody) == []
 
 
-def test_what_is_open_is_healed_seen_closed_and_released(ledger: Ledger, cluster: Any) -> None:
+def test_an_open_fault_is_healed_closed_and_cleared_from_the_agent(ledger: Ledger, cluster: Any) -> None:
     cluster.agent.held = {"a": [], "b": []}
     ledger.open(Entry("a", "pause-broker", {}, 0))
     assert heal_open(ledger, cluster) == ["pause-broker"]
@@ -37,7 +37,7 @@ def test_what_is_open_is_healed_seen_closed_and_released(ledger: Ledger, cluster
     assert ledger.open_entries() == []
 
 
-def test_a_heal_that_does_not_take_is_tried_for_its_time_and_then_told(ledger: Ledger, cluster: Any) -> None:
+def test_a_fault_that_stays_active_is_reported_after_the_timeout(ledger: Ledger, cluster: Any) -> None:
     cluster.agent.stuck = True
     cluster.agent.held = {"a": []}
     ledger.open(Entry("a", "pause-broker", {}, 0))
@@ -47,7 +47,7 @@ def test_a_heal_that_does_not_take_is_tried_for_its_time_and_then_told(ledger: L
     assert len(ledger.open_entries()) == 1
 
 
-def test_one_that_cannot_be_healed_does_not_keep_the_others_open(ledger: Ledger, cluster: Any) -> None:
+def test_a_fault_that_cannot_be_healed_does_not_block_the_others(ledger: Ledger, cluster: Any) -> None:
     for entry in (Entry("a", "pause-broker", {}, 0), Entry("b", "unknown-fault", {}, 0)):
         ledger.open(entry)
     with pytest.raises(NotHealed, match="unknown-fault") as caught:
@@ -58,7 +58,7 @@ def test_one_that_cannot_be_healed_does_not_keep_the_others_open(ledger: Ledger,
 
 
 @pytest.mark.parametrize("fails", [silent, lambda: 1 / 0])
-def test_whatever_a_busy_agent_raises_it_is_asked_again(ledger: Ledger, cluster: Any, fails: Any) -> None:
+def test_healing_is_retried_after_any_error(ledger: Ledger, cluster: Any, fails: Any) -> None:
     send, back_s = cluster.agent.send_signal, cluster.clock.now + 40
     cluster.agent.send_signal = lambda **words: fails() if cluster.clock.now < back_s else send(**words)
     ledger.open(Entry("a", "pause-broker", {}, 0))

@@ -1,4 +1,4 @@
-"""A fault is injected only when two others know how to undo it: who reads the ledger, and the node agent."""
+"""Tests that a fault is injected only after the ledger and the node agent have stored how to undo it."""
 
 import signal
 from collections.abc import Iterator
@@ -28,7 +28,7 @@ def parts(tmp_path: Path) -> Iterator[tuple[Any, Ledger, FaultInjector]]:
     history.close()
 
 
-def test_ledger_and_agent_know_the_way_back_before_the_fault_acts_and_until_it_is_healed(parts: tuple[Any, Ledger, FaultInjector]) -> None:
+def test_the_undo_step_is_stored_from_before_injection_until_healing(parts: tuple[Any, Ledger, FaultInjector]) -> None:
     agent, ledger, injector = parts
     send, seen = agent.send_signal, []
 
@@ -46,7 +46,7 @@ def test_ledger_and_agent_know_the_way_back_before_the_fault_acts_and_until_it_i
     assert (agent.held, ledger.open_entries(), agent.frozen) == ({}, [], set())
 
 
-def test_nothing_is_injected_when_the_node_agent_cannot_write_it_down(parts: tuple[Any, Ledger, FaultInjector]) -> None:
+def test_nothing_is_injected_if_the_agent_cannot_store_the_undo_commands(parts: tuple[Any, Ledger, FaultInjector]) -> None:
     agent, ledger, injector = parts
     agent.register_undo = silent
     with pytest.raises(Aborted, match="timed out; nothing was injected"):
@@ -56,10 +56,10 @@ def test_nothing_is_injected_when_the_node_agent_cannot_write_it_down(parts: tup
 
 
 @pytest.mark.parametrize("error", [Unavailable("ask the node", "timed out after 8 s"), ValueError("invalid literal for int(): ''")])
-def test_a_world_that_does_not_answer_while_a_fault_is_looked_for_is_asked_again(
+def test_the_check_for_an_effect_is_retried_after_an_error(
     parts: tuple[Any, Ledger, FaultInjector], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
-    """The fault may be what keeps it from answering."""
+    """The fault itself may cause the error."""
     answers = iter([error, False])
 
     def late(_cluster: FakeCluster, timeout_s: float) -> bool:

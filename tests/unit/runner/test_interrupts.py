@@ -1,4 +1,4 @@
-"""Signals: raised once, never inside a shield, never lost."""
+"""Tests that a signal is raised exactly once, and never inside a shielded block."""
 
 import os
 import signal
@@ -17,7 +17,7 @@ def interrupts() -> Iterator[Interrupts]:
         yield watched
 
 
-def press() -> None:
+def press_ctrl_c() -> None:
     os.kill(os.getpid(), signal.SIGINT)
 
 
@@ -27,7 +27,7 @@ def test_a_signal_in_a_shield_waits_for_its_end(interrupts: Interrupts) -> None:
     def work() -> None:
         with interrupts.shielded():
             with interrupts.shielded():
-                press()
+                press_ctrl_c()
                 done.append("inner")
             done.append("outer")
         done.append("never")
@@ -38,22 +38,22 @@ def test_a_signal_in_a_shield_waits_for_its_end(interrupts: Interrupts) -> None:
 
 
 def test_only_the_first_signal_is_raised(interrupts: Interrupts) -> None:
-    with pytest.raises(Interrupted), suppress(Exception):  # as a client that retries
-        press()
-    press()
+    with pytest.raises(Interrupted), suppress(Exception):  # A client that retries catches Exception like this.
+        press_ctrl_c()
+    press_ctrl_c()
     with interrupts.shielded():
-        press()
+        press_ctrl_c()
 
 
 def test_once_the_run_is_ending_signals_change_nothing(interrupts: Interrupts) -> None:
-    interrupts.no_more()
-    press()
+    interrupts.stop_raising()
+    press_ctrl_c()
     interrupts.check()
     assert interrupts.received == "SIGINT"
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_a_signal_that_is_ignored_stays_ignored_and_the_others_come_back(number: signal.Signals) -> None:
+def test_an_ignored_signal_stays_ignored(number: signal.Signals) -> None:
     before = signal.signal(number, signal.SIG_IGN)
     try:
         with Interrupts().installed():

@@ -1,4 +1,4 @@
-"""One run at a time; the kernel lets go of the lock however its holder ends."""
+"""Tests that only one run holds the lock, and that the lock is released however its holder exits."""
 
 import os
 import subprocess
@@ -42,36 +42,36 @@ def test_a_second_run_is_refused_and_told_who_holds_it_and_since_when(path: Path
         assert f'"pid": {os.getpid()}' in path.read_text()
 
 
-def test_a_lock_whose_note_is_unreadable_still_refuses(path: Path) -> None:
+def test_a_lock_file_with_invalid_content_still_blocks_a_second_run(path: Path) -> None:
     with run_lock(path, FakeClock()):
         path.write_text("???")
         with pytest.raises(Refused, match="another process holds the lock"), run_lock(path, FakeClock()):
             pass
 
 
-def test_a_place_where_no_lock_can_be_is_refused(tmp_path: Path) -> None:
+def test_a_lock_file_that_cannot_be_created_is_refused(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(Refused), run_lock(tmp_path / "file" / "run.lock", FakeClock()):
         pass
 
 
-def test_a_run_says_where_it_is_kept_for_as_long_as_it_goes_on(path: Path, tmp_path: Path) -> None:
+def test_the_lock_names_the_run_folder_while_it_is_held(path: Path, tmp_path: Path) -> None:
     assert running(path) is None
     with run_lock(path, FakeClock()) as held:
         assert (is_held(path), running(path)) == (True, None)
-        held.note_run(tmp_path / "runs" / "x")
+        held.record_run_folder(tmp_path / "runs" / "x")
         assert running(path) == tmp_path / "runs" / "x"
     assert running(path) is None
 
 
 NOBODY = 65534
-"""Debian's user `nobody`."""
+"""This is the id of Debian's user `nobody`."""
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files to another user")
 
 
 @as_root
 def test_another_user_sees_a_run_and_sees_when_it_is_over() -> None:
-    """As `lab status` does; that user may read the lock file, but not write it."""
+    """`lab status` relies on this. The other user may read the lock file but not write it."""
 
     def seen_by_nobody(mode: int) -> bool:
         path.chmod(mode)
@@ -81,13 +81,13 @@ def test_another_user_sees_a_run_and_sees_when_it_is_over() -> None:
         finally:
             os.seteuid(0)
 
-    with TemporaryDirectory() as folder:  # pytest's own folders are closed to others
+    with TemporaryDirectory() as folder:  # Other users cannot enter pytest's own folders.
         Path(folder).chmod(0o755)
         path = Path(folder) / "run.lock"
         with run_lock(path, FakeClock()):
             assert seen_by_nobody(0o644)
         assert not seen_by_nobody(0o644)
-        assert seen_by_nobody(0o600), "what cannot be known is not reported as over"
+        assert seen_by_nobody(0o600), "an unreadable lock must count as held"
 
 
 @as_root
@@ -99,14 +99,14 @@ def test_a_folder_that_another_user_has_made_is_refused_and_left_alone(path: Pat
     assert list(path.parent.iterdir()) == []
 
 
-def test_a_link_in_its_place_is_refused(path: Path, tmp_path: Path) -> None:
+def test_a_symlink_as_state_folder_is_refused(path: Path, tmp_path: Path) -> None:
     (tmp_path / "elsewhere").mkdir()
     path.parent.symlink_to(tmp_path / "elsewhere")
     with pytest.raises(Refused), run_lock(path, FakeClock()):
         pass
 
 
-def test_nobody_else_can_write_into_its_folder(path: Path) -> None:
+def test_other_users_lose_write_access_to_the_state_folder(path: Path) -> None:
     path.parent.mkdir(mode=0o777)
     path.parent.chmod(0o777)
     with run_lock(path, FakeClock()):

@@ -1,4 +1,4 @@
-"""Probes and watches in their threads, by what they leave in the history."""
+"""Tests the threads of probes and watches by the events that they record."""
 
 import threading
 from contextlib import closing
@@ -16,7 +16,7 @@ from tests.fakes import FakeClock, eventually
 
 @pytest.fixture
 def run(tmp_path):
-    """Samples until the history has enough events; returns them, the sampling, and the threads that did not stop."""
+    """Sample until the history has enough events, and return the events, the sampler and the threads that did not stop."""
 
     def run(count, clock, probes=(), watches=()):
         events = []
@@ -29,7 +29,7 @@ def run(tmp_path):
     return run
 
 
-def test_samples_keep_their_times_and_those_that_a_slow_one_delays_or_skips_are_late(run):
+def test_samples_follow_the_schedule_and_delayed_or_skipped_ones_count_as_late(run):
     clock, durations_s = FakeClock(), iter([0.5, 2.25, 2.25, 6.5])
     probe = SimpleProbe("slow", 2, 60, lambda: clock.sleep(next(durations_s, 0)) or [Reading("s", "t", 3)])
     events, sampling, _ = run(6, clock, [probe])
@@ -44,7 +44,7 @@ def test_samples_keep_their_times_and_those_that_a_slow_one_delays_or_skips_are_
     assert (events[0]["took_ms"], events[0]["value"], events[0]["probe"], sampling.samples_late) == (500, 3, "slow", 4)
 
 
-def test_what_is_no_number_is_missing_and_so_are_the_series_of_a_probe_that_raises(run):
+def test_non_finite_values_and_probe_errors_are_recorded_as_missing(run):
     samples = [[Reading("s", "t", value)] for value in (None, float("inf"), float("nan"))]
     events, _, _ = run(4, FakeClock(), [SimpleProbe("p", 1, 60, samples.pop)])
     assert {(event["series"], event["target"], event["value"], bool(event["reason"])) for event in events} == {("s", "t", None, True)}
@@ -52,7 +52,7 @@ def test_what_is_no_number_is_missing_and_so_are_the_series_of_a_probe_that_rais
 
 
 def test_a_stuck_probe_blocks_no_other_and_is_named_at_the_end(run, monkeypatch):
-    monkeypatch.setattr("lab.runner.sampling.JOIN_S", 0)
+    monkeypatch.setattr("lab.runner.sampling.JOIN_TIMEOUT_S", 0)
     entered, free = threading.Event(), threading.Event()
     stuck = SimpleProbe("stuck", 1, 0, lambda: entered.set() or (free.wait() and []))
     good = SimpleProbe("good", 1, 60, lambda: entered.wait() and [Reading("s", "t", 1)])
@@ -61,8 +61,8 @@ def test_a_stuck_probe_blocks_no_other_and_is_named_at_the_end(run, monkeypatch)
 
 
 def test_a_watch_that_raises_leaves_a_gap_and_begins_again(run, monkeypatch):
-    monkeypatch.setattr("lab.runner.sampling.WATCH_AGAIN_S", 0.01)
-    monkeypatch.setattr("lab.runner.sampling.JOIN_S", 60)
+    monkeypatch.setattr("lab.runner.sampling.WATCH_RESTART_DELAY_S", 0.01)
+    monkeypatch.setattr("lab.runner.sampling.JOIN_TIMEOUT_S", 60)
     watch = SimpleNamespace(name="nodes", run=lambda emit, stop: emit("node", {"node": "n", "ready": "True"}) or 1 / 0)
     events, _, stuck = run(3, FakeClock(), watches=[watch])
     assert ([event.kind for event in events], stuck) == (["node", "sample", "node"], [])

@@ -1,4 +1,4 @@
-"""What happens when, and in which order at the same instant."""
+"""Tests the times of a run's steps, and the sequence of simultaneous steps."""
 
 from short import experiment
 
@@ -6,8 +6,8 @@ from lab.experiments.load import load_experiment
 from lab.runner.timeline import end_s, timeline
 
 
-def test_an_ordered_flood_starts_the_moment_the_broker_is_back() -> None:
-    assert [(step.at_s, step.action, step.name) for step in timeline(load_experiment("ordered-flood"))] == [
+def test_the_log_burst_starts_when_the_broker_is_back() -> None:
+    assert [(step.at_s, step.action, step.name) for step in timeline(load_experiment("log-burst"))] == [
         (0, "begin-phase", "outage"),
         (0, "inject", "pause-broker"),
         (40, "heal", "release"),
@@ -25,7 +25,7 @@ def test_baseline_passes_through_the_same_phases_and_does_nothing() -> None:
     assert end_s(baseline) == end_s(cascade)
 
 
-def test_phases_of_no_length_are_left_out_but_recovery() -> None:
+def test_empty_phases_are_skipped_except_recovery() -> None:
     assert [step.name for step in timeline(experiment(faults=False, flood=0))] == ["recovery"]
 
 
@@ -35,9 +35,9 @@ def test_a_fault_that_ends_as_another_begins_is_healed_first() -> None:
     assert acts == [(0, "inject", 0), (8, "heal", 0), (20, "inject", 1), (60, "heal", 1), (60, "inject", 2), (90, "heal", 2)]
 
 
-def test_a_remedy_is_no_release_and_may_act_in_any_phase() -> None:
+def test_a_remedy_has_its_own_end_step_and_may_run_in_any_phase() -> None:
     remedy = "{remedy: redeploy-agents, inject_at_s: 50, heal_at_s: 175}"
-    experiment = load_experiment("ordered-flood", [f"remedies=[{remedy}]"])
+    experiment = load_experiment("log-burst", [f"remedies=[{remedy}]"])
     acts = [(step.at_s, step.action, step.name, step.fault) for step in timeline(experiment) if step.fault is not None]
     assert acts[1:] == [(40, "heal", "release", 0), (50, "inject", "redeploy-agents", 1), (175, "heal", "remedy-over", 1)]
     assert [act.name for act in experiment.actions] == ["pause-broker", "redeploy-agents"]

@@ -1,4 +1,4 @@
-"""Real processes: a runner that is killed, a broker that is frozen (a `sleep`), and the watchdog that thaws it."""
+"""Tests the watchdog with real processes: it resumes a frozen broker (a `sleep` process) after the runner is killed."""
 
 import json
 import os
@@ -42,15 +42,15 @@ def runner_in(phase, state):
 
 
 def watchdog_of(pid):
-    (process,) = eventually(lambda: [child for child in psutil.Process(pid).children() if "lab.runner.watchdog" in words_of(child)])
+    (process,) = eventually(lambda: [child for child in psutil.Process(pid).children() if "lab.runner.watchdog" in command_line(child)])
     return process
 
 
-def words_of(process):
+def command_line(process):
     return [] if has_ended(process) else process.cmdline()
 
 
-def guard_of(state, cluster="process_cluster:open_cluster"):
+def new_client(state, cluster="process_cluster:open_cluster"):
     return Watchdog(WatchdogSpec(cluster, state / "ledger.jsonl", state), SystemClock())
 
 
@@ -58,7 +58,7 @@ def is_healed(broker, state):
     return broker.status() != psutil.STATUS_STOPPED and not Ledger(state / "ledger.jsonl").open_entries()
 
 
-def notes(state):
+def logged_events(state):
     file = state / "watchdog.jsonl"
     return [json.loads(line)["what"] for line in file.read_text().splitlines()] if file.exists() else []
 
@@ -71,7 +71,7 @@ def test_after_kill_9_in_any_phase_the_watchdog_heals_and_ends(broker, tmp_path,
         assert (broker.status() == psutil.STATUS_STOPPED) == (phase == "outage")
     eventually(lambda: has_ended(watchdog))
     assert is_healed(broker, tmp_path)
-    assert notes(tmp_path) == ["the runner died", *["healed"] * (phase == "outage"), "done"]
+    assert logged_events(tmp_path) == ["the runner died", *["healed"] * (phase == "outage"), "done"]
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
@@ -79,38 +79,38 @@ def test_after_a_signal_the_runner_heals_and_exits_4(broker, tmp_path, number):
     with runner_in("outage", tmp_path) as runner:
         runner.send_signal(number)
         assert runner.wait(60) == 4
-    assert (is_healed(broker, tmp_path), notes(tmp_path)) == (True, [])
+    assert (is_healed(broker, tmp_path), logged_events(tmp_path)) == (True, [])
     assert History.read(tmp_path / "run" / "history.jsonl").events[-1]["status"] == "interrupted"
 
 
 @pytest.mark.parametrize("overdue", [True, False])
-def test_a_fault_is_healed_when_it_is_overdue_or_the_run_ends_even_if_the_engine_is_away_at_first(broker, tmp_path, overdue):
-    guard = guard_of(tmp_path, "process_cluster:open_flaky_cluster")
-    guard.ensure()
+def test_an_overdue_or_leftover_fault_is_healed_despite_connection_errors(broker, tmp_path, overdue):
+    client = new_client(tmp_path, "process_cluster:open_flaky_cluster")
+    client.ensure()
     broker.suspend()
     Ledger(tmp_path / "ledger.jsonl").open(Entry("x/0", "pause-broker", {}, SystemClock().now_s() + (0.3 if overdue else 1000)))
-    guard.ledger_changed()
+    client.ledger_changed()
     eventually(lambda: is_healed(broker, tmp_path) == overdue)
-    guard.end()
+    client.end()
     assert is_healed(broker, tmp_path)
-    assert notes(tmp_path) == [*["overdue"] * overdue, "not healed yet", "not healed yet", "healed"]
+    assert logged_events(tmp_path) == [*["overdue"] * overdue, "not healed yet", "not healed yet", "healed"]
 
 
-def test_a_killed_watchdog_is_started_again_and_ends_with_the_run_without_a_word(tmp_path):
-    guard = guard_of(tmp_path)
-    first = guard.start()
+def test_a_killed_watchdog_is_restarted_and_exits_silently_with_the_run(tmp_path):
+    client = new_client(tmp_path)
+    first = client.start()
     watchdog_of(os.getpid()).kill()
     eventually(lambda: first.code)
-    guard.ensure()
+    client.ensure()
     second = watchdog_of(os.getpid())
-    guard.end()
-    assert (has_ended(second), notes(tmp_path)) == (True, [])
+    client.end()
+    assert (has_ended(second), logged_events(tmp_path)) == (True, [])
 
 
 @pytest.mark.parametrize(("state", "files"), [(".", ["watchdog.jsonl"]), ("removed", [])])
-def test_one_that_cannot_start_aborts_the_run_and_says_why_unless_the_lab_is_gone(tmp_path, state, files):
-    guard = guard_of(tmp_path / state, "nowhere:open")
+def test_a_watchdog_that_cannot_start_aborts_the_run_and_logs_if_its_folder_exists(tmp_path, state, files):
+    client = new_client(tmp_path / state, "nowhere:open")
     with pytest.raises(Aborted, match="not ready"):
-        guard.ensure()
-    guard.end()
+        client.ensure()
+    client.end()
     assert [file.name for file in tmp_path.iterdir()] == files

@@ -1,4 +1,4 @@
-"""A real runner process for the tests to kill: `victim.py STATE OUT PHASE` says PHASE's name when it begins, and then dawdles in it."""
+"""Starts a real runner for tests to kill. `victim.py STATE OUT PHASE` prints PHASE when that phase begins, and then stays in it."""
 
 import sys
 from pathlib import Path
@@ -30,10 +30,10 @@ def main() -> int:
             sys.stdout.write(f"{phase}\n")
             sys.stdout.flush()
 
-    guard = Watchdog(WatchdogSpec("process_cluster:open_cluster", state / "ledger.jsonl", state), clock)
+    watchdog = Watchdog(WatchdogSpec("process_cluster:open_cluster", state / "ledger.jsonl", state), clock)
     world = FakeWorld()
     world.cluster = open_cluster()
-    outcome = run_experiment(Request(chosen, out=out, state=state), RunContext(world, clock, FakeProgress(), guard, [observe]))
+    outcome = run_experiment(Request(chosen, out=out, state=state), RunContext(world, clock, FakeProgress(), watchdog, [observe]))
     sys.stderr.write(f"{outcome.status} {outcome.reason}\n")
     return outcome.error.exit_code if outcome.error else 0
 
