@@ -70,7 +70,7 @@ nav:
       - reference/exports.md
       - reference/parts.md
       - reference/gossip.md
-      - Ordered flood: reference/ordered-flood.md
+      - Log burst: reference/log-burst.md
       - reference/extend.md
       - reference/large.md
       - reference/python.md

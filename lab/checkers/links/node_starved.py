@@ -85,17 +85,25 @@ def check(history: History, times: RunTimes) -> LinkResult:
         fired_at_s, node = min((at_s, node) for node, at_s in onsets.items())
         back_s = back_for_good([point for point in later if point.target in onsets], max(GAP_S, usual.high), fired_at_s)
         left = f"; kubelet and runtime got {number(min(shares.values()), 'share')} of the CPU that they use at rest" if shares else ""
-        reason = f"{len(onsets)} of {len(nodes)} nodes starved, {node} first; the longest lease gap was {peak(later):.0f} s{left}"
+        reason = f"{len(onsets)} of {_count_nodes(history, len(nodes))} starved, {node} first; "
+        reason += f"the longest lease gap was {peak(later):.0f} s{left}"
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not seen_enough(later):
         return LINK.result("unknown", "more than half of the lease samples are missing", **common)
     return LINK.result("quiet", "every lease was renewed in time", **common)
 
 
+def _count_nodes(history: History, sampled: int) -> str:
+    """Return "5 nodes", or "5 sampled nodes (of 8,200)" for a large simulated run, which records the series of only a few."""
+    total = len({event["node"] for event in history.of("node")}) if history.header.get("world") == "simulated" else sampled
+    return f"{sampled} sampled nodes (of {total:,})" if total > sampled else f"{sampled} nodes"
+
+
 def services_shares(history: History, times: RunTimes) -> dict[str, float]:
     """What kubelet, runtime and system services of each app node got, as a share of the CPU that they use at rest.
 
-    Of a lost node: in the `SHARE_OVER_S` before its loss. Of another: the lowest over such a time, from the release to the end of the flood.
+    Of a lost node: in the `SHARE_OVER_S` before its loss. Of another: the lowest over such a time, from the release to the end of the
+    flood.
     """
     lost_s: dict[str, float] = {}
     for event in history.of("node"):
@@ -113,7 +121,8 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
 
 
 def margin(history: History, times: RunTimes) -> dict[str, Any] | None:
-    """On a team's cluster: the node whose kubelet and runtime keep the least when pods want all CPU, compared with what they use at rest."""
+    """On a team's cluster: the node whose kubelet and runtime keep the least when pods want all CPU, compared with what they use at
+    rest."""
     left = (history.header.get("settings") or {}).get("cpu_left") or {}
     used = {node: values(steady(points, times)) for node, points in by_target(read(history, "system_services_cpu_cores")).items()}
     at_rest = {node: fmean(used[node]) for node in left if any(used.get(node, ()))}

@@ -6,7 +6,7 @@ hypothesis: >-
   and every log line written is delivered.
 seed: 20190115
 
-# cascade without its fault: what fires there and not here is the work of the outage.
+# This is cascade without its fault, so a link that fires there and not here is caused by the outage.
 steady_s: 30
 outage_s: 75
 flood_s: 60
