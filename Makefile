@@ -1,4 +1,4 @@
-# Every task of the lab by name. `make` alone prints them.
+# This file defines the lab's tasks; `make` without a target lists them.
 SHELL := /bin/bash
 CACHE := $(patsubst ~/%,$(HOME)/%,$(or $(CASCADE_LAB_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/cascade-lab))
 LAB   := .venv/bin/lab
@@ -24,15 +24,15 @@ setup: .venv/.ready
 	@scripts/bootstrap "$(CACHE)" --no-dev --inexact
 	@touch $@
 
-## doctor: what this machine can do, and what to run for what is missing
+## doctor: check this machine, and show how to fix what is missing
 doctor: .venv/.runtime
 	@$(LAB) doctor
 
-## images: get every image, pulled where a registry answers, else built from package registries
+## images: pull the images, or build them from package registries if no container registry answers
 images: .venv/.runtime
 	@$(LAB) images ensure
 
-## lab-up: engine, images and the kind cluster with Kafka, Consul and the workload; a second call changes nothing
+## lab-up: start Docker and the kind cluster with Kafka, Consul and the workload, unless they are running
 lab-up: .venv/.runtime
 	@$(LAB) up
 
@@ -40,59 +40,59 @@ lab-up: .venv/.runtime
 lab-down: .venv/.runtime
 	@$(LAB) down
 
-## status: what of the lab is on this machine: clusters, open faults, leftovers
+## status: show the lab's clusters, active faults and leftovers on this machine
 status: .venv/.runtime
 	@$(LAB) status
 
-## cascade: the whole story from a bare machine: set up, pause Kafka, flood, measure, heal, verdict, report
+## cascade: set up the lab, pause Kafka, measure the cascade, heal, and write the verdict and report
 cascade: lab-up
 	@$(LAB) run cascade
 
-## baseline: the same load without a fault; nothing may fire
+## baseline: run the same load without a fault; no link may fire
 baseline: lab-up
 	@$(LAB) run baseline
 
-## sim: one experiment in the simulator, EXPERIMENT=name or path (default cascade); the first run compiles for about half a minute
+## sim: simulate EXPERIMENT=name or path (default cascade); the first run compiles for about half a minute
 sim: .venv/.runtime
 	@$(LAB) run "$$EXPERIMENT" --world sim
 
-## run: one experiment, EXPERIMENT=name or path (default cascade)
+## run: run EXPERIMENT=name or path (default cascade) on containers
 run: lab-up
 	@$(LAB) run "$$EXPERIMENT"
 
-## report: write the page of a run again, RUN=folder (default the last one)
+## report: write the report of RUN=folder again (default the last run)
 report: .venv/.runtime
 	@$(LAB) report "$$RUN"
 
-## judge: judge a stored run again, RUN=folder (default the last one)
+## judge: judge RUN=folder again (default the last run)
 judge: .venv/.runtime
 	@$(LAB) judge "$$RUN"
 
-## heal: heal what a killed run left
+## heal: heal the faults that a killed run left active
 heal: .venv/.runtime
 	@$(LAB) heal
 
-## calibrate: measure the steady use of a node and store the caps
+## calibrate: measure a node's CPU use in the steady state, and store the caps
 calibrate: lab-up
 	@$(LAB) calibrate
 
-## test: every test that needs no cluster (ratios of times: make timing)
+## test: run the tests that need no cluster (performance tests: make timing)
 test: setup
 	@scripts/programs
 	@scripts/readers "$(CACHE)"
-	@# One process more than cores, as some tests wait for a terminal or a browser.
-	@# Python keeps what it compiles, even if the shell says otherwise: else each process compiles all tests again, which takes 7 s.
+	@# pytest gets one process more than there are cores, because some tests wait for a terminal or a browser.
+	@# Bytecode caching is forced on; otherwise each process would compile all tests again, which takes 7 s.
 	@PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile -m 'not cluster and not timing and not docs'
 
-## test-cluster: the tests on the real stack (brings the lab up, takes it down; QUICK=1 leaves out the long ones)
+## test-cluster: start the lab, run the tests on it, and remove it; QUICK=1 skips the long tests
 test-cluster: setup
 	@.venv/bin/pytest -v -m 'cluster$(if $(QUICK), and not long)' --log-level=INFO --durations=12
 
-## timing: the ratios of times that the lab promises, and the whole comparison of the simulator's pools; wants a quiet machine
+## timing: run the performance tests and the full validation of the simulated gossip pool; needs an idle machine
 timing: setup
 	@.venv/bin/pytest -q -m timing
 
-## docs: the documentation as a site in site/, which opens without a server or a network
+## docs: build the documentation into site/, which opens without a server or a network
 docs: setup
 	@"$(CACHE)/tools/bin/uv" sync --quiet --frozen --inexact --group docs
 	@NO_MKDOCS_2_WARNING=1 .venv/bin/mkdocs build --quiet --clean
@@ -105,7 +105,7 @@ lint: setup
 	@.venv/bin/ruff check lab tests images loadtests scripts
 	@.venv/bin/lint-imports
 
-## check: style, types, contracts, shell scripts, then the tests and the documentation
+## check: check style, types, import rules and shell scripts, then run the tests and build the documentation
 check: setup
 	@.venv/bin/ruff check lab tests images loadtests scripts
 	@.venv/bin/ruff format --check lab tests images loadtests

@@ -1,17 +1,17 @@
-# The neighbour: a second, small cluster that some experiments ask for (`neighbour.pods`), on the lab's network, with ranges of its own.
-# Its node images are those of kind-config.yaml, so nothing is built or loaded for it. Made for one run and removed after it.
+# Some experiments add this small neighbour cluster (`neighbour.pods`). It joins the lab's network with its own address ranges.
+# It uses the node images of kind-config.yaml, so nothing is built or loaded for it. It exists for one run.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 name: cascade-lab-neighbour
 networking:
   apiServerAddress: 127.0.0.1
   apiServerPort: 16444
-  # Beside the first cluster's 198.19.0.0/17 and 198.19.192.0/20: pods of both reach each other by static routes (lab/clusters/kind/cluster.py).
+  # These ranges adjoin those of the main cluster. Static routes connect the pods of both (lab/clusters/kind/cluster.py).
   podSubnet: 198.19.128.0/20
   serviceSubnet: 198.19.208.0/20
   disableDefaultCNI: true
   kubeProxyMode: iptables
-# As in kind-config.yaml, but for the eviction settings: one app node has nowhere to evict to.
+# The patches equal those of kind-config.yaml without the eviction settings, because there is only one app node.
 kubeadmConfigPatches:
   - |
     kind: ClusterConfiguration

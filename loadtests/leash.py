@@ -12,11 +12,11 @@ import time
 from select import select
 
 SILENCE_S = 10.0
-"""Chosen: five missed greetings of the lab."""
+"""This equals five missed heartbeats from the lab."""
 
 
 def main() -> int:
-    """Returns the program's exit code; 0 if it was killed."""
+    """Run the program and return its exit code, or 0 if it was killed."""
     with subprocess.Popen([sys.executable, *sys.argv[1:]], stdin=subprocess.PIPE, env={**os.environ, "LOAD_LEASH_FD": "0"}) as program:
         heard_s = time.monotonic()
         while program.poll() is None and time.monotonic() - heard_s < SILENCE_S:

@@ -1,4 +1,4 @@
-"""What both profiles share: settings from the environment, users, and the record of requests.
+"""Provides what both load profiles share: settings from the environment, Locust users, and the request log.
 
 Locust rounds its percentiles to two digits, so each request is written to a CSV file, and percentiles are computed from that.
 
@@ -32,7 +32,7 @@ from locust.env import Environment
 REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10"))
 LINES_PER_S = float(os.environ.get("LOAD_LINES", "0"))
 LINES_EACH = int(os.environ.get("LOAD_LINES_EACH", "200"))
-"""Chosen: larger requests load the pods unevenly, smaller ones cost more CPU."""
+"""Larger bursts would load the pods unevenly, and smaller ones would cost more CPU."""
 DURATION_S = float(os.environ.get("LOAD_DURATION_S", "60"))
 SINCE_ZERO_S = time.time() - float(os.environ.get("LOAD_ZERO_EPOCH_S") or time.time())
 ZERO_S = float(os.environ.get("LOAD_ZERO_S") or time.monotonic() - SINCE_ZERO_S)
@@ -41,21 +41,21 @@ WORKERS = int(os.environ.get("LOAD_WORKERS", "1"))
 MASTER = os.environ.get("LOAD_MASTER", ""), int(os.environ.get("LOAD_PORT", "5557"))
 
 OPEN_UP_TO_S = 2.0
-"""The rate holds while requests take no longer than this, as each user waits for its answer. Chosen: a higher value needs more users."""
+"""The rate holds while requests take no longer than this, because each user waits for its answer. A higher value needs more users."""
 TIMEOUT_S = 10.0
-"""Chosen: how long a user would wait."""
+"""A real user would wait about this long."""
 USERS_MAX = 400
-"""Chosen: limits the memory of a worker to 20 MB; reached at 200 requests a second."""
+"""This limits a worker's memory to 20 MB. The limit is reached at 200 requests a second."""
 COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error")
 
 
 def users_for(rate_per_s: float) -> int:
-    """Number of users that can keep up `rate_per_s` while a request takes `OPEN_UP_TO_S`; 0 if the rate is 0."""
+    """Return the number of users that can keep up `rate_per_s` while a request takes `OPEN_UP_TO_S`; 0 if the rate is 0."""
     return min(USERS_MAX * WORKERS, max(2, round(rate_per_s * OPEN_UP_TO_S))) if rate_per_s > 0 else 0
 
 
 class Paced(FastHttpUser):
-    """A user that sends requests at fixed times, each on a new connection, so that the NodePort spreads them over the pods."""
+    """A Paced user sends requests at fixed times, each on a new connection, so that the NodePort spreads them over the pods."""
 
     abstract = True
     connection_timeout = TIMEOUT_S
@@ -65,14 +65,14 @@ class Paced(FastHttpUser):
     started = 0
 
     def on_start(self) -> None:
-        """Spread the first requests evenly over one period. Locust paces the later ones from the users' creation, so those come together."""
+        """Spread the first requests evenly over one period. Locust paces later ones from the users' creation, so those coincide."""
         number = type(self).started
         type(self).started += 1
         gevent.sleep(number * WORKERS / self.fixed_count * self.period_s)
 
 
 class Visitor(Paced):
-    """Requests the page."""
+    """A Visitor requests the app's page."""
 
     fixed_count = users_for(REQUESTS_PER_S)
     period_s = fixed_count / REQUESTS_PER_S
@@ -80,18 +80,18 @@ class Visitor(Paced):
 
     @task
     def page(self) -> None:
-        """One page; the app logs a few lines for it."""
+        """Request one page, for which the app logs a few lines."""
         self.client.get("/", name="page")
 
 
 def run(profile: str, *users: type[Paced]) -> None:
     """Start all users at once, and stop after `LOAD_DURATION_S`.
 
-    Not with Locust's own command, which also obeys the person's locust.conf, pyproject.toml and LOCUST_* variables.
+    This avoids Locust's own command, which would also read the user's locust.conf, pyproject.toml and LOCUST_* variables.
     """
     environment = Environment(user_classes=list(users), host=sys.argv[1])
     _record(profile, environment)
-    runners.HEARTBEAT_LIVENESS = 60  # by default a worker is given up after 3 s, which a busy node takes
+    runners.HEARTBEAT_LIVENESS = 60  # The default drops a worker after 3 s, which a busy node can exceed.
     if ROLE == "worker":
         runner = environment.create_worker_runner(*MASTER)
     else:
@@ -119,10 +119,10 @@ def _record(profile: str, environment: Environment) -> None:
         error = f"{type(exception).__name__}: {exception}"[:200] if exception else ""
         writer.writerow((f"{at_s:.3f}", f"{start_time:.3f}", profile, name, f"{response_time:.2f}", status, error))
 
-    if leash := os.environ.get("LOAD_LEASH_FD"):
-        gevent.spawn(_wait_for_the_parent, int(leash))
+    if parent_fd := os.environ.get("LOAD_LEASH_FD"):
+        gevent.spawn(_wait_for_the_parent, int(parent_fd))
 
 
-def _wait_for_the_parent(leash: int) -> None:
-    tp_read(leash, 1)
+def _wait_for_the_parent(parent_fd: int) -> None:
+    tp_read(parent_fd, 1)
     os._exit(3)

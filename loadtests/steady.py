@@ -1,4 +1,4 @@
-"""The steady profile: page requests at a constant rate over all pods. Run it as `steady.py http://HOST:PORT`."""
+"""Runs the steady profile: page requests at a constant rate over all pods. Start it as `steady.py http://HOST:PORT`."""
 
 from shared import Visitor, run
 

@@ -2,8 +2,9 @@
 
     python loadtests/watchers.py NUMBER HOST:PORT
 
-They stand for load balancers, templates and monitoring on other machines. The storm does not reach those, so they ask again at once, whatever the
-state of the cluster. A query returns when the service changes, and Consul 1.2 computes each answer separately.
+The queries stand for load balancers, templates and monitoring on other machines. The overload does not reach those, so they ask
+again at once, whatever the state of the cluster.
+A query returns when the service changes, and Consul 1.2 computes each answer separately.
 Source: Consul's API, "Blocking Queries" (index, wait; restart at 0 if the index goes backwards).
 
 LOAD_LEASH_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
@@ -17,13 +18,13 @@ import sys
 import threading
 import time
 
-WAIT_S = 300  # Consul's default; shorter ones time out together and slow the servers down at rest
-LATE_S = WAIT_S + WAIT_S / 16 + 20  # the server adds up to a sixteenth of the wait; 20 s more are chosen, for slow servers
-PAUSE_S = 1.0  # chosen: pause after an error
-APART_S = 0.05  # chosen: pause between two starts, so that the queries do not load the servers at once
-SPARE_FILES = 64  # chosen: Python itself has fewer than ten open
+WAIT_S = 300  # This is Consul's default; shorter waits time out together and slow down idle servers.
+LATE_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
+PAUSE_S = 1.0  # A watcher pauses this long after an error.
+APART_S = 0.05  # The watchers start this far apart, so that they do not load the servers all at once.
+SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
 BUFFER = bytearray(64 * 1024)
-"""Shared by all threads, because nobody reads the answers."""
+"""All threads share this buffer, because nobody reads the answers."""
 
 
 def ask(server: str, index: int) -> int:
@@ -52,7 +53,8 @@ def watch(server: str, index: int) -> None:
 def begin(server: str, number: int) -> None:
     """Start all queries, one after the other, from the service's current index.
 
-    From index 0 each would be answered at once, for 3 to 4 ms of the core node's CPU; hundreds of them would throttle it before the run starts.
+    From index 0 each query would be answered at once, for 3 to 4 ms of the core node's CPU. Hundreds of them would throttle that node
+    before the run starts.
     """
     index = 0
     with contextlib.suppress(OSError, http.client.HTTPException):

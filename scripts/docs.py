@@ -1,4 +1,4 @@
-"""MkDocs hook: the README is the first page, and on a phone a tap shows a picture in full size."""
+"""These MkDocs hooks make the README the first page, and link each picture to its full size for phones."""
 
 import re
 from typing import Any
@@ -11,12 +11,12 @@ PICTURE = re.compile(r"^(!\[.*\]\((.*)\))$", re.MULTILINE)
 
 
 def on_files(files: Files, config: Any) -> Files:
-    """MkDocs calls this once, with the pages that it has found."""
+    """Add the README as the index page."""
     readme = (project() / "README.md").read_text(encoding="utf-8").replace("](docs/", "](")
     files.append(File.generated(config, "index.md", content=readme))
     return files
 
 
 def on_page_markdown(markdown: str, **_: Any) -> str:
-    """MkDocs calls this for each page, before it is made into HTML."""
+    """Turn each picture of a page into a link to itself."""
     return PICTURE.sub(r"[\1](\2)", markdown)

@@ -27,36 +27,36 @@ from lab.platform import caps, fidelity
 
 PART = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 HELP_COLUMNS = 80
-"""Width of the help texts. Chosen: fits into a page without scrolling."""
+"""Help texts of this width fit into a page without scrolling."""
 
 
 def updated(text: str) -> str:
-    """The page with its generated parts as the code has them now."""
+    """Return the page with its generated parts updated."""
     return PART.sub(lambda marker: f"{marker[1]}\n\n{part(marker[2], marker[3])}\n\n<!-- end -->", text)
 
 
 def part(name: str, argument: str = "") -> str:
-    """The Markdown of one part; a name that does not exist is a KeyError."""
+    """Return the Markdown of one generated part; an unknown name raises KeyError."""
     return WITH_ARGUMENT[name](argument) if name in WITH_ARGUMENT else PARTS[name]()
 
 
 def pages() -> list[Path]:
-    """README and every page of the documentation."""
+    """Return the README and every page of the documentation."""
     return [project() / "README.md", *sorted((project() / "docs").rglob("*.md"))]
 
 
 def commands() -> Iterator[tuple[str, Any]]:
-    """`(words, command)` for `lab` and all of its commands, in the order of the help."""
+    """List `(path, command)` for `lab` and all of its commands, in the order of the help."""
     return _commands("lab", typer.main.get_command(app))
 
 
 def command_pages() -> str:
-    """The help of every command, with headings."""
+    """Return the help of every command, with headings."""
     return "\n\n".join(f"## `{path}`\n\n```text\n{_help(path, command)}\n```" for path, command in commands())
 
 
 def field_tables() -> str:
-    """Tables of all fields, then of each fault, each remedy and limits."""
+    """Return the tables of all fields, then of each fault, each remedy and limits."""
     parts = [_table(fields())]
     for fault, spec in FAULTS.items():
         described = [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
@@ -69,18 +69,18 @@ def field_tables() -> str:
 
 
 def series_table() -> str:
-    """All series that limits can use."""
+    """Return all series that limits can use."""
     return _markdown(("series", "description"), [(f"`{name}`", description) for name, description in {**REQUESTS, **HELP}.items()])
 
 
 def source(path: str) -> str:
-    """A complete file of the project."""
+    """Return a complete file of the project."""
     text = (project() / path).read_text(encoding="utf-8").rstrip()
     return f'```{Path(path).suffix.lstrip(".").replace("py", "python")} title="{path}"\n{text}\n```'
 
 
 def output(command: str) -> str:
-    """What a command prints about the recorded run of `lab example`."""
+    """Return what a command prints about the recorded run of `lab example`."""
     with TemporaryDirectory() as folder:
         shutil.copytree(RECORDED, Path(folder) / "runs" / "example")
         argv = [sys.executable, "-X", "utf8", "-m", "lab.cli", *command.split()[1:]]

@@ -1,4 +1,4 @@
-"""A container engine on a Unix socket, which only keeps names and labels: it answers what Docker's API would, and removes what it is told to."""
+"""This mock of Docker's API on a Unix socket stores names and labels, and removes objects on request."""
 
 import json
 import os
@@ -24,27 +24,27 @@ INFO = {
 
 
 class MockEngine:
-    """Its `info` and `version`, and what it has: containers, networks and volumes, each as the API lists them."""
+    """A MockEngine holds `info`, `version`, and its containers, networks and volumes in the format of the API's lists."""
 
     def __init__(self, info=(), version=DOCKER):
         self.info = {**INFO, **dict(info)}
         self.version = {**VERSION, **version}
-        self.refusal = ""  # of its registry
+        self.refusal = ""  # The registry answers with this error.
         self.registry_delay_s = 0.0
         self.has = {"containers": [], "networks": [], "volumes": []}
 
     def add(self, kind, name, labels=(), **more):
-        """Put a thing there; returns its name."""
+        """Add an object, and return its name."""
         named = {"Names": [f"/{name}"], "State": "running", "Image": "some", "ImageID": "some"} if kind == "containers" else {"Name": name}
         self.has[kind].append({"Id": name, "Labels": dict(labels), **named, **more})
         return name
 
     def names(self, kind):
-        """Names of the things that are there."""
+        """Return the names of the existing objects."""
         return [each["Id"] for each in self.has[kind]]
 
     def answer(self, method, path, query):
-        """Status and object for a request."""
+        """Return the status and object for a request."""
         words = [word for word in path.split("/") if word and not word.startswith("v1.")]
         if words in (["_ping"], ["version"], ["info"]):
             return 200, {"_ping": "OK", "version": self.version, "info": self.info}[words[0]]
@@ -69,11 +69,11 @@ def _fits(thing, filters):
 
 @contextmanager
 def served(engine, place):
-    """Serve the engine on this socket for a block; yields the value for DOCKER_HOST."""
+    """Serve the engine on this socket, and yield the value for DOCKER_HOST."""
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
-        wbufsize = -1  # one write for an answer, as who only asks whether anybody is there does not read it to its end
+        wbufsize = -1  # Each answer is one write, because a ping closes the connection without reading all of it.
 
         def answer(self):
             parts = urlsplit(self.path)

@@ -1,4 +1,4 @@
-# Locust for a team's cluster. The programs of loadtests/ come with the pod (manifests/existing/load.yaml).
+# This image runs Locust on an existing cluster. The programs of loadtests/ come with the pod (manifests/existing/load.yaml).
 FROM cascade-lab/python:3.11 AS built
 LABEL cascade-lab.stage=yes
 

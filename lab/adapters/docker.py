@@ -1,6 +1,6 @@
-"""The container engine through docker-py: the lab's nodes and their CPU caps, programs run in them, and leftovers.
+"""Wraps docker-py to manage the lab's nodes, their CPU caps, the node agent's container and the network.
 
-Uses the engine of `lab.adapters.engine_address`.
+It uses the engine of `lab.adapters.engine_address`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -21,36 +21,37 @@ from lab.core.nodes import CAP_PERIOD_S
 
 CLUSTER: Final = "cascade-lab"
 NETWORK: Final = "cascade-lab"
-"""Name of a new network. Earlier versions used another one, so an existing network is known by its label alone."""
+"""A new network gets this name. An existing network is recognized by its label alone, whatever its name."""
 AGENT: Final = "cascade-lab-node-agent"
-"""The container of the node agent, and its image."""
+"""This is the name of the node agent's container."""
 AGENT_IMAGE: Final = "cascade-lab/node-agent:1"
 AGENT_VOLUME: Final = "cascade-lab-node-agent"
-"""Volume where the agent writes down how to undo faults: only those who may use the engine can write there. The app nodes get a folder of it
-for their pods' counters."""
+"""The agent stores its undo records in this volume, which only users of the engine can write to. The app nodes mount a folder of it for
+their pods' counters."""
 UNDO: Final = "/var/lib/lab-agent"
-"""Its place in the container, `lab.agent.undo.FOLDER`."""
+"""The volume is mounted here; the path equals `lab.agent.undo.FOLDER`."""
 CONTAINERS: Final = "/var/lib/lab-engine/containers"
-"""Place in the container of what the engine knows about each container, `lab.agent.nodes.CONTAINERS`."""
+"""The engine's container metadata is mounted here; the path equals `lab.agent.nodes.CONTAINERS`."""
 CGROUPS: Final = "/sys/fs/cgroup:/sys/fs/cgroup"
 _LABEL: Final = "io.x-k8s.kind.cluster"
-"""Label with which kind marks a cluster's containers (kind pkg/cluster/internal/providers/docker/constants.go)."""
+"""kind marks a cluster's containers with this label (kind pkg/cluster/internal/providers/docker/constants.go)."""
 _ROLE_LABEL: Final = "io.x-k8s.kind.role"
 _PART_OF: Final = "app.kubernetes.io/part-of=cascade-lab"
-"""Label of all that the lab makes in the engine. Only what has it is used or removed. kind's nodes can't have it; their network does."""
+"""Everything that the lab creates in the engine has this label, and nothing else is used or removed. kind's nodes cannot have it, but
+their network does."""
 
 _ANSWER_S: Final = 30.0
-"""Time limit for one request. Chosen; starting a container takes seconds on a busy host."""
+"""This limits one request. Starting a container takes seconds on a busy host."""
 USUAL_SHARES: Final = 1024
-"""The engine's default weight of a container."""
+"""This is the engine's default CPU weight for a container."""
 AGENT_SHARES: Final = 16 * USUAL_SHARES
-"""Chosen: more than seven nodes together."""
-_SHORT: Final = 300
+"""The agent outweighs seven nodes together."""
+_CAUSE_CHARS_MAX: Final = 300
 
 
 @dataclass(frozen=True, slots=True)
 class NodeContainer:
-    """One node container.
+    """A NodeContainer describes the container of one Kubernetes node.
 
     Args:
         name: name of the container and of the Kubernetes node.
@@ -67,15 +68,15 @@ class NodeContainer:
     image: str
 
 
-class _OnePool(UnixHTTPAdapter):
-    """docker-py opens a connection for each new URL, and over SSH each one is a login."""
+class _SharedPoolAdapter(UnixHTTPAdapter):
+    """This adapter shares one connection pool. docker-py opens a connection for each new URL, and over SSH each one is a login."""
 
     def get_connection(self, url: Any, proxies: Any = None) -> Any:  # noqa: ARG002
         return super().get_connection("http+docker://localhost")
 
 
 class Docker:
-    """The engine.
+    """Docker is a client of the container engine.
 
     Raises:
         Refused: no engine answers.
@@ -85,23 +86,23 @@ class Docker:
         try:
             self._api = APIClient(base_url or address().plain, version="auto", timeout=timeout_s)  # type: ignore[arg-type]
         except DockerException as error:
-            raise Refused("reach the container engine", str(error)[:_SHORT], "lab doctor") from error
+            raise Refused("reach the container engine", str(error)[:_CAUSE_CHARS_MAX], "lab doctor") from error
         if not base_url and address().plain != address().host:
-            self._api.mount("http+docker://", _OnePool(f"http+{address().plain}"))
+            self._api.mount("http+docker://", _SharedPoolAdapter(f"http+{address().plain}"))
 
     def version(self) -> str:
-        """The engine's version."""
-        with _translated("ask the engine its version"):
+        """Return the engine's version."""
+        with _translate_errors("ask the engine its version"):
             return str(self._api.version()["Version"])
 
     def about(self) -> dict[str, Any]:
-        """What `docker info` says, with the `Components` of `docker version`."""
-        with _translated("ask the engine about itself"):
+        """Return the output of `docker info`, with the `Components` of `docker version`."""
+        with _translate_errors("ask the engine about itself"):
             return {**self._api.info(), "Components": self._api.version().get("Components")}
 
     def nodes(self, cluster: str = CLUSTER) -> list[NodeContainer]:
-        """Node containers of one of the lab's clusters, sorted by name, running or not. A cluster with that name that is not on the lab's
-        network is somebody else's.
+        """Return the node containers of a lab cluster, running or not, sorted by name. A cluster outside the lab's network is not the
+        lab's, even if it has the same name.
 
         Raises:
             Unavailable: the engine does not answer or reports an error. The same applies to all methods.
@@ -109,48 +110,49 @@ class Docker:
         return _nodes(container for container, address in self._named(cluster) if address is not None)
 
     def strangers(self, cluster: str = CLUSTER) -> list[NodeContainer]:
-        """Node containers of a cluster with the lab's name that the lab did not create."""
+        """Return the node containers of a cluster with the lab's name that the lab did not create."""
         return _nodes(container for container, address in self._named(cluster) if address is None)
 
     def _named(self, cluster: str) -> list[tuple[dict[str, Any], str | None]]:
-        """Node containers of the clusters with this name, and their address on the lab's network; None for a stranger's."""
-        with _translated("list the lab's nodes"):
+        """Return the node containers of all clusters with this name, each with its address on the lab's network, or None if it is not on
+        it.
+        """
+        with _translate_errors("list the lab's nodes"):
             containers = self._api.containers(all=True, filters={"label": f"{_LABEL}={cluster}"})
             networks = self._networks() if containers else []
         return [(container, _address(container, networks)) for container in containers]
 
     def _networks(self) -> list[str]:
-        """Names of the lab's networks."""
+        """Return the names of the lab's networks."""
         return [str(network["Name"]) for network in self._api.networks(filters={"label": _PART_OF})]
 
     def inspect(self, container: str) -> dict[str, Any]:
-        """The engine's full description of a container."""
-        with _translated(f"inspect {container}"):
+        """Return the engine's full description of a container."""
+        with _translate_errors(f"inspect {container}"):
             return dict(self._api.inspect_container(container))
 
     def cap(self, container: str, cores: float, period_s: float = CAP_PERIOD_S) -> None:
         """Limit the container to `cores`, on average over each period; 0 removes the limit."""
         period_us = round(period_s * 1e6)
-        with _translated(f"cap {container} at {cores:g} cores"):
+        with _translate_errors(f"cap {container} at {cores:g} cores"):
             self._api.update_container(container, cpu_period=period_us, cpu_quota=round(cores * period_us) if cores else -1)
 
     def weigh(self, container: str, shares: int) -> None:
         """Set the container's CPU weight."""
-        with _translated(f"set the CPU weight of {container} to {shares}"):
+        with _translate_errors(f"set the CPU weight of {container} to {shares}"):
             self._api.update_container(container, cpu_shares=shares)
 
     def ensure_agent(self) -> str:
         """Start the container of the node agent unless it is running; returns its name.
 
-        One with an older image or of an earlier version is replaced, but not while any process has a session with it: that may be a run
-        with an open fault.
-        It has a high CPU weight, so that it answers while the nodes use all cores.
+        A container with an outdated image or without the volume is replaced, unless a process has a session with it: that may be a
+        run with an active fault. The container has a high CPU weight, so that it answers while the nodes use all cores.
 
         Raises:
             Unavailable: its image is missing, or it does not start.
             Refused: somebody else has a volume with its name.
         """
-        with _translated("start the node agent"):
+        with _translate_errors("start the node agent"):
             image = self._api.inspect_image(AGENT_IMAGE)["Id"]  # type: ignore[no-untyped-call]
             for there in self._agents():
                 fits = there["ImageID"] == image and any(mount.get("Name") == AGENT_VOLUME for mount in there["Mounts"])
@@ -158,35 +160,35 @@ class Docker:
                     return AGENT
                 self._api.remove_container(there["Id"], force=True)
             labels = dict([_PART_OF.split("=")])
-            if _foreign(self._api.create_volume(AGENT_VOLUME, labels=labels)):  # the engine returns an existing one
+            if _foreign(self._api.create_volume(AGENT_VOLUME, labels=labels)):  # The engine returns an existing volume.
                 raise Refused(f"make the volume {AGENT_VOLUME}", "somebody else has one with this name", f"docker volume rm {AGENT_VOLUME}")
             settings = self._api.create_host_config(
                 privileged=True,
                 pid_mode="host",
                 network_mode="host",
-                userns_mode="host",  # an engine with userns-remap refuses privileged containers without it
+                userns_mode="host",  # An engine with userns-remap refuses privileged containers without this.
                 cpu_shares=AGENT_SHARES,
                 binds=[f"{AGENT_VOLUME}:{UNDO}", f"{self._api.info()['DockerRootDir']}/containers:{CONTAINERS}:ro", CGROUPS],
                 init=True,
             )
-            words = ["sleep", "infinity"]
-            made = self._api.create_container(image, words, name=AGENT, labels=labels, host_config={**settings, "CgroupnsMode": "host"})
+            argv = ["sleep", "infinity"]
+            made = self._api.create_container(image, argv, name=AGENT, labels=labels, host_config={**settings, "CgroupnsMode": "host"})
             self._api.start(made["Id"])
         return AGENT
 
     def has_agent(self) -> bool:
-        """Is there a container of the node agent, or what it has kept?"""
-        with _translated("look for the node agent"):
+        """Return whether the node agent's container or volume exists."""
+        with _translate_errors("look for the node agent"):
             return bool(self._agents() or self._volumes())
 
     def counters_folder(self) -> str:
-        """Folder on the engine's machine that app nodes mount, and that the node agent reads (`lab.agent.commands.COUNTERS`)."""
-        with _translated(f"look for the volume {AGENT_VOLUME}"):
+        """Return the folder on the engine's machine that app nodes mount, and that the node agent reads (`lab.agent.commands.COUNTERS`)."""
+        with _translate_errors(f"look for the volume {AGENT_VOLUME}"):
             return f"{self._api.inspect_volume(AGENT_VOLUME)['Mountpoint']}/tally"
 
     def remove_agent(self) -> None:
         """Remove the container of the node agent, and its volume. Idempotent."""
-        with _translated("remove the node agent"):
+        with _translate_errors("remove the node agent"):
             for agent in self._agents():
                 self._api.remove_container(agent["Id"], force=True)
             for volume in self._volumes():
@@ -196,12 +198,12 @@ class Docker:
         return list(self._api.containers(all=True, filters={"name": f"^/{AGENT}$", "label": _PART_OF}))
 
     def _volumes(self) -> list[str]:
-        """Names of the volumes with the lab's label."""
+        """Return the names of the volumes with the lab's label."""
         return [str(volume["Name"]) for volume in self._api.volumes(filters={"label": _PART_OF}).get("Volumes") or []]
 
     def taken(self) -> list[str]:
-        """What others have under names that the lab needs, as `container NAME`, `network NAME` and `volume NAME`."""
-        with _translated("look for names that the lab needs"):
+        """Return the foreign objects that have names that the lab needs, as `container NAME`, `network NAME` and `volume NAME`."""
+        with _translate_errors("look for names that the lab needs"):
             containers = self._api.containers(all=True, filters={"name": f"^/{AGENT}$"})
             networks = self._api.networks(names=[NETWORK])
             volumes = self._api.volumes(filters={"name": AGENT_VOLUME}).get("Volumes") or []
@@ -214,38 +216,40 @@ class Docker:
         ]
 
     def converse(self, container: str, argv: Sequence[str]) -> tuple[Any, str]:
-        """Start a program in a container; returns the socket of its input and output, whose end also ends its input, and an id for
-        `converses`.
+        """Start a program in a container, and return a socket for its input and output, and its exec id. Closing the socket closes the
+        program's input.
         """
-        with _translated(f"start {argv[0]} in {container}"):
+        with _translate_errors(f"start {argv[0]} in {container}"):
             started = self._api.exec_create(container, list(argv), stdin=True)["Id"]
             opened: Any = self._api.exec_start(started, socket=True)
-            theirs = opened._sock  # docker-py's wrapper would keep it open after `close`
+            theirs = opened._sock  # docker-py's wrapper would keep the socket open after `close`.
             ours = theirs.dup()
             theirs.close()
             opened.close()
             return ours, started
 
     def converses(self, program: str) -> bool:
-        """Is a program of `converse` still running? The engine can keep the socket open when its container is killed."""
-        with _translated("ask for a program in a container"):
+        """Return whether the program with this exec id is still running. The engine can keep its socket open after the container is
+        killed.
+        """
+        with _translate_errors("ask for a program in a container"):
             try:
                 return bool(self._api.exec_inspect(program)["Running"])
-            except NotFound:  # it went with its container
+            except NotFound:  # It was removed with its container.
                 return False
 
     def pause(self, container: str) -> None:
         """Freeze all processes of a container. Idempotent."""
         if self.inspect(container)["State"]["Status"] != "paused":
-            with _translated(f"pause {container}"):
+            with _translate_errors(f"pause {container}"):
                 self._api.pause(container)
 
     def addresses(self, cluster: str = CLUSTER) -> dict[str, str]:
-        """Address of each node on the lab's network, by name."""
+        """Return the address of each node on the lab's network, by name."""
         return {_name(container): address for container, address in self._named(cluster) if address is not None}
 
     def published(self, cluster: str = CLUSTER) -> list[int]:
-        """The ports that the running nodes have on the engine's 127.0.0.1."""
+        """Return the ports that the running nodes have on the engine's 127.0.0.1."""
         nodes = [node for node, address in self._named(cluster) if address]
         return sorted({port["PublicPort"] for node in nodes for port in node.get("Ports") or () if "PublicPort" in port})
 
@@ -255,7 +259,7 @@ class Docker:
         Raises:
             Refused: somebody else's network has that name.
         """
-        with _translated(f"make the network {NETWORK}"):
+        with _translate_errors(f"make the network {NETWORK}"):
             if own := self._networks():
                 return own[0]
             if any(network["Name"] == NETWORK for network in self._api.networks(names=[NETWORK])):
@@ -267,17 +271,17 @@ class Docker:
 
     def remove_network(self) -> None:
         """Remove the lab's network. Idempotent."""
-        with _translated("remove the lab's network"):
+        with _translate_errors("remove the lab's network"):
             for name in self._networks():
                 self._api.remove_network(name)
 
     def leftovers(self) -> list[str]:
-        """The lab's containers, networks and volumes, as `container NAME`, `network NAME` and `volume NAME`.
+        """Return the lab's containers, networks and volumes, as `container NAME`, `network NAME` and `volume NAME`.
 
         A volume is the lab's if it has the lab's label or one of its containers mounts it. An anonymous volume whose container is gone
         cannot be recognized.
         """
-        with _translated("list the lab's containers, networks and volumes"):
+        with _translate_errors("list the lab's containers, networks and volumes"):
             networks = self._networks()
             kind = [entry for entry in self._api.containers(all=True, filters={"label": _LABEL}) if _address(entry, networks) is not None]
             own = self._api.containers(all=True, filters={"label": _PART_OF})
@@ -300,13 +304,13 @@ def _nodes(containers: Iterable[dict[str, Any]]) -> list[NodeContainer]:
 
 
 def _foreign(raw: dict[str, Any]) -> bool:
-    """Does a container or network lack the lab's label?"""
+    """Return whether a container, network or volume lacks the lab's label."""
     label, _, text = _PART_OF.partition("=")
     return (raw.get("Labels") or {}).get(label) != text
 
 
 def _address(raw: dict[str, Any], networks: Sequence[str]) -> str | None:
-    """Its address on the first of these networks that it is on; "" before it has one, None if it is on none."""
+    """Return a container's address on the first of these networks that it has joined: "" if it has none yet, None if it has joined none."""
     joined = (raw.get("NetworkSettings") or {}).get("Networks") or {}
     return next((str(joined[name].get("IPAddress") or "") for name in networks if name in joined), None)
 
@@ -320,12 +324,12 @@ def _name(raw: dict[str, Any]) -> str:
 
 
 @contextmanager
-def _translated(tried: str, late: str = "timed out") -> Iterator[None]:
+def _translate_errors(tried: str, late: str = "timed out") -> Iterator[None]:
     try:
         yield
     except (requests.Timeout, TimeoutError, urllib3.exceptions.TimeoutError) as error:
         raise Unavailable(tried, late) from error
     except NotFound as error:
-        raise Unavailable(tried, f"not found: {error.explanation}"[:_SHORT]) from error
+        raise Unavailable(tried, f"not found: {error.explanation}"[:_CAUSE_CHARS_MAX]) from error
     except (DockerException, requests.RequestException, urllib3.exceptions.HTTPError, OSError, KeyError) as error:
-        raise Unavailable(tried, f"{type(error).__name__}: {error}"[:_SHORT]) from error
+        raise Unavailable(tried, f"{type(error).__name__}: {error}"[:_CAUSE_CHARS_MAX]) from error

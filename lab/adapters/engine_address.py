@@ -1,4 +1,4 @@
-"""Which container engine the lab uses: the one that the user has chosen for Docker."""
+"""Finds the container engine that the user has selected for Docker."""
 
 import atexit
 import contextlib
@@ -17,14 +17,14 @@ from typing import Any, Literal
 from urllib.parse import urlsplit
 
 SOCKET = Path("/var/run/docker.sock")
-"""Docker's default socket, where kind, the Docker SDK and the docker command look first."""
+"""kind, the Docker SDK and the docker command look at this socket first."""
 DEFAULT = f"unix://{SOCKET}"
 CONTEXT = "Docker context "
 
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where the engine is.
+    """An Address says where the engine is, and how it was selected.
 
     Args:
         host: as in DOCKER_HOST.
@@ -38,40 +38,42 @@ class Address:
 
     @property
     def words(self) -> str:
-        """For people: the address and its origin."""
+        """Return the address and its origin, for messages."""
         notes = [self.chosen_by, f"not the Docker context {self.unused}" if self.unused else ""]
         return self.host + "".join(f" ({note})" for note in notes if note)
 
     @property
     def variables(self) -> dict[str, str]:
-        """What makes the docker command use this engine. A context is passed by name, as it may have certificates."""
+        """Return the variables that point the docker command at this engine. A context is passed by name, because it may have
+        certificates.
+        """
         if self.chosen_by.startswith(CONTEXT):
             return {"DOCKER_CONTEXT": self.chosen_by.removeprefix(CONTEXT), "DOCKER_HOST": ""}
         return {"DOCKER_CONTEXT": "default", "DOCKER_HOST": self.host}
 
     @property
     def plain(self) -> str:
-        """Where this process reaches the engine without SSH or TLS."""
+        """Return an address at which this process reaches the engine without SSH or TLS."""
         may_have_tls = self.chosen_by.startswith(CONTEXT) or os.environ.get("DOCKER_TLS_VERIFY") or os.environ.get("DOCKER_TLS")
-        return _dialled(self) if self.host.startswith("ssh://") or (self.host.startswith("tcp://") and may_have_tls) else self.host
+        return _proxy_socket(self) if self.host.startswith("ssh://") or (self.host.startswith("tcp://") and may_have_tls) else self.host
 
 
 @cache
-def _dialled(engine: Address) -> str:
-    """A private socket whose connections the docker command carries to the engine, with the user's keys and SSH settings."""
+def _proxy_socket(engine: Address) -> str:
+    """Open a private socket that the docker command proxies to the engine, with the user's keys and SSH settings."""
     folder = tempfile.mkdtemp(prefix="lab-engine-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     server = socket.create_server(f"{folder}/socket", family=socket.AF_UNIX)
     command, variables = ["docker", "system", "dial-stdio"], {**os.environ, **engine.variables}
 
-    def carry(line: socket.socket) -> None:
-        with line, contextlib.suppress(OSError):  # its own session: after Ctrl-C the lab still has to heal
-            end = line.fileno()
+    def proxy(connection: socket.socket) -> None:
+        with connection, contextlib.suppress(OSError):  # A separate session survives Ctrl-C, so the lab can still heal.
+            end = connection.fileno()
             subprocess.call(command, stdin=end, stdout=end, stderr=subprocess.DEVNULL, env=variables, start_new_session=True)
 
     def serve() -> None:
         while True:
-            threading.Thread(target=carry, args=server.accept()[:1], daemon=True).start()
+            threading.Thread(target=proxy, args=server.accept()[:1], daemon=True).start()
 
     threading.Thread(target=serve, name="connections to the engine", daemon=True).start()
     return f"unix://{folder}/socket"
@@ -79,7 +81,7 @@ def _dialled(engine: Address) -> str:
 
 @cache
 def address() -> Address:
-    """The engine of this process and of all programs that it starts.
+    """Return the engine of this process and of all programs that it starts.
 
     DOCKER_HOST and DOCKER_CONTEXT count as for the docker command. A context that was chosen with `docker context use` may be somebody's
     production: it counts only if its engine has a socket on this machine, and if this user cannot use Docker's default one.
@@ -100,12 +102,12 @@ def _usable(place: Path) -> bool:
 
 
 def _current_context() -> str:
-    """What `docker context use` has written down."""
+    """Return the context that `docker context use` has saved."""
     return str(_settings("config.json").get("currentContext") or "default")
 
 
 def _of_context(name: str) -> str:
-    """The address that a Docker context has; "" if there is no such context."""
+    """Return the address that a Docker context has; "" if there is no such context."""
     if name == "default":
         return DEFAULT
     context = _settings("contexts", "meta", sha256(name.encode()).hexdigest(), "meta.json")
@@ -113,7 +115,7 @@ def _of_context(name: str) -> str:
 
 
 def _settings(*path: str) -> dict[str, Any]:
-    """A file of the docker command's settings; empty if it can't be read. Source: docker/cli, cli/context/store."""
+    """Read a settings file of the docker command (docker/cli, cli/context/store); return an empty dict if it is unreadable."""
     folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker")
     try:
         return dict(json.loads(folder.joinpath(*path).read_text(encoding="utf-8")))
@@ -122,7 +124,7 @@ def _settings(*path: str) -> dict[str, Any]:
 
 
 def ping(host: str, timeout_s: float = 10.0) -> Literal["answers", "denied", "silent", "nobody"]:
-    """Does an engine answer Docker's ping at this address? "silent": somebody listens there, but does not answer in time."""
+    """Ping the engine at this address. "silent" means that something listens there, but does not answer in time."""
     way = urlsplit(host)
     if way.scheme not in {"unix", "tcp"}:
         return "nobody"
@@ -135,7 +137,7 @@ def ping(host: str, timeout_s: float = 10.0) -> Literal["answers", "denied", "si
             return "denied"
         except TimeoutError:
             return "silent"
-        except (OSError, TypeError):  # the address has no host
+        except (OSError, TypeError):  # The address has no host.
             return "nobody"
         try:
             line.sendall(b"GET /_ping HTTP/1.0\r\nHost: engine\r\n\r\n")

@@ -1,4 +1,4 @@
-"""The programs that the lab needs, their packages on each distribution, and their installation on Debian and Ubuntu."""
+"""Maps the programs that the lab needs to each distribution's packages, and installs them on Debian and Ubuntu."""
 
 import os
 import platform
@@ -10,21 +10,21 @@ from lab.core.errors import Refused
 from lab.core.progress import Progress
 
 ENGINE_TOOLS = ("docker", "dockerd", "containerd", "runc", "iptables", "ip")
-"""For the containers themselves."""
+"""Running containers requires these programs."""
 
 ENGINE_PARTS = frozenset({"dockerd", "containerd", "runc", "iptables", "ip"})
-"""Those that are not needed if a container engine already runs."""
+"""These programs are not needed if a container engine is already running."""
 
 BUILD_TOOLS = ("debootstrap", "mvn")
-"""Needed to build the images from package registries, not to pull them."""
+"""Building the images from package registries requires these programs; pulling them does not."""
 
 INSTALL_S_MAX = 900.0
-"""Chosen: installing the engine takes 15 s with a fast mirror; leaves time for a slow one."""
+"""Installing the engine takes 15 s with a fast mirror; the rest allows for a slow one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Distribution:
-    """How a distribution installs packages, and the names of those that the lab needs.
+    """A Distribution holds an install command and the names of the packages that the lab needs.
 
     Args:
         install: the install command without package names; "" if unknown.
@@ -36,7 +36,7 @@ class Distribution:
 
     @property
     def has_apt(self) -> bool:
-        """Can the lab install packages there?"""
+        """Return whether the distribution uses apt, the only package manager that the lab runs itself."""
         return self.install.startswith("apt-get")
 
 
@@ -60,7 +60,7 @@ UNKNOWN = Distribution("", {})
 
 
 def distribution(release: Mapping[str, str]) -> Distribution:
-    """The distribution that an os-release file describes; a derivative counts as its parent."""
+    """Return the distribution that an os-release file describes; a derivative counts as its parent."""
     names = [release.get("ID", ""), *release.get("ID_LIKE", "").split()]
     if "ubuntu" in names:
         return DEBIAN_12
@@ -73,7 +73,7 @@ def distribution(release: Mapping[str, str]) -> Distribution:
 
 
 def here() -> Distribution:
-    """The distribution of this host."""
+    """Return the distribution of this host."""
     try:
         return distribution(platform.freedesktop_os_release())
     except OSError:
@@ -81,43 +81,43 @@ def here() -> Distribution:
 
 
 def missing_tools(programs: Iterable[str] = (*ENGINE_TOOLS, *BUILD_TOOLS)) -> list[str]:
-    """The needed programs that are not installed on this host."""
+    """Return the needed programs that are not installed on this host."""
     return [name for name in programs if not shell.found(name)]
 
 
 def install_command(programs: Iterable[str], on: Distribution) -> str:
-    """The command that installs these programs, without sudo; on an unknown distribution, a sentence that names them."""
+    """Return the command that installs these programs, without sudo; on an unknown distribution, a sentence that names them."""
     if not on.install:
         return f"install these programs with your distribution's package manager: {' '.join(programs)}"
     return f"{on.install} {' '.join(of_programs(programs, on))}"
 
 
 def of_programs(programs: Iterable[str], on: Distribution) -> list[str]:
-    """The packages of these programs, without duplicates."""
+    """Return the packages of these programs, without duplicates."""
     return sorted({package for name in programs for package in on.packages.get(name, name).split()})
 
 
 def ensure(programs: Iterable[str], progress: Progress) -> list[str]:
-    """Install the missing programs and report it; returns the installed packages.
+    """Install the missing programs, and return the installed packages.
 
     Raises:
         Refused: the lab cannot install here; nothing was changed, and the message has the command to run.
     """
-    lacking = missing_tools(programs)
-    if not lacking:
+    missing = missing_tools(programs)
+    if not missing:
         return []
     system = here()
-    command = install_command(lacking, system)
+    command = install_command(missing, system)
     if os.geteuid() != 0 or not system.has_apt:
         why = "root is required" if system.has_apt else "the lab can only install packages on Debian and Ubuntu"
-        raise Refused(f"install {', '.join(lacking)}", why, f"sudo {command}" if system.install else command)
-    wanted = of_programs(lacking, system)
+        raise Refused(f"install {', '.join(missing)}", why, f"sudo {command}" if system.install else command)
+    wanted = of_programs(missing, system)
     quiet = {"DEBIAN_FRONTEND": "noninteractive"}
     with progress.step(f"Installing {', '.join(wanted)} with apt-get", INSTALL_S_MAX) as step:
         step.say("reading the package lists")
         shell.attempt(
             ["apt-get", "update", "--quiet"], timeout_s=INSTALL_S_MAX, env=quiet
-        )  # one broken source may not matter; if it does, the install fails
+        )  # One broken source may not matter; if it does, the installation fails.
         step.say(" ".join(wanted))
         shell.run(command.split(), timeout_s=INSTALL_S_MAX, env=quiet)
     return wanted

@@ -1,4 +1,4 @@
-"""Asks a container registry through the engine, with its mirrors and proxies."""
+"""Queries a container registry through the engine, so that the engine's mirrors and proxies apply."""
 
 import re
 from contextlib import closing
@@ -10,11 +10,12 @@ from docker.errors import DockerException
 from lab.adapters.engine_address import address
 
 _LOGIN = re.compile("toomanyrequests|unauthorized|authentication required|no basic auth", re.IGNORECASE)
-"""What registries say to people without a login (docs.docker.com/docker-hub/usage). Not "denied": Docker Hub says so of a missing image."""
+"""Registries answer anonymous users with these words (docs.docker.com/docker-hub/usage). "denied" is not among them, because Docker Hub
+also uses it for a missing image."""
 
 
-def refusal(image: str, timeout_s: float) -> str:
-    """Why the engine cannot find this image in its registry within the time limit, in its own words; "" if it can.
+def refusal(image: str, timeout_s: float) -> str | None:
+    """Return the engine's error message if it cannot find this image in its registry in time, or None if it can.
 
     Args:
         image: `name:tag` or `host:port/name:tag`; nothing is pulled.
@@ -25,9 +26,9 @@ def refusal(image: str, timeout_s: float) -> str:
             client.images.get_registry_data(image)
     except (DockerException, requests.RequestException) as error:
         return str(getattr(error, "explanation", None) or error)[:300]
-    return ""
+    return None
 
 
 def wants_login(refusal: str) -> bool:
-    """Would `docker login` help?"""
+    """Return whether `docker login` would fix this error."""
     return bool(_LOGIN.search(refusal))

@@ -1,4 +1,4 @@
-"""`lab doctor`, `up`, `down` and `heal`."""
+"""Implements `lab doctor`, `lab up`, `lab down` and `lab heal`."""
 
 import os
 import shutil
@@ -29,9 +29,12 @@ from lab.runner import heal as healing
 from lab.runner.lock import run_lock
 
 MARKS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
-RUNTIME_HELP = "container runtime of the app nodes: containerd or dockerd; an existing cluster with the other one is recreated; default: keep the current one"
+RUNTIME_HELP = (
+    "container runtime of the app nodes: containerd or dockerd; a running lab with the other one is recreated; "
+    "default: keep the current one"
+)
 CACHED = ("engine", "bin", "work", "logs", "simulator")
-"""Folders of the cache that have more than what is built."""
+"""`lab down --all` removes these cache folders in addition to the build results."""
 AsJson = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
 
@@ -99,7 +102,7 @@ def down(
     """Heal all faults, then remove the lab.
 
     Removes the cluster, its network and routes, restores kernel settings, and stops the container engine if the lab started it. Keeps the
-    images, the cache and your runs. With `--context` it removes all that has the lab's label from that cluster instead.
+    images, the cache and your runs. With `--context` it removes everything with the lab's label from that cluster instead.
     """
     console = terminal()
     if there := context_of(context, kubeconfig):
@@ -116,7 +119,7 @@ def down(
 
 
 def _remove_images_and_cache(console: LabConsole) -> None:
-    """Keeps what the checkout's Python packages need: uv, and a downloaded Python."""
+    """Remove the images and the cache, except uv and a downloaded Python, which the checkout's .venv needs."""
     if (paths.cache() / "stamps").is_dir():
         engine.ensure(console)
         build.clean(console)
@@ -131,7 +134,7 @@ def _remove_images_and_cache(console: LabConsole) -> None:
 def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
-    Also removes the small clusters that it left. Every run does this at its start. Refused while a run is active, because it heals its own
+    Also removes the neighbour clusters that it left. Every run does this at its start. Refused while a run is active, because it heals its own
     faults.
     """
     console = terminal()
@@ -147,12 +150,12 @@ def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
 
 
 def _registry() -> list[doctor.Finding]:
-    """Whether missing images can be pulled; nothing if there are none, or no engine that could pull them."""
+    """Check whether missing images can be pulled; return no finding if none is missing or no engine is running."""
     if not missing_images() or engine.find() is None:
         return []
     registry = os.environ.get(REGISTRY, "")
-    refusal = auto.ask(registry)
-    if fix := auto.login(refusal, registry):
+    refusal = auto.registry_error(registry)
+    if refusal and (fix := auto.login_advice(refusal, registry)):
         return [doctor.Finding("registry", "missing", refusal, fix)]
     return [doctor.Finding("registry", "ok", "no answer, so images are built" if refusal else "images can be pulled")]
 

@@ -1,4 +1,4 @@
-"""`lab images`: gets and lists the images."""
+"""Implements `lab images`, which gets and lists the images."""
 
 from typing import Annotated
 
@@ -45,9 +45,9 @@ def ensure(
 
     Pulls them if a registry answers, and builds the others from package registries. Does nothing if all images exist.
     """
-    shown = terminal()
-    engine.ensure(shown)
-    shown.line(f"images: {auto.ensure(shown, mode, registry)}")
+    console = terminal()
+    engine.ensure(console)
+    console.line(f"images: {auto.ensure(console, mode, registry)}")
 
 
 @images.command(
@@ -74,19 +74,19 @@ def build_command(
 ) -> None:
     """Build all images from package registries.
 
-    Continues an interrupted build. Takes about 5 minutes on 2 cores, and 11 where conda-forge does not answer.
+    Continues an interrupted build. Takes about 5 minutes on 2 cores, and 12 where conda-forge does not answer.
     """
     single = any(wanted is not None for wanted in (consul, shipper, vault, runtime))
     if clean and single:
         raise typer.BadParameter("deletes everything, but the other options build only one image; use one of them", param_hint="--clean")
-    shown = terminal()
-    engine.ensure(shown)
+    console = terminal()
+    engine.ensure(console)
     if single:
         shipper = shipper or DEFAULT_SHIPPER
         node = runtime_for("dockerd" if shipper == "docker-fluentd" else runtime or DEFAULT_RUNTIME, shipper)
-        build.build_few(shown, build.parts_on_request(shown, consul or versions.CONSUL, vault or DEFAULT_STORAGE, shipper, node))
+        build.build_few(console, build.parts_on_request(console, consul or versions.CONSUL, vault or DEFAULT_STORAGE, shipper, node))
     else:
-        build.build_all(shown, from_scratch=clean)
+        build.build_all(console, from_scratch=clean)
 
 
 @images.command(
@@ -97,9 +97,9 @@ def pull_command(registry: Registry = "") -> None:
 
     Builds images that the registry does not have, and the lab's node images. Consul is always built, so that its versions can be compared.
     """
-    shown = terminal()
-    engine.ensure(shown)
-    auto.ensure(shown, "pull", registry)
+    console = terminal()
+    engine.ensure(console)
+    auto.ensure(console, "pull", registry)
 
 
 @images.command("push", epilog=examples("lab images push registry.example/team", exits=GIVEN_UP, see=("lab up", "lab run")))
@@ -111,11 +111,11 @@ def push_command(
     Gets missing images first. Also pushes those that were built on request. Later commands with --context use this registry, and push an
     image again when it has changed.
     """
-    from lab.backends.existing.remote import push_images  # noqa: PLC0415  # it needs the clients of a cluster
+    from lab.backends.existing.remote import push_images  # noqa: PLC0415  # The import loads the cluster clients.
 
-    shown = terminal()
-    push_images(shown, registry)
-    shown.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
+    console = terminal()
+    push_images(console, registry)
+    console.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
 
 
 @images.command("list", epilog=examples("lab images list", see=("lab images ensure",)))
@@ -123,11 +123,11 @@ def list_command() -> None:
     """List all images, with their state and origin."""
     if engine.find() is None:
         raise Refused("list the images", "no container engine is running", "lab images ensure")
-    shown = terminal()
+    console = terminal()
     table = Table("image", "exists", "source", "built from", box=None)
     for row in state.status():
         table.add_row(row.image.tag, "yes" if row.present else "no", row.source, row.image.built_from)
-    shown.rich.print(table)
+    console.rich.print(table)
 
 
 @images.command("times", epilog=examples("lab images times", see=("lab images list",)))

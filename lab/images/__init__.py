@@ -1,1 +1,1 @@
-"""The lab's images: one table, pulling, building, and adding them to node images."""
+"""This package pulls and builds the lab's images, and adds them to the node images."""

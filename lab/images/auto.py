@@ -17,15 +17,15 @@ from lab.images.table import by_part
 Mode = Literal["auto", "pull", "build"]
 
 REGISTRY = "CASCADE_LAB_REGISTRY"
-"""Variable with HOST:PORT of a registry with the official images."""
+"""This environment variable holds HOST:PORT of a registry with the official images."""
 ASK_S_MAX = 5.0
-"""Chosen: a reachable registry answers in under a second; behind a firewall it never does."""
+"""A reachable registry answers in under a second; behind a firewall it never answers."""
 ASK_PATIENTLY_S_MAX = 60.0
 """This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
 
 
 def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
-    """Get every missing image; returns how the official ones were obtained.
+    """Get every missing image, and return how the official ones were obtained.
 
     Args:
         progress: shows one step per image, two at a time, from two threads.
@@ -42,7 +42,7 @@ def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
         need_disk("build", state.missing())
         build_all(progress)
         return "build"
-    golang.prepare(progress)  # Consul and kind are always built
+    golang.prepare(progress)  # Consul is always compiled.
     wanted = OFFICIAL if mode == "pull" else pulled()
     missing = OFFICIAL & set(lacking(parts(wanted)))
     if missing:
@@ -71,14 +71,14 @@ def _make(progress: Progress, wanted: Collection[str], registry: str) -> None:
             return
 
 
-def _refusal(progress: Progress, registry: str, timeout_s: float) -> str:
-    """Why no image can be pulled, or "".
+def _refusal(progress: Progress, registry: str, timeout_s: float) -> str | None:
+    """Return the reason why no image can be pulled, or None if the registry answers.
 
     Raises:
         Refused: the registry wants a login.
     """
     with progress.step("Asking the container registry", timeout_s) as step:
-        refusal = ask(registry, timeout_s)
+        refusal = registry_error(registry, timeout_s)
         step.say("no answer, so images are built from package registries" if refusal else "it answers, so images are pulled")
     _need_login(refusal, registry)
     return refusal
@@ -89,19 +89,19 @@ def _ask_s_max() -> float:
     return ASK_S_MAX if os.geteuid() == 0 and target.runs_here() else ASK_PATIENTLY_S_MAX
 
 
-def ask(registry: str = "", timeout_s: float | None = None) -> str:
-    """Why a container registry gives no images, in the engine's words; "" if it does."""
+def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
+    """Return the engine's error message for a request to the registry, or None if the registry answers."""
     name = str(by_part("python").pulled_from)
     return registries.refusal(f"{registry}/{name}" if registry else name, timeout_s or _ask_s_max())
 
 
-def login(refusal: str, registry: str = "") -> str:
-    """What to try if the registry wants a login; "" if it doesn't."""
-    if not registries.wants_login(refusal):
-        return ""
+def login_advice(refusal: str | None, registry: str = "") -> str | None:
+    """Return the advice for a registry that requires a login, or None if it does not."""
+    if refusal is None or not registries.wants_login(refusal):
+        return None
     return f"docker login{registry and f' {registry}'}, then run it again; or build the images: lab images build"
 
 
-def _need_login(refusal: str, registry: str) -> None:
-    if fix := login(refusal, registry):
+def _need_login(refusal: str | None, registry: str) -> None:
+    if refusal and (fix := login_advice(refusal, registry)):
         raise Refused("pull the images", refusal, fix)

@@ -1,4 +1,4 @@
-"""Every image as a part that is built from package registries or pulled, with the time it takes on 2 cores."""
+"""Defines each image as a part that is built from package registries or pulled, with its build time on 2 cores."""
 
 import os
 import shutil
@@ -25,12 +25,12 @@ from lab.images.schedule import Made, make_all
 from lab.images.table import IMAGES, by_part
 
 CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
-"""The host's trusted certificates on Debian and Red Hat."""
+"""Debian and Red Hat keep the host's trusted certificates in these files."""
 
 NODE_SETTINGS = (*nodes.UNUSED, nodes.QUIET, nodes.UNHOOKED)
 
 PLAIN = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20}
-"""Images that need nothing but their folder below images/, and the seconds that each takes."""
+"""These images need only their folder below images/. The values are build times in seconds."""
 
 
 def build_all(progress: Progress, *, from_scratch: bool = False) -> Made:
@@ -51,7 +51,7 @@ def build_all(progress: Progress, *, from_scratch: bool = False) -> Made:
 
 
 def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
-    """Every part that `lab up` needs.
+    """Return every part that `lab up` needs.
 
     Args:
         pulled: parts whose images are pulled; their build dependencies are skipped.
@@ -69,7 +69,7 @@ def parts_on_request(
     shipper: Shipper = DEFAULT_SHIPPER,
     runtime: NodeRuntime = CONTAINERD,
 ) -> list[Part]:
-    """All parts for these images, for a first build; none for images of the default set.
+    """Return the parts of the requested images that are not in the default set, with their dependencies.
 
     `progress` shows the download of a Go toolchain, if one is needed.
     """
@@ -85,12 +85,12 @@ def parts_on_request(
 
 
 def parts_for_a_team() -> list[Part]:
-    """All parts for the images that only a team's cluster needs."""
+    """Return the parts of the images that only an existing cluster needs."""
     return _with_needs(["locust"], pull.pulled())
 
 
 def build_few(progress: Progress, wanted: Sequence[Part]) -> Made:
-    """Build those of these parts that are missing, such as the result of `parts_on_request`.
+    """Build the wanted parts that are missing or outdated.
 
     Raises:
         Refused: a build tool is missing and the lab cannot install it.
@@ -100,7 +100,7 @@ def build_few(progress: Progress, wanted: Sequence[Part]) -> Made:
 
 
 def _with_needs(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
-    """These parts, each after those that it is made from."""
+    """Return these parts, each after those that it is made from."""
     needed: dict[str, Part] = {}
     for name in names:
         part = pull.part(by_part(name), registry) if name in pulled else _built(name)
@@ -110,7 +110,7 @@ def _with_needs(names: Sequence[str], pulled: Collection[str], registry: str = "
 
 
 def _built(name: str) -> Part:
-    """A part as it is built from package registries."""
+    """Return the variant of a part that is built from package registries."""
     if name.startswith("go-"):
         return programs.part(name)
     if name == DOCKERD.part:
@@ -136,7 +136,7 @@ def _built(name: str) -> Part:
 
 
 def _node_dockerd() -> Part:
-    """Built from the current app node image, and again whenever that changes."""
+    """Return the dockerd node's part, which is rebuilt whenever the app node image changes."""
     base = by_part("node-app").tag
     made_from = containers.image_id(base)
     if made_from is None:
@@ -151,26 +151,28 @@ def _image(part: str, make: Make, expect_s: float, files: tuple[Path, ...] = (),
 
 
 def _from_dockerfile(part: str, expect_s: float, extra: Mapping[str, Path], *files: str) -> Part:
-    """An image from its folder below images/, which all its versions share, and from the `extra` files."""
+    """Return a part that builds an image from the `extra` files and its folder below images/, which all its versions share."""
     image = by_part(part)
     recipe = image.name or part
     return _image(part, lambda bench: containers.build(bench, recipe, image.tag, extra), expect_s, _recipe(recipe, *files))
 
 
 def _consul(part: str, bench: Bench) -> dict[str, Any]:
-    """Its label lists the linked Go modules, for the history of a run."""
+    """Build a Consul image with a label that lists the linked Go modules, for the history of a run."""
     program = golang.binary(part)
     return containers.build(bench, "consul", by_part(part).tag, {"consul": program}, linked.label(program))
 
 
 def _recipe(name: str, *files: str) -> tuple[Path, ...]:
-    """The files of images/NAME whose change causes a new build; all, unless some are named."""
+    """Return the files of images/NAME whose change causes a new build; all, unless some are named."""
     folder = project() / "images" / name
     return tuple(folder / file for file in files) if files else (folder,)
 
 
 def _with_pip(part: str, bench: Bench) -> dict[str, Any]:
-    """Runs pip with the host's certificates, as a proxy may intercept TLS. They are only in a temporary build stage."""
+    """Build an image whose pip trusts the host's certificates, because a proxy may intercept TLS. Only a temporary build stage contains
+    them.
+    """
     places = (os.environ.get("PIP_CERT", ""), os.environ.get("SSL_CERT_FILE", ""), *CA_BUNDLES)
     bundle = next((Path(place) for place in places if place and Path(place).is_file()), None)
     return containers.build(bench, part, by_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
@@ -180,7 +182,7 @@ def clean(progress: Progress) -> None:
     """Remove the images and files that the lab has built or pulled, and nothing else."""
     with progress.step("Deleting everything that was built") as step:
         nodes.clean_work()
-        for stamp in (cache() / "stamps").glob("*.json"):  # includes images of earlier versions of the lab
+        for stamp in (cache() / "stamps").glob("*.json"):  # The stamps also cover other versions of each image.
             made = last_made(stamp.stem)
             if "tag" in made and containers.image_id(made["tag"]) == made["image"]:
                 step.say(made["tag"])
@@ -192,7 +194,7 @@ def clean(progress: Progress) -> None:
 
 
 def _remove(place: Path) -> None:
-    """Remove a folder, also Go's read-only module cache. Keeps the shim that the lab's engine needs."""
+    """Empty a folder, even Go's read-only module cache, except for the runtime shim that the lab's engine needs."""
     if not place.is_dir():
         return
     shell.run(["chmod", "-R", "u+w", str(place)], timeout_s=300)
@@ -203,5 +205,5 @@ def _remove(place: Path) -> None:
 
 
 def timings() -> dict[str, float]:
-    """Seconds that each part took when it was last built."""
+    """Return the seconds that each part took when it was last built."""
     return {name: entry["took_s"] for name, entry in read_json(cache() / "logs" / "timings.json").items()}

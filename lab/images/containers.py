@@ -17,27 +17,27 @@ from lab.core.paths import cache, project
 from lab.images.parts import Bench, Make, last_made
 
 CLASSIC = {"DOCKER_BUILDKIT": "0"}
-"""Uses the engine's built-in builder, which needs no extra package and finds base images in the engine's store."""
+"""This selects the engine's built-in builder, which needs no extra package and finds base images in the engine's store."""
 
 BUILD_S_MAX = 1800.0
-"""Chosen: the largest Dockerfile takes 2 min; leaves time for a slow mirror."""
+"""The largest Dockerfile takes 2 minutes; the rest allows for a slow mirror."""
 
 REMOVE_TRIES = 3
-"""Chosen: the engine waits 10 s for a killed container, and a busy one can take longer."""
+"""The engine waits 10 s for a killed container, and a busy container can take longer."""
 
 BAKE = "cascade-lab.bake=now"
-"""Label of temporary containers."""
+"""Temporary containers carry this label."""
 BAKED = "LABEL cascade-lab.bake=done"
-"""For a committed image: it inherits the label, and so does every node made from it."""
+"""A commit overwrites the label, because the image and every node made from it would otherwise inherit it."""
 
 STAGE = "cascade-lab.stage"
-"""Label of temporary stages in images/*/Dockerfile, which the engine keeps as a build cache."""
+"""Temporary stages in images/*/Dockerfile carry this label; the engine keeps them as a build cache."""
 
 PROXIES = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
 
 
 def image_id(tag: str) -> str | None:
-    """The id of an image in the engine, by tag or id, or None if it does not exist."""
+    """Return the id of an image in the engine, by tag or id, or None if it does not exist."""
     ran = shell.attempt(["docker", "image", "inspect", "--format", "{{.Id}}", tag], timeout_s=60)
     if ran.code == 0:
         return ran.out.strip()
@@ -47,13 +47,13 @@ def image_id(tag: str) -> str | None:
 
 
 def image_ids() -> dict[str, str]:
-    """The id of every tagged image in the engine, with one call."""
+    """Return the id of every tagged image in the engine, with one call."""
     listed = shell.run(["docker", "image", "ls", "--no-trunc", "--format", "{{.Repository}}:{{.Tag}} {{.ID}}"], timeout_s=60)
     return dict(line.split() for line in listed.splitlines())
 
 
 def present(made: Mapping[str, Any]) -> bool:
-    """Does the engine still have the stamp's image? Restores its tag if that was moved or removed."""
+    """Return whether the engine still has the stamp's image, and restore its tag if that was moved or removed."""
     here = image_id(made["tag"])
     if here != made["image"] and image_id(made["image"]) == made["image"]:
         shell.run(["docker", "tag", made["image"], made["tag"]], timeout_s=60)
@@ -62,7 +62,7 @@ def present(made: Mapping[str, Any]) -> bool:
 
 
 def made_image(tag: str) -> dict[str, Any]:
-    """The stamp of a part that builds an image."""
+    """Return the stamp of a part that builds an image."""
     return {"tag": tag, "image": image_id(tag)}
 
 
@@ -89,7 +89,7 @@ def build(bench: Bench, recipe: str, tag: str, extra: Mapping[str, Path], marks:
 
 
 def replacing(stamp: str, make: Make) -> Make:
-    """Wraps `make` to remove the image that this part built before."""
+    """Wrap `make` so that it removes the image that this part built before."""
 
     def replace(bench: Bench) -> dict[str, Any]:
         before = last_made(stamp)
@@ -110,7 +110,7 @@ def forget(image: str) -> None:
 
 @contextlib.contextmanager
 def archive(name: str) -> Iterator[Path]:
-    """A place for a tar file, which is removed after the block."""
+    """Yield a path for a tar file, and remove the file on exit."""
     place = cache() / "work" / f"{name}-{uuid.uuid4().hex[:8]}.tar"
     place.parent.mkdir(parents=True, exist_ok=True)
     try:
@@ -122,7 +122,7 @@ def archive(name: str) -> Iterator[Path]:
 def _pack(place: Path, folder: Path, extra: Mapping[str, Path]) -> None:
     """Pack a folder and the extra files with fixed owners and times, so that the builder can use its cache."""
 
-    def same(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    def normalize(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
         if "__pycache__" in member.name:
             return None
         member.uid = member.gid = member.mtime = 0
@@ -132,14 +132,14 @@ def _pack(place: Path, folder: Path, extra: Mapping[str, Path]) -> None:
 
     with tarfile.open(place, "w") as tar:
         for leaf in sorted(folder.iterdir()):
-            tar.add(leaf, leaf.name, filter=same)
+            tar.add(leaf, leaf.name, filter=normalize)
         for name, source in sorted(extra.items()):
-            tar.add(source, name, filter=same)
+            tar.add(source, name, filter=normalize)
 
 
 @contextlib.contextmanager
 def container(image: str) -> Iterator[str]:
-    """Run a sleeping temporary container for a block; yields its name, and removes it and its volumes afterwards."""
+    """Run an idle temporary container and yield its name; remove it and its volumes on exit."""
     name = f"cascade-lab-bake-{uuid.uuid4().hex[:8]}"
     argv = ["docker", "run", "--detach", "--name", name, "--label", BAKE, "--network", "none", "--entrypoint", "sleep", image, "infinity"]
     try:
@@ -151,7 +151,7 @@ def container(image: str) -> Iterator[str]:
 
 @retry(retry=retry_if_exception_type(LabError), stop=stop_after_attempt(REMOVE_TRIES), reraise=True)
 def remove(name: str) -> None:
-    """Remove a container and its volumes. Idempotent.
+    """Remove a container and its volumes, if it exists.
 
     Raises:
         LabError: it still exists after `REMOVE_TRIES`; the message has the engine's answer.
@@ -168,6 +168,6 @@ def inside(name: str, command: Sequence[str]) -> str:
 
 
 def labels(tag: str) -> dict[str, str]:
-    """An image's labels."""
+    """Return an image's labels."""
     said = shell.run(["docker", "image", "inspect", "--format", "{{json .Config.Labels}}", tag], timeout_s=60)
     return json.loads(said) or {}

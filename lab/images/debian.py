@@ -10,10 +10,10 @@ from lab.images.parts import Bench
 from lab.images.table import by_part
 
 BOOTSTRAP_S_MAX = 1800.0
-"""Chosen: 35 s on a fast mirror."""
+"""debootstrap takes 35 s with a fast mirror."""
 
 UNREAD = ("usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info", "var/lib/apt/lists", "var/cache/apt", "var/log")
-"""Folders to empty, as in Debian's official slim images."""
+"""These folders are emptied, as in Debian's official slim images."""
 
 DPKG = "\n".join([*(f"path-exclude /{place}/*" for place in UNREAD[:4]), "force-unsafe-io"]) + "\n"
 """An interrupted build starts again, so dpkg need not wait for the disk after each file; Debian's official images have this too."""

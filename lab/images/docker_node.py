@@ -13,10 +13,10 @@ from lab.images.parts import Bench
 from lab.images.table import by_part
 
 ARCHIVE, PAUSE = "/kind/docker-images.tar", "/kind/pause-image"
-"""Read by images/node-dockerd/lab-cri-dockerd."""
+"""images/node-dockerd/lab-cri-dockerd reads these files."""
 
 WANTED = ("kube-proxy", "pause", "workload", "consul")
-"""Last parts of the names of an app node's images, in the order in which they are needed."""
+"""An app node needs these images in this order. Each is the last component of an image name."""
 
 
 def node_dockerd(bench: Bench) -> dict[str, Any]:
@@ -35,6 +35,6 @@ def node_dockerd(bench: Bench) -> dict[str, Any]:
 
 
 def wanted(held: list[str]) -> list[str]:
-    """The tagged names of the images in `WANTED`, in that order."""
+    """Return the tagged names of the images in `WANTED`, in that order."""
     tagged = [name for name in held if "@" not in name and not name.startswith("sha256:")]
     return [name for word in WANTED for name in tagged if name.rpartition(":")[0].rpartition("/")[2] == word]

@@ -17,7 +17,7 @@ from lab.images.parts import Bench
 from lab.images.versions import GO_MINOR_MIN, GO_WHEEL
 
 BUILD_S_MAX = 3600.0
-"""Chosen: Kubernetes takes 7 min on 2 cores; leaves time for a slow core and network."""
+"""Kubernetes compiles in 7 minutes on 2 cores; the rest allows for slow cores and networks."""
 
 UNDEBUGGED = "-gcflags=all=-dwarf=false"
 """The linker strips debugging information anyway; without it compiling is faster."""
@@ -25,7 +25,7 @@ UNDEBUGGED = "-gcflags=all=-dwarf=false"
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """The programs of one `go build`. All fields are part of the part's key.
+    """A Program describes one `go build`. A change of its packages, names or options causes a rebuild.
 
     Args:
         recipe: folder below images/ with go.mod and go.sum.
@@ -78,7 +78,7 @@ def build(bench: Bench, program: Program) -> list[Path]:
 
 
 def install(bench: Bench, module: str, name: str) -> Path:
-    """`go install` a program whose go.mod pins all dependencies; `module` is path@version."""
+    """Run `go install` for a module whose go.mod pins all dependencies; `module` is path@version."""
     room = cache() / "work" / bench.log.stem
     argv = [str(go()), "install", "-v", UNDEBUGGED, "-ldflags=-s -w", module]
     shell.run(argv, timeout_s=BUILD_S_MAX, log=bench.log, env={**environment(), "GOBIN": str(room)})
@@ -86,7 +86,9 @@ def install(bench: Bench, module: str, name: str) -> Path:
 
 
 def module_folder(bench: Bench, module: str, pins: Path | None = None) -> Path:
-    """Folder of path@version in the module cache; downloaded if missing. The version may be that of the go.mod in `pins`."""
+    """Return the folder of path@version in the module cache, and download it if it is missing. Without a version, the go.mod in `pins`
+    decides.
+    """
     listed = shell.run([str(go()), "mod", "download", "-json", module], timeout_s=600, env=environment(), cwd=pins)
     with bench.log.open("a") as log:
         log.write(listed)
@@ -97,13 +99,13 @@ def module_folder(bench: Bench, module: str, pins: Path | None = None) -> Path:
 
 
 def binary(name: str) -> Path:
-    """Path of a built program."""
+    """Return the path of a built program."""
     return cache() / "bin" / name
 
 
 def environment() -> dict[str, str]:
-    """Variables for every go command: static builds, module and build folders in the lab's cache, no automatic toolchain downloads. Other
-    settings of the user's `go env -w`, such as a proxy, still apply.
+    """Return the variables for every go command: static builds, caches inside the lab's cache, and no toolchain downloads. The user's
+    other `go env -w` settings, such as a proxy, still apply.
     """
     root = cache() / "go"
     return {
@@ -113,7 +115,7 @@ def environment() -> dict[str, str]:
         "GOMODCACHE": str(root / "mod"),
         "GOCACHE": str(root / "build"),
         "GOBIN": str(root / "bin"),
-        "GOGC": "400",  # the compiler collects garbage less often
+        "GOGC": "400",  # The compiler collects garbage less often.
         "GOMEMLIMIT": "2GiB",
         "GOWORK": "off",
         "GO111MODULE": "on",
@@ -122,7 +124,7 @@ def environment() -> dict[str, str]:
 
 @once
 def go() -> Path:
-    """Path of a recent Go toolchain: the host's, otherwise the pinned wheel, installed into the cache."""
+    """Return the path of a recent Go toolchain: the host's, otherwise the pinned wheel, installed into the cache."""
     host = shell.found("go")
     if host and _minor(host) >= GO_MINOR_MIN:
         return host
@@ -137,13 +139,13 @@ def go() -> Path:
 
 
 def wheel_go() -> Path:
-    """Path of the wheel's go program after its installation."""
+    """Return the path of the wheel's go program after its installation."""
     return cache() / "tools" / "go" / "bin" / "go"
 
 
 @once
 def toolchain() -> str:
-    """The toolchain's version, for stamps: `go1.26.3`, or `go1.26.3 for arm64` if the engine has another architecture."""
+    """Return the toolchain's version, for stamps: `go1.26.3`, or `go1.26.3 for arm64` if the engine has another architecture."""
     version = shell.run([str(go()), "env", "GOVERSION"], timeout_s=60, env=environment()).strip()
     return f"{version} for {target.architecture()}".removesuffix(f" for {target.HERE}")
 
@@ -163,7 +165,7 @@ def _minor(program: Path) -> int:
 
 
 def keep(source: Path, place: Path) -> Path:
-    """Move a finished program to its place, at once."""
+    """Move a finished program to its destination atomically."""
     place.parent.mkdir(parents=True, exist_ok=True)
     draft = place.with_name(f".{place.name}.{os.getpid()}")
     shutil.move(source, draft)

@@ -9,13 +9,13 @@ from lab.images import lockfile
 from lab.images.parts import Bench, files_made
 
 FETCH_S_MAX = 900.0
-"""Chosen: 45 MB of jars and Maven's plugins take 30 s; leaves time for a slow mirror."""
+"""45 MB of jars and Maven's plugins take 30 s; the rest allows for a slow mirror."""
 
 PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
 
 
 def jars(bench: Bench) -> dict[str, Any]:
-    """Download the jars into the cache; succeeds only if every checksum is right."""
+    """Download the jars into the cache, and verify every checksum."""
     place = cache() / "jars"
     bench.step.say(f"Maven, log {bench.log}")
     shutil.rmtree(place, ignore_errors=True)

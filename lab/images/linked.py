@@ -9,17 +9,17 @@ from lab.images import containers, golang
 
 LABEL = "cascade-lab.linked"
 MODULES = ("consul", "memberlist", "serf", "raft")
-"""HashiCorp modules that determine the gossip pool's behaviour; all others are pinned in images/."""
+"""These HashiCorp modules determine the gossip pool's behaviour; all others are pinned in images/."""
 
 
 def label(program: Path) -> dict[str, str]:
-    """The label for an image with this program."""
+    """Return the label for an image with this program."""
     listing = shell.run([str(golang.go()), "version", "-m", str(program)], timeout_s=60, env=golang.environment())
     return {LABEL: sentence(listing)}
 
 
 def of_image(tag: str) -> str:
-    """The label of the image with this tag, or why there is none."""
+    """Return the label of the image with this tag, or why there is none."""
     try:
         return containers.labels(tag).get(LABEL, "not recorded: the image was not built by the lab")
     except LabError:
@@ -27,7 +27,7 @@ def of_image(tag: str) -> str:
 
 
 def sentence(listing: str) -> str:
-    """The toolchain and the relevant modules from the output of `go version -m`; for a replaced module, its replacement.
+    """Return the toolchain and the relevant modules from the output of `go version -m`; for a replaced module, its replacement.
 
     Raises:
         ValueError: the toolchain or one of `MODULES` is missing.

@@ -10,13 +10,13 @@ from lab.core.paths import project
 
 
 def read(recipe: str, name: str) -> dict[str, str]:
-    """The lock file NAME of images/RECIPE: SHA-256 by file name."""
+    """Read the lock file images/RECIPE/NAME, and return the SHA-256 by file name."""
     lines = (project() / "images" / recipe / name).read_text().splitlines()
     return {file: digest for digest, file in (line.split() for line in lines if line and not line.startswith("#"))}
 
 
 def digests(place: Path) -> dict[str, str]:
-    """The SHA-256 of every file in a folder."""
+    """Return the SHA-256 of every file in a folder."""
     by_name = {}
     for leaf in sorted(place.iterdir()):
         with leaf.open("rb") as opened:

@@ -1,4 +1,4 @@
-"""The disk space and time needed to pull or build the images."""
+"""Estimates the disk space and time needed to pull or build the images."""
 
 import shutil
 from dataclasses import dataclass
@@ -9,12 +9,12 @@ from lab.core.paths import cache
 
 GIB = 2**30
 Way = Literal["pull", "build", "compile"]
-"""Pull the official images; build all from package registries; or also compile Kubernetes, where conda-forge does not answer."""
+""""pull" pulls the official images, "build" builds all from package registries, and "compile" also compiles Kubernetes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Needs:
-    """What it takes to get the images and run the cluster.
+    """Needs holds the disk space and time that getting the images and running the cluster take.
 
     Args:
         disk_bytes: on the file system of the cache, which also has the images if the lab starts the engine.
@@ -26,14 +26,15 @@ class Needs:
 
 
 NEEDS: dict[Way, Needs] = {"pull": Needs(10 * GIB, 8), "build": Needs(12 * GIB, 6), "compile": Needs(15 * GIB, 12)}
-"""Measured with a running cluster: 8 GB with pulled images, 10 GiB with built ones, 12 GiB if Kubernetes is compiled. The rest is room for runs."""
+"""A running cluster was measured at 8 GB with pulled images, 10 GiB with built ones, and 12 GiB with a compiled Kubernetes. The rest is
+room for runs."""
 
 DISK_TO_RUN = 5 * GIB
-"""Chosen: space for the nodes' file systems and logs, without the images."""
+"""The nodes' file systems and logs need this much, in addition to the images."""
 
 
 def disk_bytes(way: Way, missing: float) -> int:
-    """Disk space needed if this share (0 to 1) of the images is missing."""
+    """Return the disk space needed if this share (0 to 1) of the images is missing."""
     return round(DISK_TO_RUN + missing * (NEEDS[way].disk_bytes - DISK_TO_RUN))
 
 

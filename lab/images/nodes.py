@@ -26,14 +26,14 @@ NO_PROXY = "ENV " + " ".join(f'{name}=""' for name in containers.PROXIES)
 """The docker command gives the user's proxies to every container, and a committed image would keep them for good."""
 AS_NODE = ('ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]', "CMD []", NO_PROXY, containers.BAKED)
 IMPORT_S_MAX = 600.0
-"""Chosen: 1 GB takes 20 s on 2 cores."""
+"""Importing 1 GB takes 20 s on 2 cores."""
 
 MISSING_LAYER = "Docker's containerd image store did not download a layer that another image had unpacked, so `docker save` lacks it"
 MISSING_LAYER_FIX = "lab images build; or upgrade to a Docker that has the fix moby/moby#53615, then: lab down --all && lab up"
 
 CONTAINERD_S_MAX = 60.0
 LOADER = Path("/lib64/ld-linux-x86-64.so.2")
-"""The kernel starts conda-forge's programs with it, although they need no library."""
+"""The kernel needs this dynamic loader to start conda-forge's programs, although they use no library."""
 
 UNUSED = (
     "kube-apiserver",
@@ -44,8 +44,8 @@ UNUSED = (
     "local-path-provisioner",
     "local-path-helper",
 )
-"""Images that only the control plane or kind's defaults use. They are removed from the other nodes, because a starting node copies its
-whole store."""
+"""Only the control plane or kind's defaults use these images. They are removed from the other nodes, because a starting node copies its
+whole image store."""
 
 STOP_CONTAINERD = "pkill -x containerd; while pgrep -x containerd >/dev/null; do sleep 0.1; done; rm -f /var/log/bake.log"
 LOOSEN = r"""
@@ -53,29 +53,30 @@ set -eu
 sed -i 's/restrict_oom_score_adj = false/restrict_oom_score_adj = true/' /etc/containerd/config.toml
 find /etc/systemd/system -maxdepth 1 -name '*.service' -type f -exec sed -i -E '/^(Limit[A-Z]+=infinity|OOMScoreAdjust=)/d' {} +
 """
-"""For hosts without CAP_SYS_RESOURCE, where nothing in a node may lower its OOM score or raise its limits."""
+"""This script adapts a node to hosts without CAP_SYS_RESOURCE, where nothing may lower its OOM score or raise its limits."""
 
 QUIET = r"sed -i '/^\[proxy_plugins\]/,/containerd-fuse-overlayfs.sock/d' /etc/containerd/config.toml"
-"""Only rootless engines have this snapshotter; elsewhere containerd keeps retrying its socket, which takes 2 % of a core per node."""
+"""This script removes a snapshotter that only rootless engines have. Elsewhere containerd keeps retrying its socket, which costs 2 % of
+a core per node."""
 
 UNHOOKED = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >new.json && mv new.json cri-base.json"
-"""Removes kind's container hook: the lab does not need it, and it takes 5 % of all CPU while the pods start."""
+"""This script removes kind's container hook, which the lab does not need and which takes 5 % of all CPU while the pods start."""
 
 NO_STORAGE = "rm -f /kind/manifests/default-storage.yaml"
-"""Removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
+"""This script removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
 
 FIT = f"{LOOSEN}\n{QUIET}\n{NO_STORAGE}"
-"""The lab's changes to a published node image."""
+"""This script applies the lab's changes to a published node image."""
 
 
 def node_base(bench: Bench) -> dict[str, Any]:
-    """Debian with systemd and containerd, and the files of kind's own module."""
+    """Build the base of the node image: Debian with systemd, containerd and the files of kind's Go module."""
     kind = golang.module_folder(bench, f"sigs.k8s.io/kind@v{versions.KIND}")
     return containers.build(bench, "node-base", by_part("node-base").tag, {"kind": kind / "images" / "base" / "files"})
 
 
 def kindest_node(bench: Bench) -> dict[str, Any]:
-    """A node image like kind's own: node-base with Kubernetes and the images that kubeadm needs."""
+    """Build a node image like kind's own: node-base with Kubernetes and the images that kubeadm needs."""
     wanted = kubeadm_images()
     ours = {name: f"cascade-lab/{name}:{tag.rpartition(':')[2]}" for name, tag in wanted.items()}
     for name, tag in ours.items():
@@ -91,7 +92,7 @@ def kindest_node(bench: Bench) -> dict[str, Any]:
         containers.inside(box, ["sh", "-c", QUIET])
         fill(bench, box, list(ours.values()), names=dict(zip(ours.values(), wanted.values(), strict=True)))
         made = commit(box, by_part("kindest-node").tag)
-    shell.attempt(["docker", "image", "rm", *ours.values()], timeout_s=120)  # the node image has copies
+    shell.attempt(["docker", "image", "rm", *ours.values()], timeout_s=120)  # The node image has copies.
     return made
 
 
@@ -127,7 +128,7 @@ def fill(bench: Bench, box: str, tags: Sequence[str], drop: Sequence[str] = (), 
     with store(box) as ctr:
         _remove(ctr, refs_of(shell.run([*ctr, "list"], timeout_s=60), drop))
         bench.step.say(f"importing {len(tags)} images, log {bench.log}")
-        # Not for all platforms: the archive of a pulled image lists platforms whose layers the engine does not have.
+        # --all-platforms would fail: the archive of a pulled image lists platforms whose layers the engine does not have.
         importer = ["docker", "exec", "--interactive", *ctr[2:], "import", "--no-unpack", "--digests", "-"]
         try:
             shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_S_MAX, log=bench.log)
@@ -146,7 +147,7 @@ def fill(bench: Bench, box: str, tags: Sequence[str], drop: Sequence[str] = (), 
 
 @contextlib.contextmanager
 def store(box: str) -> Iterator[list[str]]:
-    """Run containerd in a container for a block; yields the start of a `ctr images` command for Kubernetes' images."""
+    """Run containerd in a container, and yield the prefix of a `ctr images` command for Kubernetes' images."""
     shell.run(["docker", "exec", "--detach", box, "sh", "-c", "exec containerd >/var/log/bake.log 2>&1"], timeout_s=30)
     _wait_for_containerd(box)
     yield ["docker", "exec", box, "ctr", "--namespace", "k8s.io", "images"]
@@ -154,7 +155,7 @@ def store(box: str) -> Iterator[list[str]]:
 
 
 def refs_of(listing: str, names: Sequence[str]) -> list[str]:
-    """All references to these images. containerd keeps an image until all of its names and digests are removed.
+    """Return all references to these images. containerd keeps an image until all of its names and digests are removed.
 
     Args:
         listing: output of `ctr images list`: reference, type, digest, ...
@@ -171,8 +172,8 @@ def _remove(ctr: Sequence[str], refs: Sequence[str]) -> None:
 
 
 def commit(box: str, tag: str) -> dict[str, Any]:
-    """Stop a container and commit it as an image that starts like kind's nodes. A running container would be frozen, and could stay
-    frozen.
+    """Stop a container and commit it as an image that starts like kind's nodes. Committing a running container would pause it, and it
+    could stay paused.
     """
     shell.run(["docker", "kill", box], timeout_s=60)
     shell.run(["docker", "commit", *(word for change in AS_NODE for word in ("--change", change)), box, tag], timeout_s=600)
@@ -180,7 +181,7 @@ def commit(box: str, tag: str) -> dict[str, Any]:
 
 
 def kubeadm_images() -> dict[str, str]:
-    """Image names by program, as this version of kubeadm expects them."""
+    """Return the image names by program, as this version of kubeadm expects them."""
     listed = shell.run([str(golang.binary("kubeadm")), "config", "images", "list", f"--kubernetes-version={VERSION}"], timeout_s=60)
     return {tag.rsplit(":", 1)[0].rsplit("/", 1)[-1]: tag for tag in listed.split()}
 

@@ -17,12 +17,12 @@ from lab.core.progress import Step
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """What a part gets for its build."""
+    """A BuildContext holds what a part's build function needs."""
 
     step: Step
     log: Path
     made: Mapping[str, Mapping[str, Any]]
-    """Results of the parts that it needs: the `made` of their stamps, by part name."""
+    """This maps the name of each dependency to the `made` entry of its stamp."""
 
 
 Make = Callable[[Bench], dict[str, Any]]
@@ -30,7 +30,7 @@ Make = Callable[[Bench], dict[str, Any]]
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """An image or program to build.
+    """A Part is an image or program to build.
 
     Args:
         name: also used for its log file and stamp.
@@ -52,12 +52,13 @@ class Part:
     expect_s: float = 10.0
     tools: tuple[str, ...] = ()
     stamp: str = ""
-    """Name of the stamp if it differs from the part's. With one stamp per version, returning to an earlier checkout builds nothing
-    again."""
+    """This names the stamp if its name differs from the part's. With one stamp per version, returning to an earlier checkout rebuilds
+    nothing.
+    """
 
 
 def key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
-    """Hash of everything that a part is built from: its recipe, its settings and the results of the parts it needs."""
+    """Return a hash of everything that a part is built from: its recipe, its settings and the results of its dependencies."""
     digest = hashlib.sha256()
     digest.update(json.dumps([part.name, part.settings]).encode())
     for file in (leaf for place in part.files for leaf in _leaves(place)):
@@ -69,7 +70,7 @@ def key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
 
 
 def remembered(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str, Any] | None:
-    """The stored result of a part, if it is up to date and still exists."""
+    """Return the stored result of a part, if it is up to date and still exists."""
     stamp = read_json(stamp_path(part.stamp or part.name))
     if stamp.get("key") != key(part, made) or not part.present(stamp["made"]):
         return None
@@ -77,12 +78,12 @@ def remembered(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str, A
 
 
 def last_made(stamp: str) -> dict[str, Any]:
-    """The last stored result of a part, even if it is outdated or gone; empty if it was never built."""
+    """Return the last stored result of a part, even if it is outdated or gone; empty if it was never built."""
     return dict(read_json(stamp_path(stamp)).get("made", {}))
 
 
 def read_json(place: Path) -> dict[str, Any]:
-    """A record in the cache; empty if it is missing or damaged."""
+    """Read a JSON file of the cache; return an empty dict if it is missing or damaged."""
     try:
         return dict(json.loads(place.read_text()))
     except (FileNotFoundError, json.JSONDecodeError):
@@ -97,17 +98,17 @@ def remember(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mapping[
 
 
 def stamp_path(name: str) -> Path:
-    """Path of the stamp with this name."""
+    """Return the path of the stamp with this name."""
     return cache() / "stamps" / f"{name}.json"
 
 
 def files_present(made: Mapping[str, Any]) -> bool:
-    """Do all files of a stamp exist with their recorded size? For parts whose stamp has `files`: sizes by path."""
+    """Return whether all `files` of a stamp (sizes by path) exist with their recorded size."""
     return all(Path(path).is_file() and Path(path).stat().st_size == size for path, size in made["files"].items())
 
 
 def files_made(*paths: Path) -> dict[str, Any]:
-    """The stamp of a part that builds files."""
+    """Return the stamp of a part that builds files."""
     digest = hashlib.sha256()
     for path in paths:
         with path.open("rb") as made:

@@ -1,4 +1,4 @@
-"""The Go programs of the lab as parts: Kubernetes, etcd, kind, CoreDNS, Consul, Vault, consul-template, pause."""
+"""Defines the lab's Go programs as parts: Kubernetes, etcd, kind, CoreDNS, Consul, Vault, consul-template and pause."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -25,8 +25,8 @@ def _kubernetes() -> Program:
 
 
 def _consul(version: str, expect_s: float) -> Program:
-    """Consul at a version of `versions.CONSUL_RECIPES`. Sets the release name, without which 1.2.2 reports "1.2.2-dev"; 1.22.3 does not
-    need it.
+    """Describe Consul at a version of `versions.CONSUL_RECIPES`. The 1.2 versions get their release name, without which 1.2.2 reports
+    "1.2.2-dev".
     """
     recipe = versions.CONSUL_RECIPES[version]
     main = "github.com/hashicorp/consul"
@@ -48,7 +48,7 @@ PROGRAMS = (
     _consul("1.2.3", expect_s=160),
     _consul("1.22.3", expect_s=440),
     Program(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
-    Program("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later refuse Docker 20.10
+    Program("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.
     Program("fluentd-collector", (".",), ("fluentd-collector",), expect_s=40),
 )
 

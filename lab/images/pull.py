@@ -11,10 +11,10 @@ from lab.images.parts import Bench, Part, files_made, files_present, last_made
 from lab.images.table import IMAGES, Image, by_part
 
 PULL_S_MAX = 1800.0
-"""Chosen: kindest/node has 350 MB; leaves time for 2 Mbit/s."""
+"""This allows for the 350 MB of kindest/node at 2 Mbit/s."""
 
 OFFICIAL = frozenset(image.part for image in IMAGES if image.pulled_from)
-"""The parts whose images can be pulled."""
+"""The images of these parts can be pulled."""
 
 
 class NotPulled(Unavailable):
@@ -27,12 +27,12 @@ class NotPulled(Unavailable):
 
 
 def pulled() -> frozenset[str]:
-    """The parts whose images were last pulled, not built."""
+    """Return the parts whose images were last pulled, not built."""
     return frozenset(part for part in OFFICIAL if "pulled" in last_made(by_part(part).stamp))
 
 
 def part(image: Image, registry: str = "") -> Part:
-    """An official image as a part.
+    """Return a part that pulls an official image.
 
     It is up to date whichever registry it came from.
     """
@@ -43,7 +43,7 @@ def part(image: Image, registry: str = "") -> Part:
 
 
 def kubectl() -> Part:
-    """Copy `kubectl` from the pulled node image; a built Kubernetes has its own. Where it does not run, copy the user's."""
+    """Return a part that copies `kubectl` from the pulled node image, or the user's own if that one cannot run on this machine."""
 
     def make(bench: Bench) -> dict[str, Any]:
         program = golang.binary("kubectl")
@@ -51,7 +51,7 @@ def kubectl() -> Part:
         if not target.runs_here():
             if (own := shell.found("kubectl")) is None:
                 raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
-            program.unlink(missing_ok=True)  # Homebrew's is read-only, and so is its copy
+            program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
             shutil.copy(own, program)
             return files_made(program)
         with containers.container(str(bench.made["kindest-node"]["image"])) as box:
@@ -63,11 +63,11 @@ def kubectl() -> Part:
 
 def _pull(bench: Bench, image: Image, registry: str) -> dict[str, Any]:
     asked = str(image.pulled_from)
-    if registry:  # other registries have the same tag, but not the publisher's digest
+    if registry:  # Other registries have the same tag, but not the publisher's digest.
         asked = f"{registry}/{asked.partition('@')[0]}"
     name, _, digest = asked.partition("@")
     here = f"{name.rpartition(':')[0]}@{digest}" if digest else name
-    users = containers.image_id(here) is not None
+    was_present = containers.image_id(here) is not None
     bench.step.say(f"pulling {asked}, log {bench.log}")
     try:
         shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_S_MAX, log=bench.log)
@@ -78,6 +78,6 @@ def _pull(bench: Bench, image: Image, registry: str) -> dict[str, Any]:
     else:
         shell.run(["docker", "tag", here, image.tag], timeout_s=60)
         made = containers.made_image(image.tag)
-    if not users:
+    if not was_present:
         shell.run(["docker", "image", "rm", here], timeout_s=60)
     return {**made, "pulled": asked}

@@ -20,11 +20,11 @@ from lab.images import target
 from lab.images.parts import Bench, Part, read_json, remember, remembered
 
 WORKERS = 2
-"""Chosen: compiling and downloading overlap well with two; more only need more memory."""
+"""Two workers let compiling and downloading overlap; more would only need more memory."""
 
 Made = dict[str, dict[str, Any]]
 Outcome = tuple[dict[str, Any], float | None]
-"""The result of a part and its build time in seconds; None if it was up to date."""
+"""An Outcome holds a part's result and its build time in seconds, which is None if the part was up to date."""
 
 
 def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, tidy: Callable[[], None] = lambda: None) -> Made:
@@ -81,12 +81,12 @@ def _make(parts: Sequence[Part], left: list[Part], made: Made, progress: Progres
 
 
 def lacking(parts: Sequence[Part]) -> list[str]:
-    """Names of the parts that are missing or outdated."""
+    """Return the names of the parts that are missing or outdated."""
     return [part.name for part in _skip_present(parts, {})]
 
 
 def road_s(parts: Sequence[Part]) -> dict[str, float]:
-    """Seconds from the start of each part to the end of the last part that depends on it."""
+    """Return the seconds from the start of each part to the end of the last part that depends on it."""
     roads: dict[str, float] = {}
     for part in reversed(in_order(parts)):
         roads[part.name] = part.expect_s + max((roads[other.name] for other in parts if part.name in other.needs), default=0.0)
@@ -94,14 +94,14 @@ def road_s(parts: Sequence[Part]) -> dict[str, float]:
 
 
 def in_order(parts: Sequence[Part]) -> list[Part]:
-    """The parts in an order in which each follows those it needs."""
+    """Return the parts in an order in which each follows those it needs."""
     by_name = {part.name: part for part in parts}
     return [by_name[name] for name in TopologicalSorter({part.name: part.needs for part in parts}).static_order()]
 
 
 @contextlib.contextmanager
 def _alone() -> Iterator[None]:
-    """Lock the cache for a block. The kernel releases the lock if the process dies."""
+    """Hold the cache's lock. The kernel releases it if the process dies."""
     place = cache() / "images.lock"
     place.parent.mkdir(parents=True, exist_ok=True)
     with place.open("w") as lock:
@@ -126,7 +126,7 @@ def _skip_present(parts: Sequence[Part], made: Made) -> list[Part]:
 
 
 def _make_part(part: Part, made: Made, progress: Progress, clock: Clock, halted: Event) -> Outcome:
-    before = remembered(part, made)  # a rebuilt dependency may give the same result
+    before = remembered(part, made)  # A rebuilt dependency may give the same result.
     if before is not None:
         return before, None
     if halted.is_set():

@@ -1,4 +1,4 @@
-"""Leaves out of Vault's source the backends for clouds and databases: the lab uses none, and they are two thirds of the compiling."""
+"""Removes the cloud and database backends from Vault's source. The lab uses none, and they take two thirds of the compile time."""
 
 import re
 import shutil
@@ -6,17 +6,17 @@ from collections.abc import Collection
 from pathlib import Path
 
 USED = frozenset(["approle", "cert", "consul", "database", "file", "inmem", "kv", "pki", "plugin", "token", "totp", "transit", "userpass"])
-"""Last parts of the names of the backends that stay."""
+"""These backends are kept. Each is the last component of a package name."""
 
 BACKEND = re.compile(
     r'^\t(?:(\w+) )?"github\.com/hashicorp/vault(?:-plugin-|/(?:builtin/credential|builtin/logical|physical|plugins/(?:helper/)?database|command/agent/auth)/)'
     r'(?:[\w-]+-)?(\w+)(?:/plugin)?"\n',
     re.MULTILINE,
 )
-"""The import of a backend: the name that the file gives it, if any, and the last part of its own."""
+"""This matches the import of a backend, and captures its alias, if any, and the last component of its name."""
 
 LISTS = ("command/commands.go", "command/agent.go", "helper/builtinplugins/registry.go")
-"""The files that list all backends, each in a line."""
+"""These files list all backends, one per line."""
 
 SEALS = "command/server/seal"
 CLOUD_SEAL = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault):\n.*\n\n")
@@ -26,7 +26,7 @@ def copy(source: Path, target: Path) -> None:
     """Copy Vault's module to a folder, without these backends."""
     shutil.copytree(source, target, ignore=shutil.ignore_patterns("ui", "website", "*_test.go"), copy_function=shutil.copyfile)
     for folder in (target, *(leaf for leaf in target.rglob("*") if leaf.is_dir())):
-        folder.chmod(0o755)  # the module cache is read-only
+        folder.chmod(0o755)  # The module cache is read-only.
     (target / "go.mod").write_text("module github.com/hashicorp/vault\n")
     for name in LISTS:
         (target / name).write_text(without(target.joinpath(name).read_text(), USED))
@@ -38,7 +38,7 @@ def copy(source: Path, target: Path) -> None:
 
 
 def without(text: str, used: Collection[str]) -> str:
-    """A Go file without the imports of other backends, and without the lines that name them."""
+    """Return a Go file without the imports of other backends, and without the lines that name them."""
     gone = []
 
     def keep(backend: re.Match[str]) -> str:

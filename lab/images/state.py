@@ -1,4 +1,4 @@
-"""The state of the images, for `lab images` and `lab doctor`."""
+"""Reports the state of the images for `lab images` and `lab doctor`."""
 
 from dataclasses import dataclass
 from typing import Literal
@@ -12,7 +12,7 @@ Origin = Literal["built", "pulled", "unknown", ""]
 
 @dataclass(frozen=True, slots=True)
 class ImageState:
-    """One row: the image, whether the engine has it, and its origin ("unknown" if the lab did not make it)."""
+    """An ImageState says whether the engine has an image, and its origin ("unknown" if the lab did not make it)."""
 
     image: Image
     present: bool
@@ -20,13 +20,13 @@ class ImageState:
 
 
 def status() -> list[ImageState]:
-    """The state of every image, in the order of the table."""
+    """Return the state of every image, in the order of the table."""
     here = containers.image_ids()
     return [ImageState(image, image.tag in here, _source(image, here.get(image.tag))) for image in (*IMAGES, *ON_REQUEST)]
 
 
 def missing() -> float:
-    """The share, 0 to 1, of the images that run which the cache does not know as built or pulled. Needs no engine."""
+    """Return the share (0 to 1) of the runtime images that have no stamp in the cache. This needs no engine."""
     made = [bool(last_made(image.stamp)) for image in IMAGES if image.on != "build"]
     return made.count(False) / len(made)
 

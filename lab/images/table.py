@@ -1,4 +1,4 @@
-"""The table of all images: name, where to pull it, how it is built, and from which parts.
+"""Lists all images with their names, official sources and build dependencies.
 
 Manifests and kind-config.yaml use these names. Pulled and built images both get the lab's own names, because an official name should only
 mean the publisher's image.
@@ -12,7 +12,7 @@ from lab.images import versions
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """One image.
+    """An Image describes one of the lab's images.
 
     Args:
         part: the part (lab.images.build) that builds it.
@@ -34,17 +34,17 @@ class Image:
 
     @property
     def tag(self) -> str:
-        """`name:version`."""
+        """Return the image's name in the engine, as `name:version`."""
         return f"cascade-lab/{self.name or self.part}:{self.version}"
 
     @property
     def stamp(self) -> str:
-        """Name of its stamp."""
+        """Return the name of the image's stamp file."""
         return self.tag.replace("/", "-").replace(":", "-")
 
 
 def _release(name: str, version: str, on: str) -> Image:
-    """Another version of a Go program."""
+    """Describe another version of a Go program's image."""
     recipe = f"{name}-{version}"
     return Image(recipe, version, ("debian", f"go-{recipe}"), on, f"Go modules with the pins in images/{recipe}", name=name)
 
@@ -63,7 +63,7 @@ IMAGES: tuple[Image, ...] = (
         f"kindest/node:{NODE}@{versions.NODE_DIGEST}",
         name="node",
     ),
-    # Never pulled: compared versions must be built with the same toolchain (lab/images/versions.py).
+    # Consul is never pulled: compared versions must be built with the same toolchain (lab/images/versions.py).
     Image("consul", versions.CONSUL, ("debian", "go-consul"), "core app", "Go modules with the pins of its release"),
     Image(
         "kafka",
@@ -109,11 +109,11 @@ ON_REQUEST: tuple[Image, ...] = (
         "the same with Docker's logging driver fluentd and images/fluentd-collector",
     ),
     Image("rsyslog", "1", ("debian",), "app", "Debian's rsyslog with omkafka, and images/rsyslog"),
-    Image("locust", "1", ("python",), "core", "Locust from PyPI, for a team's cluster"),
+    Image("locust", "1", ("python",), "core", "Locust from PyPI, for an existing cluster"),
 )
-"""Images for some experiments only: built when first needed, and loaded into the nodes of a running cluster instead of the node images."""
+"""Only some experiments need these images. They are built on first use, and loaded into the nodes of the running cluster."""
 
 
 def by_part(part: str) -> Image:
-    """The image that a part builds."""
+    """Return the image that a part builds."""
     return next(image for image in (*IMAGES, *ON_REQUEST) if image.part == part)

@@ -1,4 +1,4 @@
-"""The platform that images are made for: the engine's, which need not be that of this machine."""
+"""Finds the platform that images are built for. It is the engine's, which can differ from that of this machine."""
 
 import platform
 import sys
@@ -10,18 +10,18 @@ HERE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.
 
 
 def architecture() -> str:
-    """The engine's architecture, as Go and registries name it; this machine's if no engine answers."""
+    """Return the engine's architecture, as Go and registries name it; this machine's if no engine answers."""
     ask = ["docker", "version", "--format", "{{.Server.Arch}}"]
     return (shell.found("docker") and shell.attempt(ask, timeout_s=60).out.strip()) or HERE
 
 
 def runs_here() -> bool:
-    """Do the programs of the images run on this machine, too?"""
+    """Return whether the images' programs also run on this machine."""
     return sys.platform == "linux" and architecture() == HERE
 
 
 def need_same_platform() -> None:
-    """Building the base images runs their programs, before there is any image to run them in.
+    """Check that the images' programs run here, because building the base images executes them outside any container.
 
     Raises:
         Refused: they do not run here.

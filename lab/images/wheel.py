@@ -9,16 +9,16 @@ from lab.core.errors import Unavailable
 from lab.core.paths import cache
 
 INSTALL_S_MAX = 900.0
-"""Chosen: 60 MB at 0.6 Mbit/s."""
+"""This allows for 60 MB at 0.6 Mbit/s."""
 
 
 def install(requirement: str, venv: Path) -> None:
-    """Make the environment `venv` with this package.
+    """Create the virtual environment `venv`, and install the package into it.
 
-    Without a pip in it, which takes Debian's python3-venv: the lab's own environment has pip, or was made by uv.
+    The environment gets no pip, which would require Debian's python3-venv. The lab's own pip, or else uv, installs the package.
 
     Raises:
-        Unavailable: there is neither.
+        Unavailable: neither pip nor uv is available.
     """
     shell.run([sys.executable, "-m", "venv", "--without-pip", str(venv)], timeout_s=120)
     python = str(venv / "bin" / "python")

@@ -12,17 +12,17 @@ data:
     consul {
       address = "consul:8500"
       retry {
-        # The default of 1 min scaled down like the cluster's timers. Attempts stay at their 12; then the program ends and is started again.
+        # The default of 1 min is scaled down like the cluster's timers. After the default 12 attempts, the program exits and restarts.
         max_backoff = "5s"
       }
     }
-    # Quiescence: 5 s and 10 s are usual, scaled down alike. Without it each change of one pod's health is a reload.
+    # The usual quiescence of 5 s and 10 s is scaled down too. Without it, each health change of a pod would cause a reload.
     wait {
       min = "1s"
       max = "3s"
     }
-    # Two farms, one generator. In one farm the canaries' deploys alone would make a reload every two seconds, and no health check of the users'
-    # backends would live long enough to fail.
+    # One generator serves two HAProxy instances. With only one, the canary deploys would cause a reload every two seconds, and no
+    # health check of the app's backends would last long enough to fail.
     template {
       source      = "/etc/cascade-lab/users.cfg.ctmpl"
       destination = "/run/balancer/users.cfg"
@@ -34,16 +34,16 @@ data:
       command     = "sh /etc/cascade-lab/reload.sh canaries"
     }
   run.sh: |
-    # HAProxy for one farm, once it has a configuration. What a container before this one left as its process id may be somebody else's now.
+    # Start one HAProxy once it has a configuration. The pid that an earlier container left may now belong to another process.
     cd /run/balancer
     rm -f "$1.pid"
     until [ -s "$1.renders" ]; do sleep 0.2; done
     exec haproxy -W -db -p "/run/balancer/$1.pid" -f "/run/balancer/$1.cfg"
   reload.sh: |
-    # Counts the rendering, then tells HAProxy's master to load it. From when it reads its configuration until it serves with it, at each start and
-    # reload, the master has no handler for the signal, and the kernel throws it away (2.6.12: 11 of 25 that came within 60 ms of another); without one more
-    # change the last one would never be loaded. So this waits until the signal is among those that the master catches: bit 11 of their mask. Not for longer
-    # than 20 s, as consul-template allows 30: a master that is down reads when it starts. Never fails: consul-template would end.
+    # Count the rendering, then signal HAProxy's master to reload. While the master loads a configuration, it has no handler for the
+    # signal and the kernel drops it, so the last change might never be loaded. This script therefore waits until the master
+    # catches the signal (bit 11 of its mask). It waits at most 20 s, because consul-template allows 30 s; a master that is down
+    # reads the file when it starts. The script never fails, because consul-template would then exit.
     cd /run/balancer
     echo $(( $(cat "$1.renders" 2>/dev/null || echo 0) + 1 )) > "$1.new" && mv "$1.new" "$1.renders"
     looks=0
@@ -63,7 +63,7 @@ data:
     defaults
         mode http
         timeout connect 2s
-        # Longer than a user's patience (10 s).
+        # This is longer than the load generator's timeout (10 s).
         timeout client 15s
         timeout server 15s
         timeout check 4s
@@ -74,7 +74,7 @@ data:
         use_backend canary if { path_beg /canary/ }
         default_backend app
 
-    # For the lab's probes: how often the configuration was made, and what of it is loaded.
+    # The lab's probes read here how often the configuration was rendered, and which rendering is loaded.
     frontend lab
         bind :8404
         http-request return status 200 content-type text/plain file /run/balancer/users.renders if { path /renders }
@@ -107,7 +107,7 @@ data:
         bind 127.0.0.1:8081
         default_backend canaries
 
-    # Each canary has a path of its own: an answer under it comes from that one instance and from no leftover of an earlier deploy.
+    # Each canary has its own path, so that an answer cannot come from a leftover of an earlier deploy.
     backend canaries
         http-request return status 404 unless { path /canary/-{{ range service "canary" }} /canary/{{ .ID }}{{ end }} }
     {{- range service "canary" }}

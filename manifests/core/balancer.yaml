@@ -51,7 +51,7 @@ spec:
               cpu: 10m
               memory: 32Mi
             limits:
-              # Enough for three more workers, which still have an earlier configuration.
+              # This is enough for three more workers, which still have an earlier configuration.
               memory: 256Mi
           volumeMounts:
             - name: config

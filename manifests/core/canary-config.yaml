@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/part-of: cascade-lab
 data:
   haproxy.cfg: |
-    # The smallest program that answers: it says the path that it was asked for.
+    # This minimal server answers each request with its path.
     global
         nbthread 1
         maxconn 200

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: canary
     app.kubernetes.io/part-of: cascade-lab
 spec:
-  # Fixed, because the deploys register this address (lab/adapters/balancer.py). Kubernetes does not assign addresses from this part of the range.
+  # The deploys register this fixed address (lab/adapters/balancer.py). Kubernetes assigns none from this part of the range.
   clusterIP: 198.19.192.90
   selector:
     app.kubernetes.io/name: canary

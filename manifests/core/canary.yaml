@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: canary
     app.kubernetes.io/part-of: cascade-lab
 spec:
-  # Every canary deploy registers this pod with the balancer. It always runs, so that the duration of a deploy does not include a container start.
+  # Every canary deploy registers this pod with the balancer. It always runs, so a deploy includes no container start.
   replicas: 1
   revisionHistoryLimit: 1
   strategy:

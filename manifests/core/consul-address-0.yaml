@@ -1,5 +1,5 @@
-# A fixed address for this server, so that the servers find each other without waiting for DNS, which starts last on a busy host. With one Service
-# for all servers, a server could join itself, and there would be two pools.
+# Each server has a fixed address, so that the servers find each other without DNS, which starts last on a busy host.
+# With one Service for all servers, a server could join itself, and there would be two pools.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# See consul-address-0.yaml.
+# This server has a fixed address for the reasons given in consul-address-0.yaml.
 apiVersion: v1
 kind: Service
 metadata:

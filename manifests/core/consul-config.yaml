@@ -16,10 +16,10 @@ data:
     log_level            = "WARN"
     disable_update_check = true
 
-    # Those of consul-address-*.yaml.
+    # These are the addresses of consul-address-*.yaml.
     retry_join     = ["198.19.192.20:8301", "198.19.192.21:8301", "198.19.192.22:8301"]
     retry_interval = "1s"
-    # HashiCorp's advice for production servers; the default of 5 is for test machines, and makes the first election take 10 s longer.
+    # HashiCorp advises this for production. The default of 5 is for test machines, and makes the first election take 10 s longer.
     performance {
       raft_multiplier = 1
     }

@@ -9,7 +9,7 @@ metadata:
 spec:
   serviceName: consul
   replicas: 3
-  # Start all at the same time. By default, the others would wait until the first is ready, which it only is when it has found the others.
+  # Start all servers at once. By default the others would wait for the first, which is only ready once it has found them.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -24,7 +24,7 @@ spec:
         lab.role: core
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Chosen: on SIGTERM a server does not leave the pool; it only has to write its last log entry.
+      # On SIGTERM a server does not leave the pool; it only has to write its last log entry.
       terminationGracePeriodSeconds: 5
       containers:
         - name: consul
@@ -48,7 +48,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            # Fixed, because old versions of Go count the host's cores, and new ones use the quota.
+            # The value is fixed, because old versions of Go count the host's cores, and new ones use the quota.
             - name: GOMAXPROCS
               value: "2"
           ports:
@@ -70,7 +70,7 @@ spec:
               cpu: 50m
               memory: 64Mi
             limits:
-              # It uses 36 to 43 MB with 150 members, and several times that in a push/pull storm.
+              # A server uses 36 to 43 MB with 150 members, and several times that in a push/pull storm.
               memory: 512Mi
           volumeMounts:
             - name: config

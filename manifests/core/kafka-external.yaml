@@ -12,7 +12,7 @@ spec:
     app.kubernetes.io/name: kafka
   publishNotReadyAddresses: true
   ports:
-    # The host's 127.0.0.1:19092; the broker advertises that address on this listener.
+    # This port is published as 127.0.0.1:19092, which the broker advertises on this listener.
     - name: external
       port: 19092
       targetPort: external

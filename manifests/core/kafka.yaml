@@ -22,7 +22,7 @@ spec:
         lab.role: core
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Chosen: a broker stops within 2 s. A frozen one does not react, and `lab down` should not wait for it.
+      # A broker stops within 2 s. A frozen one does not react, and `lab down` should not wait for it.
       terminationGracePeriodSeconds: 10
       containers:
         - name: kafka
@@ -50,7 +50,7 @@ spec:
               containerPort: 9092
             - name: external
               containerPort: 19092
-          # No liveness probe, because it would restart a broker that is frozen on purpose.
+          # There is no liveness probe, because it would restart a broker that is frozen on purpose.
           readinessProbe:
             tcpSocket:
               port: internal
@@ -62,13 +62,13 @@ spec:
               cpu: 100m
               memory: 384Mi
             limits:
-              # 384 MB of heap; the broker uses 255 to 321 MB. The rest is for the log's page cache.
+              # The heap has 384 MB, and the broker uses 255 to 321 MB. The rest is for the log's page cache.
               memory: 1Gi
           volumeMounts:
             - name: config
               mountPath: /etc/cascade-lab
               readOnly: true
-            # Exactly this path, because the official image declares a volume here. It would hide a volume mounted at the parent folder, and is
+            # The official image declares a volume at exactly this path. That would hide a volume mounted at the parent folder, and is
             # deleted with the container.
             - name: data
               mountPath: /var/lib/kafka/data
@@ -76,6 +76,6 @@ spec:
         - name: config
           configMap:
             name: kafka-config
-        # Deleted with the pod; nobody needs the log lines after that.
+        # The volume is deleted with the pod; nobody needs the log lines after that.
         - name: data
           emptyDir: {}

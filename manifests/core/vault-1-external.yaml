@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/part-of: cascade-lab
 spec:
   type: NodePort
-  # A single instance, because the probes ask each one whether it leads and whether it is sealed.
+  # This Service selects one instance, because the probes ask each one whether it leads and whether it is sealed.
   selector:
     statefulset.kubernetes.io/pod-name: vault-1
   publishNotReadyAddresses: true

@@ -8,8 +8,8 @@ metadata:
     app.kubernetes.io/part-of: cascade-lab
 data:
   server.hcl: |
-    # Data and lock in Consul, as the incident's platform had them; the server is named by CONSUL_HTTP_ADDR. Session, lock wait and lock delay
-    # stay at their 15 s: Consul takes no session shorter than 10 s. Integrated storage is not for this version: it came with 1.2.
+    # Vault keeps its data and lock in Consul (CONSUL_HTTP_ADDR), as in the incident. Session TTL, lock wait and lock delay
+    # keep their default of 15 s, because Consul accepts no session shorter than 10 s. Integrated storage came only with 1.2.
     storage "consul" {
       path = "vault/"
     }
@@ -17,5 +17,5 @@ data:
       address     = "0.0.0.0:8200"
       tls_disable = 1
     }
-    # Pods get no CAP_IPC_LOCK here. What Vault holds in memory is a lab's, and is worth nothing outside of it.
+    # Pods get no CAP_IPC_LOCK here. That is safe, because this Vault holds no real secrets.
     disable_mlock = true

@@ -23,7 +23,7 @@ spec:
         lab.role: core
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Chosen: a standby of this version may take longer than 10 s to stop, and killing it is safe, because its data is in Consul.
+      # A standby of this version may take longer than 10 s to stop, and killing it is safe, because its data is in Consul.
       terminationGracePeriodSeconds: 2
       containers:
         - name: vault
@@ -54,7 +54,8 @@ spec:
               containerPort: 8200
             - name: cluster
               containerPort: 8201
-          # An instance is ready if it listens, because a sealed one must be reachable to be unsealed. No liveness probe, because a restart would seal it.
+          # An instance is ready if it listens, because a sealed one must be reachable to be unsealed.
+          # There is no liveness probe, because a restart would seal it.
           readinessProbe:
             tcpSocket:
               port: http
@@ -65,7 +66,7 @@ spec:
               cpu: 10m
               memory: 64Mi
             limits:
-              # It uses 50 to 59 MB.
+              # An instance uses 50 to 59 MB.
               memory: 256Mi
           volumeMounts:
             - name: config

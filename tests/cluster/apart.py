@@ -39,7 +39,7 @@ def engine_apart():
             first.terminate()
         outer.wait(120)
         shutil.rmtree(folder)
-        engine._dissolve(engine.GROUP)
+        engine._remove_cgroup(engine.GROUP)
         address.cache_clear()
 
 

@@ -1,4 +1,4 @@
-"""The lab on an engine that shares neither files, processes nor network with it. The tests of one caller run in this order."""
+"""These tests run the lab on an engine that shares no files, processes or network with it. They depend on their order."""
 
 import json
 import os
@@ -61,7 +61,7 @@ def test_the_cascade_runs_to_its_verdict(caller, tmp_path):
     cascade_happens(tmp_path)
 
 
-def test_down_leaves_nothing_and_no_folder_of_the_caller_was_asked_for(caller, engine_pid):
+def test_down_leaves_nothing_and_no_folder_of_the_caller_was_mounted(caller, engine_pid):
     assert lab("down", caller=caller).code == 0
     assert status(caller) == {**CLEAN, "clusters": []}
     assert "cascade-lab" not in docker("ps", "--all", "--format={{.Names}}") + docker("network", "ls") + docker("volume", "ls")

@@ -1,4 +1,4 @@
-"""The lab's own engine, started and stopped in a network namespace of its own: whatever it leaves, it leaves there."""
+"""These tests start and stop the lab's own engine in a separate network namespace, which contains any leftovers."""
 
 import json
 import os

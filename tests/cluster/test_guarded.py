@@ -1,4 +1,4 @@
-"""A platform with four remedies: its gossip has a key, its Vault has storage of its own, rsyslog ships its logs, and a component is the user's own.
+"""These tests run a platform with four remedies: gossip encryption, Vault's integrated storage, rsyslog, and a user's component.
 
 The key is in a file of its own, used by every agent, and in nothing that a real run shows, writes or starts. Vault asks Consul for nothing.
 """
@@ -47,12 +47,12 @@ patches:
     target: {kind: Deployment, name: app}
 """
 REDEPLOYED_WITHIN_S = 90.0
-"""Chosen: two pods on uncapped nodes, the servers' restart, and a kubelet that takes up to 30 s to write their files."""
+"""This allows for two pods on uncapped nodes, the servers' restart, and a kubelet that takes up to 30 s to write their files."""
 
 
 @pytest.fixture(scope="module")
 def guarded(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) -> WatchedRun:
-    """A short baseline with them."""
+    """Run a short baseline with the remedies."""
     up()
     mine = tmp_path_factory.mktemp("mine")
     (mine / "kustomization.yaml").write_text(COMPONENT, encoding="utf-8")
@@ -63,13 +63,13 @@ def key() -> bytes:
     return (FOLDER / "gossip-1.key").read_bytes()
 
 
-def test_the_key_is_in_a_file_for_the_owner_alone(guarded: WatchedRun) -> None:
+def test_only_the_owner_can_read_the_gossip_key_file(guarded: WatchedRun) -> None:
     assert {stat.S_IMODE(file.stat().st_mode) for file in FOLDER.iterdir()} == {0o600}
     assert key() in guarded.secrets
 
 
-def test_the_pool_was_whole_with_it(guarded: WatchedRun) -> None:
-    """Else the other tests would look for what was not there."""
+def test_all_members_join_the_encrypted_pool(guarded: WatchedRun) -> None:
+    """Without a working key, the other tests would search for a secret that was never used."""
     lines = [json.loads(line) for line in (guarded.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
     alive = [line["value"] for line in lines if line.get("series") == "members_alive"]
     assert max(value for value in alive if value is not None) == 2 + 3
@@ -85,18 +85,18 @@ def test_every_pod_has_what_the_user_s_component_adds(guarded: WatchedRun) -> No
     assert [pod["metadata"]["annotations"]["remedy"] for pod in pods] == ["mine"] * 2
 
 
-def test_rsyslog_brought_every_line(guarded: WatchedRun) -> None:
+def test_rsyslog_delivers_every_line(guarded: WatchedRun) -> None:
     logs = dict(verdict(guarded.folder)["logs"])
     assert logs["written"] == logs["delivered"] > 0
 
 
-def test_nothing_that_the_run_wrote_said_or_started_shows_it(guarded: WatchedRun) -> None:
+def test_no_file_output_or_process_of_the_run_reveals_the_key(guarded: WatchedRun) -> None:
     assert [leaf.name for leaf in guarded.folder.iterdir() if guarded.found_in(leaf.read_bytes())] == []
     assert not guarded.found_in(guarded.said)
     assert guarded.shown is False
 
 
-def test_neither_objects_nor_engine_nor_logs_show_it(guarded: WatchedRun) -> None:
+def test_no_object_container_or_log_reveals_the_key(guarded: WatchedRun) -> None:
     kube, docker, cluster = Kube(), Docker(), open_main()
     listed = [json.dumps(kube.get(f"/api/v1/namespaces/{NAMESPACE}/{kind}")) for kind in ("pods", "configmaps", "events")]
     kube.close()
@@ -105,7 +105,7 @@ def test_neither_objects_nor_engine_nor_logs_show_it(guarded: WatchedRun) -> Non
     assert not any(guarded.found_in(text.encode()) for text in (*listed, *inspected, logs))
 
 
-def test_three_vaults_stood_and_every_login_went_through(guarded: WatchedRun) -> None:
+def test_three_vaults_are_up_and_every_login_succeeds(guarded: WatchedRun) -> None:
     lines = [json.loads(line) for line in (guarded.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
     last = {line["target"]: line["value"] for line in lines if line.get("series") == "vault_health_code"}
     assert sorted(last.values()) == [200, 429, 429]
@@ -114,8 +114,8 @@ def test_three_vaults_stood_and_every_login_went_through(guarded: WatchedRun) ->
     assert None not in logins
 
 
-def test_a_vault_with_storage_of_its_own_does_not_need_consul(guarded: WatchedRun) -> None:
-    """While all Consul servers stand still; one on Consul does not answer a login then."""
+def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun) -> None:
+    """All Consul servers are paused; a Vault with Consul storage would not answer a login."""
     cluster, keys = open_main(), VaultKeys.recall(paths.VAULT_KEYS)
     assert keys is not None
     assert keys.deployer is not None
@@ -131,8 +131,8 @@ def test_a_vault_with_storage_of_its_own_does_not_need_consul(guarded: WatchedRu
         assert cluster.nodes.run(cluster.core, thaw).code == 0
 
 
-def test_a_new_key_takes_the_place_of_the_old_one_in_the_middle(guarded: WatchedRun) -> None:
-    """The last: what it leaves is made anew before the next run. With three servers and two agents under one key before and another after."""
+def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None:
+    """This test must run last, because the cluster is recreated after it. It rotates the key of three servers and two agents."""
     cluster, clock = open_main(), SystemClock()
     cluster.uncap()
     replacing = cluster.redeployment()
@@ -158,7 +158,7 @@ def _key_file(cluster: Cluster, pod: Object) -> str:
 
 
 def _alive() -> int:
-    """Members that a server takes for alive; old agents whose farewell it could not read count until it has missed them."""
+    """Return the members that a server considers alive. Old agents whose leave message it could not decrypt count until they fail."""
     try:
         return list(Consul(timeout_s=2.0, keep=False).members().values()).count("alive")
     except LabError:
@@ -168,7 +168,7 @@ def _alive() -> int:
 def test_the_tutorial_brings_an_image_of_the_users_own_into_every_pod(
     tmp_path: Path, up: Callable[[], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """docs/your-image.md word by word, with a shorter run."""
+    """Follow docs/your-image.md word for word, with a shorter run."""
     up()
     monkeypatch.chdir(tmp_path)
     build_the_tutorials_logger(tmp_path)

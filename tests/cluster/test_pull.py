@@ -1,4 +1,4 @@
-"""A set-up that pulls, on a machine that has nothing yet: look-alikes of the official images on a registry of this machine, an empty cache, a baseline."""
+"""These tests start with an empty cache, pull stand-ins for the official images from a local registry, and run a baseline."""
 
 import contextlib
 import json
@@ -27,14 +27,14 @@ pytestmark = pytest.mark.cluster
 SHORT = ("workload.pods=2", "steady_s=10", "outage_s=5", "flood_s=5", "recovery_s=10", "metastable_after_s=5")
 SHORT += ("workload.lines_per_request=20", "shape.cap_multiple=4")
 BUILT_ALL_THE_SAME = {"go-kind", "go-consul", "consul", "workload", "node-agent", "node-core", "node-app"}
-"""What no registry has, and Consul, whose versions are compared."""
+"""These images are always built: no registry has them, or their versions are compared (Consul)."""
 RESTARTED_WITHIN_S = 120.0
-"""Chosen: a broker starts in 5 to 10 s on two idle cores."""
+"""A broker starts in 5 to 10 s on two idle cores."""
 
 
 @pytest.fixture(scope="module")
 def bare() -> Iterator[Path]:
-    """The cache of a machine without images, whose registry is one with look-alikes. Go's own cache is shared: what it compiles is not what is tested."""
+    """Provide an empty cache and a registry with the stand-ins. Go's cache is shared, because compiling is not under test."""
     lab("down")
     engine.ensure(FakeProgress())
     if pull.pulled():
@@ -56,7 +56,7 @@ def bare() -> Iterator[Path]:
 
 
 def test_heal_and_down_need_no_images(bare: Path) -> None:
-    """As after a first `lab up` that was interrupted while it made the images."""
+    """This is the state after a first `lab up` was interrupted while it made the images."""
     engine.ensure(FakeProgress())
     assert [lab(command).code for command in ("heal", "down")] == [0, 0]
 
@@ -80,7 +80,7 @@ def test_a_node_with_a_docker_daemon_is_made_from_the_pulled_one(bare: Path) -> 
 
 
 def test_a_short_baseline_runs_on_pulled_images(bare: Path) -> None:
-    """Too short for a verdict on all links, and long enough for lines from the app through the sidecar to Kafka, and for nodes that stay."""
+    """The run is too short for a verdict on all links, but shows that log lines reach Kafka and that nodes stay Ready."""
     folder = bare / "run"
     words = [word for change in SHORT for word in ("--set", change)]
     answer = lab("run", "baseline", "--out", str(folder), *words)

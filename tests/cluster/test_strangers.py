@@ -1,4 +1,4 @@
-"""What others have in the engine beside the lab, under names like its own, is there after the lab has come and gone."""
+"""Foreign objects with names like the lab's survive `lab up` and `lab down`."""
 
 import subprocess
 from collections.abc import Iterator
@@ -30,7 +30,7 @@ def make(kind: str, name: str) -> None:
 
 
 def there(things: dict[str, str]) -> dict[str, str]:
-    """What identifies each: a new one of the same name would have another."""
+    """Return the id of each object; a recreated object of the same name would have another."""
     return {
         kind: docker(kind, "inspect", "--format", "{{.CreatedAt}}" if kind == "volume" else "{{.Id}}", name)
         for kind, name in things.items()
@@ -39,7 +39,7 @@ def there(things: dict[str, str]) -> dict[str, str]:
 
 @pytest.fixture
 def strangers() -> Iterator[dict[str, str]]:
-    """The things that do not hinder the lab."""
+    """Create foreign objects that do not conflict with the lab."""
     lab("down")
     engine.ensure(FakeProgress())
     for kind in ("image", "network", "volume", "container"):
@@ -51,7 +51,7 @@ def strangers() -> Iterator[dict[str, str]]:
     lab("down")
 
 
-def test_they_stay(strangers: dict[str, str]) -> None:
+def test_foreign_objects_survive_up_and_down(strangers: dict[str, str]) -> None:
     for kind, name in IN_THE_WAY.items():
         make(kind, name)
     hindering = there(IN_THE_WAY)

@@ -1,4 +1,4 @@
-"""Docker 26 with its containerd image store, beside whatever engine runs here: the commands that the lab gives to an engine do there what it needs."""
+"""The lab's Docker commands also work on Docker 26 with the containerd image store, which runs next to the machine's engine."""
 
 import contextlib
 import os
@@ -28,7 +28,7 @@ def until(question, seconds):
 
 @contextlib.contextmanager
 def running(argv, log, answers):
-    """A program that is there while it is used, and gone afterwards."""
+    """Run a program, and stop it on exit."""
     pid = shell.spawn(argv, log=log)
     try:
         until(answers, 300)
@@ -62,7 +62,7 @@ def newer(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def image(newer, tmp_path_factory):
-    """An image with one program, without libraries."""
+    """Import an image with one static program."""
     docker, _ = newer
     folder = tmp_path_factory.mktemp("image")
     shell.run(["apt-get", "download", "-qq", "busybox-static"], timeout_s=120, cwd=folder)
@@ -73,7 +73,7 @@ def image(newer, tmp_path_factory):
     return docker("import", "--change", 'CMD ["/bin/busybox", "sleep", "600"]', "-", "newer:1", stdin=folder / "tar")
 
 
-def test_it_has_the_containerd_image_store(newer):
+def test_the_newer_engine_uses_the_containerd_image_store(newer):
     docker, line = newer
     assert "io.containerd.snapshotter.v1" in docker("info", "--format", "{{.DriverStatus}}")
     assert Docker(line).version().startswith("26.")

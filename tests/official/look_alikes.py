@@ -1,4 +1,5 @@
-"""A container registry on loopback with look-alikes of the official images, made from the lab's own, so that pulling can be tried without a network.
+"""Serves stand-ins for the official images on loopback, so that pulling can be tested without a network. They are built from the lab's
+own images.
 
 `.venv/bin/python -m tests.official.look_alikes` makes them (the lab's images must be built: `lab images build`), serves them until it is ended, and says
 how to use them. Root is needed, as for the lab.
@@ -33,12 +34,12 @@ from lab.live.console import terminal
 
 HERE = Path(__file__).parent
 FACTS: Mapping[str, Any] = YAML(typ="safe").load((HERE / "facts.yaml").read_text(encoding="utf-8"))
-"""What is known of each official image, by its name."""
+"""This holds the known properties of each official image, by name."""
 RECIPES = {"kindest-node": "node"}
-"""The folder here with the Dockerfile of a part, where it is not the part's name; a part without one is taken as it is."""
+"""This maps a part to the folder with its Dockerfile, where the names differ. A part without a Dockerfile is used unchanged."""
 
 FOLDER = "look-alikes"
-"""Below the cache: the registry's storage, and containerd 2."""
+"""This cache folder holds the registry's storage and containerd 2."""
 CONTAINERD = ("containerd", "containerd-shim-runc-v2", "ctr")
 MANIFEST, INDEX = (f"application/vnd.docker.distribution.manifest.{kind}v2+json" for kind in ("", "list."))
 CONFIG = """\
@@ -51,14 +52,14 @@ REGISTRY_S_MAX = 30.0
 
 
 def official(image: Image) -> tuple[str, str]:
-    """Name and tag in the publisher's registry."""
+    """Return the name and tag in the publisher's registry."""
     name, _, tag = str(image.pulled_from).partition("@")[0].rpartition(":")
     return name, tag
 
 
 @contextlib.contextmanager
 def serving(progress: Progress, port: int = 0) -> Iterator[str]:
-    """The registry for a block; gives its address. The engine must run, and hold the lab's images."""
+    """Run the registry and yield its address. The engine must be running and have the lab's images."""
     with socket.socket() as free:
         free.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         free.bind(("127.0.0.1", port))
@@ -78,7 +79,7 @@ def serving(progress: Progress, port: int = 0) -> Iterator[str]:
 
 
 def install_registry(progress: Progress) -> None:
-    """Debian's, unless it is there."""
+    """Fetch Debian's registry program, unless it is already there."""
     if not shell.found("docker-registry"):
         with progress.step("Installing docker-registry with apt-get"):
             quiet = {"DEBIAN_FRONTEND": "noninteractive"}
@@ -97,7 +98,7 @@ def _await(address: str) -> None:
 
 
 def _fill(progress: Progress, address: str, place: Path) -> None:
-    """Have the registry hold a look-alike of each official image, made from what the engine has now."""
+    """Push a stand-in for each official image, built from the engine's current images."""
     for part in sorted(OFFICIAL):
         image = by_part(part)
         recipe = HERE / RECIPES.get(part, part)
@@ -119,7 +120,7 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
 
 
 def _build(image: Image, recipe: Path, tag: str, place: Path) -> None:
-    """The image's Dockerfile, and what facts.yaml says of it as the last lines."""
+    """Build the image's Dockerfile, extended by the properties in facts.yaml."""
     facts = FACTS[official(image)[0]]
     properties = [f"USER {facts['user'].get('name', facts['user']['id'])}", f"ENV PATH={facts['path']}"]
     properties += [f"VOLUME {json.dumps(facts['volumes'])}"] if facts["volumes"] else []
@@ -145,7 +146,7 @@ def _build(image: Image, recipe: Path, tag: str, place: Path) -> None:
 
 
 def _add_kind_and_containerd(context: Path, place: Path) -> None:
-    """kind's own files and its manifest for storage, and the containerd of its release."""
+    """Collect kind's own files, its storage manifest, and the containerd of its release."""
     if not all((place / program).exists() for program in CONTAINERD):
         module = place / "module"
         shutil.rmtree(module, ignore_errors=True)
@@ -165,7 +166,7 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
 
 
 def _name_images(tag: str) -> None:
-    """As kind's build leaves them: Kubernetes' own under the name of its archives too, and the sandbox's under the one that containerd is configured for."""
+    """Name the images as kind's build does: Kubernetes' also by their archive names, and the sandbox image as containerd expects it."""
     with containers.container(tag) as box:
         sandbox = containers.inside(box, ["sed", "-n", 's/.*sandbox_image = "\\(.*\\)"/\\1/p', "/etc/containerd/config.toml"]).strip()
         with nodes.store(box) as ctr:
@@ -179,7 +180,7 @@ def _name_images(tag: str) -> None:
 
 
 def _make_index(place: str, tag: str, platforms: list[str]) -> None:
-    """Put an index of several platforms in the place of the one image under a tag; the others have its layers."""
+    """Replace the image under a tag with a multi-platform index; the other platforms reuse its layers."""
     found = requests.get(f"{place}/manifests/{tag}", headers={"Accept": MANIFEST}, timeout=60)
     manifest = found.json()
     config = requests.get(f"{place}/blobs/{manifest['config']['digest']}", timeout=60).json()
@@ -207,7 +208,7 @@ def _digest(content: bytes) -> str:
 
 
 def main() -> None:
-    """Serve until ended; PORT may be given."""
+    """Serve until interrupted, on the port given as an optional argument."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     shown = terminal()
     engine.ensure(shown)

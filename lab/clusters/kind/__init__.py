@@ -1,1 +1,1 @@
-"""Clusters in the container engine of this machine, made with kind."""
+"""This package manages the lab's kind clusters in a container engine."""

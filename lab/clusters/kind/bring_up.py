@@ -1,4 +1,4 @@
-"""The steps of `lab up` and `lab down`. Each step is idempotent."""
+"""Implements the steps of `lab up` and `lab down`. Each step is idempotent."""
 
 import contextlib
 import hashlib
@@ -16,7 +16,7 @@ from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.errors import Aborted, LabError
-from lab.core.files import write_whole
+from lab.core.files import write_complete
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
@@ -25,15 +25,15 @@ from lab.platform.reset import await_steady, unready_nodes
 from lab.platform.settle import until
 
 FIRST_PODS = 1
-"""Chosen: one workload pod is enough to show that the lab works; runs start their own number."""
-USUAL = overlays.Overlay()
-"""The manifests as they are."""
+"""One workload pod is enough to show that the lab works; runs start their own number."""
+NO_OVERLAY = overlays.Overlay()
+"""This overlay leaves the manifests unchanged."""
 READY_ALLOWED_S = 180.0
-"""Chosen: takes 20 s on 2 idle cores."""
-EARLY_LOOK_S = 1.0
-"""Chosen: the API server answers 20 s after kind has started."""
-FIRST_SHARES = 8 * USUAL_SHARES
-"""CPU weight of the nodes whose pods `lab up` waits for."""
+"""Becoming ready takes 20 s on 2 idle cores."""
+API_POLL_S = 1.0
+"""The API server answers about 20 s after kind starts, and is polled at this interval until then."""
+PRIORITY_SHARES = 8 * USUAL_SHARES
+"""The nodes whose pods `lab up` waits for get this CPU weight."""
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 ENDPOINTS = {
     "Consul (API and UI)": "http://127.0.0.1:18500/ui/",
@@ -46,10 +46,10 @@ ENDPOINTS = {
 }
 
 
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, arm: overlays.Overlay = USUAL) -> bool:
-    """Start the lab; returns True if anything had to be created.
+def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, overlay: overlays.Overlay = NO_OVERLAY) -> bool:
+    """Start the lab, and return whether anything had to be created.
 
-    The app nodes get this container `runtime`; without one, an existing cluster keeps its own. A new one starts with `arm`, which
+    The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new one starts with `overlay`, which
     must need no further image and no Secret.
 
     A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
@@ -65,30 +65,30 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
-            carried = "" if why else overlays.applied(kube)
-        if why or carried == overlays.UNFINISHED:
-            return renew(progress, cluster, why or "a change of its manifests was interrupted")  # without a Vault to unseal
-        cluster.open_vault(progress, overlays.storage(carried))  # a restarted pod is sealed
+            applied = "" if why else overlays.applied(kube)
+        if why or applied == overlays.UNFINISHED:
+            return renew(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
+        cluster.open_vault(progress, overlays.storage(applied))  # A restarted pod is sealed.
         return False
-    cluster.forget_tallies()  # of an earlier cluster
-    _create(progress, cluster, runtime or CONTAINERD, arm)
-    with contextlib.closing(cluster.kube()) as kube, _first(cluster.docker, cluster.control, cluster.core):
+    cluster.forget_tallies()  # They belong to an earlier cluster.
+    _create(progress, cluster, runtime or CONTAINERD, overlay)
+    with contextlib.closing(cluster.kube()) as kube, _prioritized(cluster.docker, cluster.control, cluster.core):
         until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
-        with _first(cluster.docker, _home(progress, cluster, kube)):
-            await_steady(cluster, kube, progress, FIRST_PODS, arm)
-        overlays.note(kube, arm.annotation)
-    write_whole(paths.CLUSTER_STAMP, _lives(cluster))
+        with _prioritized(cluster.docker, _first_pod_node(progress, cluster, kube)):
+            await_steady(cluster, kube, progress, FIRST_PODS, overlay)
+        overlays.note(kube, overlay.annotation)
+    write_complete(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
     cluster.keep_pristine(FIRST_PODS)
     return True
 
 
 def is_up() -> bool:
-    """Does the lab have a cluster? Read-only."""
+    """Return whether the lab has a cluster."""
     return engine.find() is not None and bool(Docker().nodes())
 
 
 def unusable(cluster: KindCluster) -> str:
-    """Why the existing cluster cannot be used, or "" if it can or there is none."""
+    """Return why the lab's current cluster cannot be reused, or "" if it can or there is none."""
     nodes = cluster.docker.nodes()
     if not nodes:
         return ""
@@ -98,30 +98,32 @@ def unusable(cluster: KindCluster) -> str:
         return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}, as in kind-config.yaml"
     if not cluster.kubeconfig.exists():
         return f"{cluster.kubeconfig} is gone"
-    whole = paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text(encoding="ascii") == _lives(cluster)
-    if whole:
+    complete = paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text(encoding="ascii") == _cluster_stamp(cluster)
+    if complete:
         return ""
     return "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
 
 
 def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
-    """Why the existing app nodes have the wrong container runtime, or ""."""
+    """Return how the app nodes' container runtime differs from the wanted one, or "" if it does not."""
     if wanted is None or not cluster.exists() or (here := cluster.runtime) == wanted:
         return ""
     return f"its app nodes have {here.words} instead of {wanted.words}"
 
 
-def renew(progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, arm: overlays.Overlay = USUAL) -> bool:
-    """Recreate the cluster. Keeps the images, the host's settings, and the container runtime of the app nodes without `runtime`."""
+def renew(
+    progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, overlay: overlays.Overlay = NO_OVERLAY
+) -> bool:
+    """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""
     runtime = runtime or cluster.runtime
     with progress.step(f"Removing the old cluster ({why})"):
         cluster.remove()
     paths.CLUSTER_STAMP.unlink(missing_ok=True)
-    return up(progress, cluster, runtime, arm)
+    return up(progress, cluster, runtime, overlay)
 
 
-def _lives(cluster: KindCluster) -> str:
-    """Configuration, container ids and start times of the nodes, to recognize a complete cluster."""
+def _cluster_stamp(cluster: KindCluster) -> str:
+    """Return the configuration's hash and the nodes' ids and start times, which identify a completely created cluster."""
     config = hashlib.sha256(json.dumps(cluster.config.document).encode()).hexdigest()
     started = (f"{node.id} {cluster.docker.inspect(node.name)['State']['StartedAt']}" for node in cluster.docker.nodes())
     return "\n".join([config, *started])
@@ -141,7 +143,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm: overlays.Overlay) -> None:
+def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, overlay: overlays.Overlay) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way pods are already scheduled when the nodes become ready.
@@ -151,10 +153,10 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm:
         creating = pool.submit(cluster.create, progress, runtime)
         try:
             while not applied and not creating.done():
-                cluster.clock.sleep(EARLY_LOOK_S)
-                with contextlib.suppress(LabError):  # too early: retried below
+                cluster.clock.sleep(API_POLL_S)
+                with contextlib.suppress(LabError):  # If this is too early, it is retried below.
                     connected = connected or cluster.connect()
-                    applied = applied or _apply_early(cluster, arm)
+                    applied = applied or _apply_early(cluster, overlay)
             creating.result()
         except BaseException:  # Ctrl-C does not reach kind, which has its own session
             shell.end_all()
@@ -164,14 +166,14 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, arm:
         if not connected and not cluster.connect():
             raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
         if not applied:
-            _apply(cluster.kubeconfig, arm)
+            _apply(cluster.kubeconfig, overlay)
 
 
 @contextlib.contextmanager
-def _first(docker: Docker, *nodes: str) -> Iterator[None]:
-    """Give these nodes a higher CPU priority for a block."""
+def _prioritized(docker: Docker, *nodes: str) -> Iterator[None]:
+    """Give these nodes a higher CPU weight, and restore it on exit."""
     for node in nodes:
-        docker.weigh(node, FIRST_SHARES)
+        docker.weigh(node, PRIORITY_SHARES)
     try:
         yield
     finally:
@@ -179,34 +181,34 @@ def _first(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.weigh(node, USUAL_SHARES)
 
 
-def _apply_early(cluster: KindCluster, arm: overlays.Overlay) -> bool:
-    """Apply the manifests with the control plane's credentials, before kind provides others; returns False if its API does not answer yet."""
+def _apply_early(cluster: KindCluster, overlay: overlays.Overlay) -> bool:
+    """Apply the manifests with the control plane's credentials, before kind provides others; return False if the API is not up yet."""
     place = cluster.config.api
     if not api.answers(place):
         return False
     own = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
     EARLY_KUBECONFIG.touch(mode=0o600)
     EARLY_KUBECONFIG.write_text(re.sub(r"server: \S+", f"server: {place}", own), encoding="utf-8")
-    _apply(EARLY_KUBECONFIG, arm)
+    _apply(EARLY_KUBECONFIG, overlay)
     return True
 
 
-def _apply(kubeconfig: Path, arm: overlays.Overlay) -> None:
+def _apply(kubeconfig: Path, overlay: overlays.Overlay) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(arm, FIRST_PODS))], timeout_s=READY_ALLOWED_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(overlay, FIRST_PODS))], timeout_s=READY_ALLOWED_S)
 
 
-def _home(progress: Progress, cluster: KindCluster, kube: Kube) -> str:
-    """The node of the first workload pod."""
-    homes: set[str] = set()
+def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str:
+    """Wait until the first workload pod is scheduled, and return its node."""
+    nodes: set[str] = set()
 
     def look() -> str:
-        homes.update(pod["spec"]["nodeName"] for pod in kube.pods(labelled("app")) if "nodeName" in pod["spec"])
-        return "" if homes else "none yet"
+        nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(labelled("app")) if "nodeName" in pod["spec"])
+        return "" if nodes else "none yet"
 
     until(progress, cluster.clock, "a node for the first workload pod", look, READY_ALLOWED_S)
-    return homes.pop()
+    return nodes.pop()

@@ -1,4 +1,4 @@
-"""kind's configuration of the lab's clusters: the large one, and small ones beside it."""
+"""Reads kind's configuration of the lab's main cluster and of its neighbour clusters."""
 
 import ipaddress
 import json
@@ -17,25 +17,25 @@ from lab.platform.cluster import Role
 
 FILE, SMALL_FILE = "kind-config.yaml", "kind-neighbour.yaml"
 COUNTERS = "/var/lib/docker/volumes/cascade-lab-node-agent/_data/tally"
-"""The folder of the pods' counters in kind-config.yaml: where it is in an engine with default settings."""
+"""kind-config.yaml mounts this folder for the pods' counters. The path is right for an engine with default settings."""
 SMALL_MAX = 3
-"""As many as the address ranges of the lab have room for."""
+"""The lab's address ranges have room for this many neighbour clusters."""
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """One configuration, as kind's file has it."""
+    """A Config wraps the content of one kind configuration file."""
 
     document: Mapping[str, Any]
 
     @property
     def name(self) -> str:
-        """The cluster's name."""
+        """Return the cluster's name."""
         return str(self.document["name"])
 
     @property
     def roles(self) -> dict[str, Role]:
-        """Role of each node by name, with kind's names."""
+        """Return the role of each node by name, with kind's names."""
         workers, roles = 0, dict[str, Role]()
         for entry in self.document.get("nodes") or []:
             if entry["role"] == "control-plane":
@@ -47,43 +47,43 @@ class Config:
 
     @property
     def networking(self) -> dict[str, Any]:
-        """Address of the API server, and the ranges of pods and services."""
+        """Return the address of the API server, and the ranges of pods and services."""
         return dict(self.document["networking"])
 
     @property
     def api(self) -> str:
-        """Address of the API server."""
+        """Return the address of the API server."""
         return f"https://{self.networking['apiServerAddress']}:{self.networking['apiServerPort']}"
 
     @property
     def ports(self) -> dict[int, int]:
-        """Port on 127.0.0.1 of each port that the nodes offer."""
+        """Return the host port on 127.0.0.1 for each published node port."""
         return {port["containerPort"]: port["hostPort"] for node in self.document["nodes"] for port in node.get("extraPortMappings", ())}
 
     @property
     def host_ports(self) -> list[int]:
-        """All ports on 127.0.0.1 that it needs."""
+        """Return all ports on 127.0.0.1 that the cluster needs."""
         return [int(self.networking["apiServerPort"]), *self.ports.values()]
 
     def with_runtime(self, runtime: NodeRuntime) -> "Config":
-        """The same cluster, whose app nodes have this container runtime."""
+        """Return a copy in which the app nodes have this container runtime."""
         return Config({**self.document, "nodes": [_with(runtime, node) for node in self.document["nodes"]]})
 
     def with_counters(self, folder: str) -> "Config":
-        """The same cluster, whose pods count in this folder of the engine's machine."""
+        """Return a copy in which the pods write their counters to this folder of the engine's machine."""
         text = json.dumps(self.document).replace(json.dumps(COUNTERS), json.dumps(folder))
         return Config(json.loads(text))
 
     def write(self) -> Path:
-        """Write it where kind can read it."""
+        """Write the configuration to a file for kind, and return its path."""
         file = paths.STATE / f"{self.name}.kind.json"
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(json.dumps(self.document, indent=1), encoding="utf-8")  # JSON is YAML
+        file.write_text(json.dumps(self.document, indent=1), encoding="utf-8")  # JSON is valid YAML.
         return file
 
 
 def main() -> Config:
-    """The configuration of the lab's cluster.
+    """Return the configuration of the lab's cluster.
 
     Raises:
         Refused: the file is invalid, or has no core node or no app node.
@@ -101,7 +101,7 @@ def main() -> Config:
 
 
 def small(number: int = 0) -> Config:
-    """The configuration of a small cluster beside it, by its number from 0; each has its own name, ports and address ranges."""
+    """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
     document = YAML(typ="safe").load((paths.project() / SMALL_FILE).read_text(encoding="utf-8"))
     if number:
         document["name"] += f"-{number + 1}"

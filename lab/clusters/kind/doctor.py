@@ -28,16 +28,16 @@ from lab.experiments.experiment import Experiment
 
 CORES_NEEDED = 2
 OPEN_FILES_NEEDED = 8192
-"""Chosen: containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
+"""containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
 PORTS = (16443, 18080, 18090, 18200, 18201, 18202, 18404, 18500, 18501, 19092)
-"""Host ports of kind-config.yaml."""
+"""kind-config.yaml publishes these ports on the host."""
 
 Level = Literal["ok", "warn", "missing"]
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One line of `lab doctor`: what was checked, its state, the value found, and how to fix it."""
+    """A Finding is one line of `lab doctor`: what was checked, its state, the value found, and how to fix it."""
 
     subject: str
     level: Level
@@ -47,11 +47,12 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """What `read_host` found. Sizes are in bytes. `engine` is its version, "installed" if it is not running, or empty.
+    """A Host holds what `read_host` found. Sizes are in bytes. `engine` is the engine's version, "installed" if it is not running, or
+    empty.
 
-    `cgroup` is v1 or v2, or "" if no engine runs that could tell it. `obstacle` is why the lab can neither use the chosen engine nor start its own. `conflicts` are containers, networks and routes
-    of others where the lab needs its own, as `network NAME`. `disk_to_pull` and `disk_to_build` are the disk space for the
-    cluster and the missing images, if these are pulled or built.
+    `cgroup` is v1 or v2, or "" if no engine is running. `obstacle` is why the lab can neither use the selected engine nor start its own.
+    `conflicts` are foreign containers, networks and routes that are in the lab's way, as `network NAME`.
+    `disk_to_pull` and `disk_to_build` are the disk space for the cluster and the missing images, if these are pulled or built.
     """
 
     root: bool
@@ -86,7 +87,7 @@ def read_host(
     images_made: bool,
     disk: tuple[int, int],
 ) -> Host:
-    """Read the state of the machine. Read-only.
+    """Read the state of the machine without changing it.
 
     Args:
         engine_info: what the container engine tells about itself; empty if none is running.
@@ -122,7 +123,7 @@ def read_host(
 
 
 def examine(host: Host) -> list[Finding]:
-    """Judge the host. Pure. `missing` stops `lab up`, unless it can fix the problem itself; `warn` is only reported."""
+    """Return the findings for a host. `missing` stops `lab up`, unless it can fix the problem itself; `warn` is only reported."""
     return [
         _cores(host),
         _memory(host.memory, memory.needed_bytes(), engine_is_elsewhere=host.engine_is_elsewhere),
@@ -145,7 +146,7 @@ def need_ports(ports: Sequence[int], wanted: str) -> None:
         Refused: a port is in use; `wanted` says what it is needed for.
     """
     if taken := [port for port in ports if not is_free(port)]:
-        raise Refused(wanted, *_who_has(taken))
+        raise Refused(wanted, *_describe_busy_ports(taken))
 
 
 def need_memory(experiment: Experiment, engine_info: Mapping[str, Any]) -> None:
@@ -177,7 +178,9 @@ def _kubectl(host: Host) -> list[Finding]:
 
 def _cores(host: Host) -> Finding:
     if host.cores < CORES_NEEDED:
-        return Finding("processor", "missing", f"{host.cores} core", f"{_larger(host.engine_is_elsewhere)} at least {CORES_NEEDED} cores")
+        return Finding(
+            "processor", "missing", f"{host.cores} core", f"{_resize_advice(host.engine_is_elsewhere)} at least {CORES_NEEDED} cores"
+        )
     return Finding("processor", "ok", f"{host.cores} cores")
 
 
@@ -185,11 +188,11 @@ def _memory(total_bytes: int, needed_bytes: int, *, engine_is_elsewhere: bool) -
     # Rounding in opposite directions keeps the two figures of a refusal apart.
     saw = f"{math.floor(total_bytes / GIB * 10) / 10:.1f} GiB, {math.ceil(needed_bytes / GIB * 10) / 10:.1f} GiB needed"
     if total_bytes < needed_bytes:
-        return Finding("memory", "missing", saw, f"{_larger(engine_is_elsewhere)} at least {memory.setting_gb(needed_bytes)} GB")
+        return Finding("memory", "missing", saw, f"{_resize_advice(engine_is_elsewhere)} at least {memory.setting_gb(needed_bytes)} GB")
     return Finding("memory", "ok", saw)
 
 
-def _larger(engine_is_elsewhere: bool) -> str:
+def _resize_advice(engine_is_elsewhere: bool) -> str:
     return "give Docker's machine (in Docker Desktop: Settings, Resources)" if engine_is_elsewhere else "use a machine with"
 
 
@@ -259,10 +262,11 @@ def _cgroup(host: Host) -> Finding:
 def _capabilities(host: Host) -> Finding:
     if not host.capabilities_withheld:
         return Finding("capabilities", "ok", "full set")
+    names = ", ".join(f"CAP_{NAMES[number]}" for number in host.capabilities_withheld)
     return Finding(
         "capabilities",
         "warn",
-        f"the host withholds {', '.join(f'CAP_{NAMES[number]}' for number in host.capabilities_withheld)}, which privileged containers ask for",
+        f"the host withholds {names}, which privileged containers ask for",
         "nothing to do: the lab's engine starts containers without them (scripts/boundcaps)",
     )
 
@@ -275,7 +279,7 @@ def _files(host: Host) -> Finding:
 
 def _ports(host: Host) -> Finding:
     if host.ports_taken:
-        return Finding("ports", "missing", *_who_has(host.ports_taken))
+        return Finding("ports", "missing", *_describe_busy_ports(host.ports_taken))
     return Finding("ports", "ok", "in use by the lab" if host.lab_is_up else "free on 127.0.0.1")
 
 
@@ -292,8 +296,8 @@ def _conflicts(host: Host) -> Finding:
     return Finding("conflicts", "missing", f"not the lab's: {', '.join(host.conflicts)}", f"if you do not need them: {'; '.join(fixes)}")
 
 
-def _who_has(ports: Sequence[int]) -> tuple[str, str]:
-    """The ports in use, and the command that shows their processes."""
+def _describe_busy_ports(ports: Sequence[int]) -> tuple[str, str]:
+    """Return the ports in use, and the command that shows their processes."""
     taken = [str(port) for port in ports]
     return f"in use on 127.0.0.1: {', '.join(taken)}", f"find the processes: ss -ltnp | grep -E ':({'|'.join(taken)}) '"
 

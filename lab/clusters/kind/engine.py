@@ -26,34 +26,34 @@ from lab.core.paths import cache, project
 from lab.core.progress import Progress
 
 RUN = Path("/run/cascade-lab-engine")
-"""Pid, sockets and notes of the lab's engine; a reboot removes them."""
+"""This folder holds the pid file, sockets and saved state of the lab's engine; a reboot removes it."""
 
 BRIDGE_ADDRESS = "198.19.177.1/24"
-"""In the lab's range (`lab.clusters.kind.host`), like all its addresses."""
+"""Like all of the lab's addresses, this one is in `lab.clusters.kind.host.RANGE`."""
 
 NETWORK_POOL = "base=198.19.184.0/21,size=24"
-"""Address pool for networks without a given range; does not overlap with the lab's own ranges."""
+"""Networks without a given range get one from this pool, which does not overlap with the lab's own ranges."""
 
 GROUP = "docker"
-"""dockerd's control group for containers, which it leaves behind. Source: Docker's reference, dockerd, "Default cgroup parent"."""
+"""dockerd leaves this parent cgroup behind (Docker's reference, dockerd, "Default cgroup parent")."""
 
 READY_S_MAX = 60.0
-"""Chosen: dockerd answers after 1 to 3 s, on a busy disk much later."""
+"""dockerd answers after 1 to 3 s, but much later on a busy disk."""
 
 STOP_S_MAX = 40.0
-"""Chosen: dockerd gives containers 15 s to stop, then kills them."""
+"""dockerd gives containers 15 s to stop, and then kills them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """A running engine: its address, and whether the lab started it."""
+    """An Engine holds the address of a running engine, and whether the lab started it."""
 
     host: str
     ours: bool
 
 
 def find() -> Engine | None:
-    """The engine that the user has chosen, if it answers."""
+    """Return the engine that the user has chosen, if it answers."""
     host = address().host
     return Engine(host, ours=host == DEFAULT and our_pid() is not None) if ping(address().plain) == "answers" else None
 
@@ -72,7 +72,7 @@ def ensure(progress: Progress, clock: Clock | None = None) -> Engine:
         packages.ensure([name for name in packages.ENGINE_TOOLS if name not in packages.ENGINE_PARTS], progress)
         return running
     packages.ensure(packages.ENGINE_TOOLS, progress)
-    running = find()  # with systemd, the installation starts it
+    running = find()  # With systemd, the installation starts the engine.
     return running or _start(progress, clock or SystemClock())
 
 
@@ -93,12 +93,14 @@ def stop(progress: Progress, clock: Clock | None = None) -> bool:
 
 
 def left_behind() -> bool:
-    """Did the lab's engine end without `stop` (a reboot, SIGKILL)? Then only an engine can remove its leftovers."""
+    """Return whether the lab's engine ended without `stop` (a reboot, SIGKILL). Only a running engine can remove its leftovers."""
     return os.geteuid() == 0 and our_pid() is None and (RUN.exists() or any((cache() / "engine" / "containers").glob("*")))
 
 
 def our_pid() -> int | None:
-    """The pid of this user's own dockerd for the lab, or None if it is not running. Detects a pid that another program has reused."""
+    """Return the pid of this user's own dockerd for the lab, or None if it is not running. Detects a pid that another program has
+    reused.
+    """
     try:
         pid = int((RUN / "dockerd.pid").read_text())
         words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
@@ -108,7 +110,7 @@ def our_pid() -> int | None:
 
 
 def asked(running: Engine | None) -> dict[str, Any]:
-    """What `docker info` and `docker version` say about a running engine; empty without one."""
+    """Return the output of `docker info` and `docker version`, or an empty dict if no engine is running."""
     if running is None:
         return {}
     with contextlib.closing(Docker()) as docker:
@@ -116,13 +118,13 @@ def asked(running: Engine | None) -> dict[str, Any]:
 
 
 def names_taken() -> list[str]:
-    """See `Docker.taken`."""
+    """Return the foreign containers, networks and volumes that have names that the lab needs."""
     with contextlib.closing(Docker()) as docker:
         return docker.taken()
 
 
 def has_agent() -> bool:
-    """See `Docker.has_agent`."""
+    """Return whether the node agent's container or volume exists."""
     with contextlib.closing(Docker()) as docker:
         return docker.has_agent()
 
@@ -137,7 +139,7 @@ def _start(progress: Progress, clock: Clock) -> Engine:
     log.unlink(missing_ok=True)
     RUN.mkdir(mode=0o700, parents=True, exist_ok=True)
     (RUN / "dockerd.pid").unlink(missing_ok=True)  # dockerd does not start if another program has this pid now
-    if not (RUN / "before.json").exists():  # after a killed engine, keep the state from before its start
+    if not (RUN / "before.json").exists():  # After a killed engine, keep the state from before its start.
         write_whole(RUN / "before.json", json.dumps(firewall.state()))
     with progress.step("Starting the lab's own container engine", READY_S_MAX) as step:
         step.say(f"log {log}")
@@ -171,9 +173,9 @@ def _shim() -> Path:
 
 
 def _end(pid: int, clock: Clock) -> None:
-    """SIGTERM, then SIGKILL, dockerd and its containerd."""
-    theirs = RUN / "exec" / "containerd" / "containerd.pid"
-    pids = [pid, *([int(theirs.read_text())] if theirs.exists() else [])]
+    """Stop dockerd and its containerd with SIGTERM, and then with SIGKILL."""
+    containerd_pid = RUN / "exec" / "containerd" / "containerd.pid"
+    pids = [pid, *([int(containerd_pid.read_text())] if containerd_pid.exists() else [])]
     for sign in (signal.SIGTERM, signal.SIGKILL):
         for daemon in pids if sign == signal.SIGKILL else [pid]:
             _kill(daemon, sign)
@@ -193,7 +195,7 @@ def _kill(pid: int, sign: signal.Signals) -> None:
 
 
 def _alive(pid: int) -> bool:
-    """Is this process running? False for a zombie."""
+    """Return whether this process is running; a zombie is not."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):
@@ -207,13 +209,13 @@ def _clean() -> None:
     mounts = [line.split()[1] for line in Path("/proc/self/mounts").read_text().splitlines()]
     for mount in sorted((place for place in mounts if any(place == root or place.startswith(f"{root}/") for root in below)), reverse=True):
         shell.attempt(["umount", "--lazy", mount], timeout_s=10)
-    _dissolve(GROUP)
+    _remove_cgroup(GROUP)
     firewall.restore(json.loads((RUN / "before.json").read_text()) if (RUN / "before.json").exists() else {})
     SOCKET.unlink(missing_ok=True)
     shell.attempt(["rm", "-rf", str(RUN)], timeout_s=30)
 
 
-def _dissolve(name: str, groups: Path = Path("/sys/fs/cgroup")) -> None:
+def _remove_cgroup(name: str, groups: Path = Path("/sys/fs/cgroup")) -> None:
     """Remove an engine's control group from every hierarchy, with its dead subgroups. A group with a container stays.
 
     On cgroup v1 the file cache of an ended container keeps its group, and with each run the kernel would use more memory. It frees a group
@@ -221,8 +223,8 @@ def _dissolve(name: str, groups: Path = Path("/sys/fs/cgroup")) -> None:
     """
     for group in (groups / name, *groups.glob(f"*/{name}")):
         if not group.is_dir() or any(child.is_dir() for child in group.iterdir()):
-            continue  # some hierarchies have two names
-        with contextlib.suppress(OSError):  # harmless if the kernel reports it as busy
+            continue  # Some hierarchies have two names.
+        with contextlib.suppress(OSError):  # It is harmless if the kernel reports the group as busy.
             if (pages := group / "memory.force_empty").exists():
                 pages.write_text("0", encoding="ascii")
             group.rmdir()

@@ -12,13 +12,13 @@ FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
 NET = Path("/sys/class/net")
 BRIDGE = "docker0"
 TABLES = ("nat", "filter", "raw", "mangle")
-WORDS = ("DOCKER", "docker0", "198.18.", "198.19.")
-"""Words that mark a rule of Docker or the lab; nobody else uses these addresses."""
+RULE_MARKERS = ("DOCKER", "docker0", "198.18.", "198.19.")
+"""A rule with one of these strings belongs to Docker or the lab; nobody else uses these addresses."""
 
 
 def state() -> dict[str, Any]:
-    """The settings to restore later: IP forwarding, the policy of the FORWARD chain, whether Docker's chains exist, and the address of its
-    bridge.
+    """Return the settings to restore later: IP forwarding, the policy of the FORWARD chain, whether Docker's chains exist, and the
+    address of its bridge.
     """
     rules = _rules("iptables", "filter")
     policy = next((line.split()[2] for line in rules if line.startswith("-P FORWARD")), "ACCEPT")
@@ -33,7 +33,9 @@ def state() -> dict[str, Any]:
 
 
 def bridge() -> str | None:
-    """The address of Docker's bridge, "" if it has none; None if there is no bridge. dockerd takes over an existing one and changes that."""
+    """Return the address of Docker's bridge: "" if it has none, None if there is no bridge. dockerd reuses an existing bridge and
+    changes its address.
+    """
     shown = shell.attempt(["ip", "-4", "-o", "address", "show", "dev", BRIDGE], timeout_s=10) if shell.found("ip") else None
     if shown is None or shown.code != 0:
         return None
@@ -42,7 +44,7 @@ def bridge() -> str | None:
 
 
 def routes(cidr: str) -> list[str]:
-    """Routes into an address range, in all tables of this machine. Wider ones, as of a VPN for everything, do not count."""
+    """Return the routes into an address range, from all routing tables. Much wider routes, such as a VPN's default route, do not count."""
     wanted, overlapping = ipaddress.IPv4Network(cidr), []
     listed = shell.attempt(["ip", "-4", "route", "show", "table", "all"], timeout_s=10).out if shell.found("ip") else ""
     for line in listed.splitlines():
@@ -54,12 +56,12 @@ def routes(cidr: str) -> list[str]:
 
 
 def veths() -> list[str]:
-    """The host's virtual interfaces (veth) of containers."""
+    """Return the host's virtual interfaces (veth) of containers."""
     return sorted(place.name for place in NET.glob("veth*"))
 
 
 def loose(earlier: list[str]) -> list[str]:
-    """New veth interfaces without a bridge. Their containers are dead, and the kernel would remove them within a minute.
+    """Return the new veth interfaces without a bridge. Their containers are dead, and the kernel would remove them within a minute.
 
     Interfaces of other engines are on a bridge, and older ones stay.
     """
@@ -67,12 +69,12 @@ def loose(earlier: list[str]) -> list[str]:
 
 
 def restore(before: dict[str, Any]) -> None:
-    """Remove Docker's rules, chains and bridge, and restore policy and forwarding. Best effort."""
+    """Remove Docker's rules, chains and bridge, and restore policy and forwarding. Failures are ignored."""
     for name in loose(before.get("veths", [])):
         shell.attempt(["ip", "link", "delete", name], timeout_s=10)
     _restore_bridge(before.get("bridge"))
     if before.get("docker_before"):
-        return  # another engine was here before; keep its chains
+        return  # Another engine was here before, so its chains stay.
     for program in ("iptables", "ip6tables"):
         for table in TABLES if shell.found(program) else ():
             for argv in undo(_rules(program, table)):
@@ -94,13 +96,15 @@ def _restore_bridge(address: str | None) -> None:
 
 
 def undo(rules: list[str]) -> list[list[str]]:
-    """The iptables arguments that remove Docker's rules and chains from a table.
+    """Return the iptables arguments that remove Docker's rules and chains from a table.
 
     Args:
         rules: output of `iptables -S`.
     """
     chains = [line.split()[1] for line in rules if line.startswith("-N ") and line.split()[1].startswith("DOCKER")]
-    jumps = [line for line in rules if line.startswith("-A ") and line.split()[1] not in chains and any(word in line for word in WORDS)]
+    jumps = [
+        line for line in rules if line.startswith("-A ") and line.split()[1] not in chains and any(word in line for word in RULE_MARKERS)
+    ]
     return [["-D", *shlex.split(line)[1:]] for line in jumps] + [["-F", chain] for chain in chains] + [["-X", chain] for chain in chains]
 
 

@@ -11,26 +11,26 @@ from lab.agent.protocol import Transport, send
 from lab.core import paths
 
 INOTIFY_INSTANCES = 512
-"""kind's documentation, known issues, "pod errors due to too many open files"."""
+"""kind's documentation recommends this value (known issues, "pod errors due to too many open files")."""
 RANGE = "198.19.0.0/16"
-"""Upper half of RFC 2544's range for benchmarks, which no real network uses. Proxies that invent addresses (sing-box, Clash) begin in the
-lower half."""
+"""This is the upper half of RFC 2544's benchmark range, which no real network uses. Proxies that hand out fake addresses (sing-box,
+Clash) start in the lower half."""
 EARLIER_RANGE = "198.18.0.0/15"
-"""Of versions whose record does not say whether the route was there before."""
+"""A saved record without the key `blackhole` stands for a route to this range."""
 
 
 RECORD = "machine"
-"""Name under which the node agent keeps the old values, on that machine."""
+"""The node agent saves the old values under this name, on the engine's machine."""
 
 
 def _before(agent: Transport) -> str:
-    """The old values, or "" if the lab has not changed them. Earlier versions kept them where `lab` runs."""
+    """Return the saved old values, from the node agent or else from the local state folder; "" if nothing was changed."""
     earlier = paths.STATE / "host.json"
     return send(agent, Handlers.load_text, name=RECORD) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
 
 
 def prepare(agent: Transport) -> None:
-    """Change limit and route. Idempotent; saves the old values first."""
+    """Save the old values, then raise the inotify limit and add the route. Repeating the call changes nothing."""
     if not _before(agent):
         before = {
             "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),

@@ -17,7 +17,7 @@ LOADS = f"{paths.project() / 'loadtests'}/"
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What the lab has on this machine. `leftovers` belong to no running cluster and no active run."""
+    """A Status lists what the lab has on this machine. Its `leftovers` belong to no running cluster and no active run."""
 
     clusters: Sequence[str]
     open_faults: Sequence[str]
@@ -28,38 +28,38 @@ def status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
     """Read the state of this machine.
 
     Args:
-        clusters: the lab's cluster, and those that may be beside it; none if no engine is running.
+        clusters: the lab's cluster, and its possible neighbours; none if no engine is running.
         run_is_alive: a run is active, so its watchdog, load and small clusters are not leftovers.
     """
     faults = [entry.fault for entry in Ledger(paths.LEDGER).open_entries()]
     if not clusters:
         return Status([], faults, _files())
     docker = clusters[0].docker
-    first, *beside = [(cluster.name, docker.nodes(cluster.name)) for cluster in clusters]
-    whole = _runs(first[1])
-    left = [] if whole else [*docker.leftovers(), *_files()]
+    first, *neighbours = [(cluster.name, docker.nodes(cluster.name)) for cluster in clusters]
+    main_is_up = _all_running(first[1])
+    left = [] if main_is_up else [*docker.leftovers(), *_files()]
     if not run_is_alive:
-        left += [f"container {node.name}" for _, nodes in beside for node in nodes if whole]
-    if not whole and docker.has_agent() and clusters[0].nodes.send(Handlers.has_blackhole, cidr=host.RANGE):
+        left += [f"container {node.name}" for _, nodes in neighbours for node in nodes if main_is_up]
+    if not main_is_up and docker.has_agent() and clusters[0].nodes.send(Handlers.has_blackhole, cidr=host.RANGE):
         left.append(f"route blackhole {host.RANGE}")
     if not run_is_alive:
         left += processes()
-    running = [name for name, nodes in (first, *(beside if run_is_alive else ())) if whole and _runs(nodes)]
+    running = [name for name, nodes in (first, *(neighbours if run_is_alive else ())) if main_is_up and _all_running(nodes)]
     return Status(running, faults, left)
 
 
-def _runs(nodes: Sequence[NodeContainer]) -> bool:
+def _all_running(nodes: Sequence[NodeContainer]) -> bool:
     return bool(nodes) and all(node.state == "running" for node in nodes)
 
 
 def processes() -> list[str]:
-    """The lab's background processes, of all users, as `process PID COMMAND`."""
-    return [f"process {pid} {' '.join(words)[:100]}" for pid, words in local_processes.matching(_is_ours).items()]
+    """Return the lab's background processes, of all users, as `process PID COMMAND`."""
+    return [f"process {pid} {' '.join(argv)[:100]}" for pid, argv in local_processes.matching(_is_ours).items()]
 
 
-def _is_ours(words: Sequence[str]) -> bool:
-    """Is it the watchdog, Locust or the Consul watchers?"""
-    return "python" in words[0] and (WATCHDOG in words or any(word.startswith(LOADS) for word in words)) if words else False
+def _is_ours(argv: Sequence[str]) -> bool:
+    """Return whether this command line belongs to the watchdog, Locust or the Consul watchers."""
+    return "python" in argv[0] and (WATCHDOG in argv or any(word.startswith(LOADS) for word in argv)) if argv else False
 
 
 def _files() -> list[str]:

@@ -1,4 +1,4 @@
-"""The lab's network: a Docker bridge in a reserved range, and a static CNI configuration without a daemon.
+"""Sets up the lab's network: a Docker bridge in a reserved range, and a static CNI configuration without a daemon.
 
 Each node gets a ptp/host-local configuration for its range and one route per other node. None of this needs CPU later, so a starved node
 still forwards packets. It is written while the nodes boot, so that they are Ready as soon as they join.
@@ -11,26 +11,27 @@ from collections.abc import Mapping, Sequence
 from lab.core.nodes import Nodes, in_parallel
 
 SUBNET = "198.19.176.0/24"
-"""The bridge's range, between those of pods and services (kind-config.yaml, kind-neighbour.yaml). kind uses the bridge by name (`KIND_EXPERIMENTAL_DOCKER_NETWORK`)."""
+"""The bridge's range lies between those of pods and services (kind-config.yaml, kind-neighbour.yaml). kind finds the bridge by name
+(`KIND_EXPERIMENTAL_DOCKER_NETWORK`)."""
 GATEWAY = "198.19.176.1"
-"""Address of the engine's machine on the bridge."""
+"""The engine's machine has this address on the bridge."""
 PREFIX = 24
-"""254 pods per node, Kubernetes' default for IPv4 (`--node-cidr-mask-size`)."""
+"""This allows 254 pods per node, which is Kubernetes' default for IPv4 (`--node-cidr-mask-size`)."""
 ROUTES_ALLOWED_S = 60.0
-"""Chosen: takes milliseconds on an idle machine and seconds while all nodes boot on 2 cores."""
+"""Adding routes takes milliseconds on an idle machine, and seconds while all nodes boot on 2 cores."""
 CNI = "/etc/cni/net.d/10-lab.conflist"
 
 
 def ranges(nodes: Sequence[str], pods: str) -> dict[str, str]:
-    """The pod range of each node by name, cut from `pods` in the order of the nodes.
+    """Return the pod range of each node by name, cut from `pods` in the order of the nodes.
 
     Raises:
         ValueError: there are more nodes than ranges.
     """
-    held = list(ipaddress.ip_network(pods).subnets(new_prefix=PREFIX))
-    if len(nodes) > len(held):
-        raise ValueError(f"{pods} has {len(held)} ranges of /{PREFIX}, but there are {len(nodes)} nodes")
-    return {node: str(held[place]) for place, node in enumerate(nodes)}
+    subnets = list(ipaddress.ip_network(pods).subnets(new_prefix=PREFIX))
+    if len(nodes) > len(subnets):
+        raise ValueError(f"{pods} has {len(subnets)} ranges of /{PREFIX}, but there are {len(nodes)} nodes")
+    return {node: str(subnets[place]) for place, node in enumerate(nodes)}
 
 
 def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str], services: str) -> None:
@@ -40,7 +41,7 @@ def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str]
     kube-proxy would wait 30 s for the API server.
 
     Args:
-        nodes: the way to the nodes.
+        nodes: the client of the node agent.
         addresses: address of each node on the bridge, by name.
         cidrs: pod range of each node, by name.
         services: range of the service addresses.
@@ -55,9 +56,9 @@ def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str]
     in_parallel(cidrs, one)
 
 
-def route(nodes: Nodes, names: Sequence[str], ways: Mapping[str, str]) -> None:
+def route(nodes: Nodes, names: Sequence[str], gateways: Mapping[str, str]) -> None:
     """Add routes to these nodes, in parallel: for each address range, its gateway on the bridge. Idempotent."""
-    script = "\n".join(f"ip route replace {cidr} via {address}" for cidr, address in ways.items())
+    script = "\n".join(f"ip route replace {cidr} via {address}" for cidr, address in gateways.items())
     in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_ALLOWED_S))
 
 
@@ -68,7 +69,7 @@ def unroute(nodes: Nodes, names: Sequence[str], cidrs: Sequence[str]) -> None:
 
 
 def conflist(cidr: str) -> str:
-    """The CNI configuration of a node with the pod range `cidr`."""
+    """Return the CNI configuration of a node with the pod range `cidr`."""
     ipam = {"type": "host-local", "ranges": [[{"subnet": cidr}]], "routes": [{"dst": "0.0.0.0/0"}], "dataDir": "/run/cni-ipam-state"}
     ptp = {"type": "ptp", "ipMasq": False, "mtu": 1500, "ipam": ipam}
     portmap = {"type": "portmap", "capabilities": {"portMappings": True}}

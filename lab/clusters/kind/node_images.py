@@ -18,18 +18,19 @@ from lab.core.progress import Progress
 from lab.experiments.runtime import NodeRuntime
 
 MARKS = "/run/lab-images"
-"""Folder in each node with a file for each loaded image and its id, to notice a rebuilt image. In memory, so a reboot deletes it."""
+"""This folder in each node records the id of each loaded image, so that a rebuilt image is noticed. It is in memory, so a reboot empties
+it."""
 IMPORT_ALLOWED_S = 180.0
-"""Chosen: importing 200 MB takes 3 s on an idle machine, and a minute for six nodes on two busy cores."""
-AT_ONCE = 2
-"""Nodes that import at the same time. Chosen: hashing and unpacking use a core each."""
+"""Importing 200 MB takes 3 s on an idle machine, and a minute for six nodes on two busy cores."""
+PARALLEL_IMPORTS = 2
+"""This many nodes import at the same time, because hashing and unpacking use a core each."""
 EXEC_TIMEOUT_S = 30.0
-"""Chosen: listing takes 0.1 s on an idle node, and longer during imports."""
+"""Listing takes 0.1 s on an idle node, and longer during imports."""
 
 
 @dataclass(frozen=True, slots=True)
 class EngineImage:
-    """An image in the host's container engine: its tag and id."""
+    """An EngineImage holds the tag and id of an image in the container engine."""
 
     tag: str
     id: str
@@ -40,36 +41,36 @@ def load(progress: Progress, nodes: Nodes, runtimes: Mapping[str, NodeRuntime], 
 
     Args:
         progress: shows a step if the image is missing on any node.
-        nodes: the way to the nodes.
+        nodes: the client of the node agent.
         runtimes: container runtime of each node by name.
         image: the image to load.
 
     Raises:
         LabError: the engine does not have the image, or a node cannot import it.
     """
-    lacking = [node for node in runtimes if not _holds(nodes, node, image)]
-    if not lacking:
+    missing_on = [node for node in runtimes if not _has_image(nodes, node, image)]
+    if not missing_on:
         return []
     paths.STATE.mkdir(parents=True, exist_ok=True)
     with (
-        progress.step(f"Loading {image.tag} into {len(lacking)} nodes", IMPORT_ALLOWED_S) as step,
-        tempfile.TemporaryDirectory(dir=paths.STATE, prefix="image-") as room,
-        ThreadPoolExecutor(AT_ONCE) as pool,
+        progress.step(f"Loading {image.tag} into {len(missing_on)} nodes", IMPORT_ALLOWED_S) as step,
+        tempfile.TemporaryDirectory(dir=paths.STATE, prefix="image-") as folder,
+        ThreadPoolExecutor(PARALLEL_IMPORTS) as pool,
     ):
-        archive = Path(room) / "image.tar"
+        archive = Path(folder) / "image.tar"
         step.say("writing the archive")
         shell.run(["docker", "save", "--output", str(archive), image.tag], timeout_s=IMPORT_ALLOWED_S)
-        step.say(", ".join(lacking))
-        for done in [pool.submit(_bring, nodes, (node, runtimes[node]), image, archive) for node in lacking]:
+        step.say(", ".join(missing_on))
+        for done in [pool.submit(_import_image, nodes, (node, runtimes[node]), image, archive) for node in missing_on]:
             done.result()
-    return lacking
+    return missing_on
 
 
-def _holds(nodes: Nodes, node: str, image: EngineImage) -> bool:
+def _has_image(nodes: Nodes, node: str, image: EngineImage) -> bool:
     return nodes.run(node, ["cat", _mark(image)], timeout_s=EXEC_TIMEOUT_S).output.strip() == image.id
 
 
-def _bring(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage, archive: Path) -> None:
+def _import_image(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage, archive: Path) -> None:
     """Import and unpack the image. containerd stores it under its full name, `docker.io/library/NAME:VERSION`, as Kubernetes expects."""
     node, runtime = to
     shell.run(
@@ -77,9 +78,9 @@ def _bring(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage, archiv
         timeout_s=IMPORT_ALLOWED_S,
         stdin=archive,
     )
-    held = nodes.run(node, runtime.listing, timeout_s=EXEC_TIMEOUT_S).output.split()
-    if not any(f"/{name}".endswith(f"/{image.tag}") for name in held):
-        raise LabError(f"load {image.tag} into {node}", f"the node only has {', '.join(held)[:300]}", "lab down && lab up")
+    names = nodes.run(node, runtime.listing, timeout_s=EXEC_TIMEOUT_S).output.split()
+    if not any(f"/{name}".endswith(f"/{image.tag}") for name in names):
+        raise LabError(f"load {image.tag} into {node}", f"the node only has {', '.join(names)[:300]}", "lab down && lab up")
     note = f"mkdir -p {MARKS} && printf %s {image.id} > {_mark(image)}"
     nodes.shell(node, note, timeout_s=EXEC_TIMEOUT_S)
 

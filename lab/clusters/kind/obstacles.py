@@ -1,4 +1,4 @@
-"""What keeps the lab from using the container engine that the user has chosen, and what to try."""
+"""Explains why the lab cannot use the selected container engine, and what to try."""
 
 import platform
 from collections.abc import Mapping, Sequence
@@ -11,12 +11,12 @@ from lab.adapters.capabilities import withheld
 from lab.adapters.engine_address import Address, address, ping
 
 DOCKERD_PID = Path("/var/run/docker.pid")
-"""Of a Docker that the lab did not start; its own has another file."""
+"""A dockerd that the lab did not start writes this pid file; the lab's own uses another."""
 
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """Why the lab can't use the engine, and what to try."""
+    """An Obstacle says why the lab cannot use the engine, and what to try."""
 
     why: str
     fix: str
@@ -28,14 +28,14 @@ PODMAN = Obstacle(
 )
 
 SNAP = Obstacle("it is Docker's snap package, which can't read the lab's files", "sudo snap remove docker, then: lab doctor")
-UNABLE = Obstacle(
+MISSING_CAPABILITIES = Obstacle(
     "this host lacks capabilities that privileged containers need, so the engine's default runtime runc can't start them",
     "stop the engine, and the lab starts its own; or make scripts/boundcaps its default runtime",
 )
 
 
 def obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
-    """What keeps the lab from using the running engine, or from starting its own if none runs.
+    """Return what keeps the lab from using the running engine, or from starting its own if none runs.
 
     Args:
         info: what the running engine says about itself (`lab.clusters.kind.engine.asked`); empty if none answers.
@@ -44,12 +44,12 @@ def obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
     if _is_podman(shell.found("docker")):
         return PODMAN
     if not info:
-        return _silent(address())
+        return _why_unreachable(address())
     return None if ours else unfit(info, () if is_elsewhere(info) else withheld())
 
 
 def unfit(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:
-    """Why the lab can't use a running engine. Its node agent must reach all processes of the nodes.
+    """Return why the lab cannot use a running engine, if it cannot. The node agent must be able to reach all processes of the nodes.
 
     Args:
         info: as for `obstacle`.
@@ -60,20 +60,20 @@ def unfit(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | N
         (any("podman" in part["Name"].lower() for part in parts), PODMAN),
         (
             any("rootless" in option for option in options),
-            Obstacle("it is rootless, so it can't give nodes the rights that they need", LOCAL),
+            Obstacle("it is rootless, so it can't give nodes the privileges that they need", LOCAL),
         ),
         (str(info.get("DockerRootDir")).startswith("/var/snap/"), SNAP),
-        (bool(withheld) and info.get("DefaultRuntime") == "runc", UNABLE),
+        (bool(withheld) and info.get("DefaultRuntime") == "runc", MISSING_CAPABILITIES),
     )
 
 
 def is_elsewhere(info: Mapping[str, Any]) -> bool:
-    """Is a running engine on another machine, in a virtual one, or outside the container that the lab runs in?"""
+    """Return whether a running engine is on another machine, in a virtual machine, or outside the container that the lab runs in."""
     return bool(info) and (info.get("Name") != platform.node() or Path("/.dockerenv").exists())
 
 
-def _silent(chosen: Address) -> Obstacle | None:
-    """Why an engine does not answer. None if there is none at Docker's default socket, so that the lab may start one."""
+def _why_unreachable(chosen: Address) -> Obstacle | None:
+    """Return why the engine does not answer, or None if Docker's default socket is unused, so that the lab may start an engine."""
     how, host, words = ping(chosen.plain), chosen.host, chosen.words
     group = "sudo usermod -aG docker $USER, then log out and in again"
     return _first(
@@ -94,7 +94,7 @@ def _first(*candidates: tuple[bool, Obstacle]) -> Obstacle | None:
 
 
 def _is_podman(program: Path | None) -> bool:
-    """Is the docker command a link to podman, or a script that calls it?"""
+    """Return whether the docker command is a link to podman, or a script that calls it."""
     if program is None:
         return False
     with program.open("rb") as opened:
@@ -102,7 +102,7 @@ def _is_podman(program: Path | None) -> bool:
 
 
 def _runs(pid_file: Path) -> bool:
-    """Does the dockerd of this file run?"""
+    """Return whether the dockerd of this pid file is running."""
     try:
         words = Path(f"/proc/{int(pid_file.read_text())}/cmdline").read_bytes().split(b"\0")
     except (OSError, ValueError):

@@ -1,4 +1,4 @@
-"""The engine's client against a small engine on loopback."""
+"""These tests run the Docker client against a mock engine on loopback."""
 
 import gc
 import json
@@ -74,7 +74,7 @@ def test_the_same_cap_in_a_longer_period_is_a_larger_quota(engine, docker):
     assert json.loads(engine.bodies[-1]) == {"CpuPeriod": 500_000, "CpuQuota": 125_000}
 
 
-def test_a_weight_is_set_as_it_is(engine, docker):
+def test_the_cpu_weight_is_passed_on_unchanged(engine, docker):
     engine.routes[f"POST {API}/containers/n1/update"] = (200, {})
     docker.weigh("n1", 8192)
     assert json.loads(engine.bodies[-1]) == {"CpuShares": 8192}
@@ -84,7 +84,7 @@ def frame(text):
     return b"\x01\0\0\0" + len(text).to_bytes(4, "big") + text
 
 
-def test_a_program_is_talked_to_until_its_input_is_closed(engine, docker):
+def test_an_exec_runs_until_its_input_is_closed(engine, docker):
     said = []
 
     def converse(handler):
@@ -112,7 +112,7 @@ def test_a_program_is_talked_to_until_its_input_is_closed(engine, docker):
 
 @pytest.fixture
 def agent_of(engine):
-    """An engine with these containers of the node agent, and the newest image of it."""
+    """Set up an engine with these node agent containers and the newest agent image."""
     labels = {"app.kubernetes.io/part-of": "cascade-lab"}
 
     def made(*there, sessions=None, volume_labels=labels):
@@ -149,13 +149,13 @@ START = ["/volumes/create", "/containers/create", "/containers/made/start"]
         ([("exited", "new", AGENT_VOLUME)], None, ["/containers/old", *START]),
     ],
 )
-def test_the_node_agent_runs_once_and_its_newest_image_unless_somebody_uses_it(engine, docker, agent_of, there, sessions, changed):
+def test_an_outdated_node_agent_is_replaced_unless_it_is_in_use(engine, docker, agent_of, there, sessions, changed):
     agent_of(*there, sessions=sessions)
     assert docker.ensure_agent() == AGENT
     assert changes(engine) == changed
 
 
-def test_the_node_agent_gets_nothing_of_the_callers_files(engine, docker, agent_of):
+def test_the_node_agent_mounts_no_folder_of_the_caller(engine, docker, agent_of):
     agent_of()
     docker.ensure_agent()
     settings = json.loads(engine.bodies[-2])["HostConfig"]
@@ -167,7 +167,7 @@ def test_the_node_agent_gets_nothing_of_the_callers_files(engine, docker, agent_
     ]
 
 
-def test_a_stranger_s_volume_gets_no_orders(engine, docker, agent_of):
+def test_a_foreign_volume_with_the_agent_s_name_is_refused(engine, docker, agent_of):
     agent_of(volume_labels=None)
     with pytest.raises(Refused, match="somebody else has one with this name"):
         docker.ensure_agent()
@@ -175,14 +175,14 @@ def test_a_stranger_s_volume_gets_no_orders(engine, docker, agent_of):
 
 
 @pytest.mark.parametrize(("state", "pauses"), [("running", 1), ("paused", 0)])
-def test_pausing_twice_is_pausing_once(engine, docker, state, pauses):
+def test_pause_is_idempotent(engine, docker, state, pauses):
     inspected(engine, State={"Status": state})
     engine.routes[f"POST {API}/containers/n1/pause"] = (204, b"")
     docker.pause("n1")
     assert [method for method, _, _ in engine.asked].count("POST") == pauses
 
 
-def test_what_is_left_is_named(engine, docker):
+def test_leftovers_are_listed_by_name(engine, docker):
     mounts = [{"Type": "volume", "Name": "v1"}, {"Type": "bind"}]
     engine.routes |= {
         f"GET {API}/containers/json": (200, [container("n1", mounts=mounts)]),
@@ -196,7 +196,7 @@ def test_a_container_that_is_not_there_is_unavailable(docker):
         docker.inspect("n1")
 
 
-def test_without_an_engine_the_next_step_is_said():
+def test_a_missing_engine_is_reported_with_a_fix():
     with web() as gone:
         port = gone.port
     with pytest.raises(Refused, match="lab doctor"):

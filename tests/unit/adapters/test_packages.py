@@ -1,4 +1,4 @@
-"""Which package brings which program on each distribution, held against what the packages' own file lists say."""
+"""Each distribution's packages must provide the programs, according to the packages' own file lists."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from lab.adapters import packages
 
 DEBIAN_12 = "apt-get install --yes --no-install-recommends apparmor ca-certificates docker.io iproute2 maven"
 DEBIAN_13 = DEBIAN_12.replace("docker.io", "docker-cli docker.io")
-"""By `dpkg --contents`: from Debian 13 on, docker.io has no `docker`."""
+"""These lists come from `dpkg --contents`. From Debian 13 on, docker.io has no `docker`."""
 UNKNOWN = "install these programs with your distribution's package manager: docker dockerd ip mvn"
 
 

@@ -1,4 +1,4 @@
-"""What a registry says through the engine."""
+"""A registry's error messages arrive through the engine."""
 
 import pytest
 
@@ -21,6 +21,6 @@ def test_a_registry_that_refuses_is_quoted(says, login, tmp_path, monkeypatch):
     engine.refusal = says
     with served(engine, tmp_path / "s") as host:
         monkeypatch.setattr(registry, "address", lambda: engine_address.Address(host))
-        refusal = registry.refusal("python:3.11", 30)
+        refusal = registry.refusal("python:3.11", 30) or ""
     assert says in refusal
     assert (bool(refusal), registry.wants_login(refusal)) == (bool(says), login)

@@ -1,4 +1,4 @@
-"""When an existing cluster is used, and when it is recreated."""
+"""These tests cover when a running cluster is reused and when it is recreated."""
 
 from types import SimpleNamespace
 
@@ -18,7 +18,7 @@ NODES = ["cascade-lab-control-plane", "cascade-lab-worker", *(f"cascade-lab-work
 def cluster():
     paths.KUBECONFIG.touch()
     cluster = clusters(FakeDocker("cascade-lab"))[0]
-    paths.CLUSTER_STAMP.write_text(bring_up._lives(cluster))
+    paths.CLUSTER_STAMP.write_text(bring_up._cluster_stamp(cluster))
     return cluster
 
 
@@ -69,7 +69,7 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
         (overlays.UNFINISHED, "", "renew: a change of its manifests was interrupted"),
     ],
 )
-def test_vault_is_opened_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):
+def test_vault_is_unsealed_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):
     seen = []
     monkeypatch.setattr(bring_up.host, "prepare", lambda _: None)
     monkeypatch.setattr(bring_up, "needs_recreate", lambda *_, keep: why)
@@ -81,7 +81,7 @@ def test_vault_is_opened_unless_the_cluster_is_recreated(cluster, monkeypatch, c
     assert seen == [done]
 
 
-def test_down_asks_nothing_of_a_node_agent_that_was_never_needed():
+def test_down_does_not_start_a_node_agent():
     asked = []
     cluster = clusters(FakeDocker())[0]
     cluster.docker.has_agent = lambda: False

@@ -1,4 +1,4 @@
-"""kind's configurations: what each cluster of the lab has, and that none takes what another needs."""
+"""The kind configurations give each cluster its own name, ports and addresses."""
 
 import ipaddress
 import json
@@ -35,7 +35,7 @@ def test_clusters_share_no_name_port_or_address():
         network.ranges(list(one.roles), one.networking["podSubnet"])
 
 
-def test_a_small_cluster_needs_no_other_images_and_its_agents_answer_on_this_machine():
+def test_a_neighbour_reuses_the_node_images_and_publishes_its_agent_port():
     images = [{node["image"] for node in one.document["nodes"]} for one in CLUSTERS]
     assert all(its <= images[0] for its in images)
     assert list(CLUSTERS[1].ports.values()) == [18502]
@@ -51,7 +51,7 @@ def test_a_file_without_an_app_node_is_refused(tmp_path, monkeypatch):
         config.main()
 
 
-def test_the_pods_count_in_a_folder_of_the_engine_s_machine():
+def test_the_counters_folder_is_replaced_in_the_configuration():
     nodes = config.main().with_counters("/elsewhere/tally").document["nodes"]
     assert [[mount["hostPath"] for mount in node.get("extraMounts", ())] for node in nodes] == [[], [], *[["/elsewhere/tally"]] * 5]
 

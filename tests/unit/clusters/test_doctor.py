@@ -13,7 +13,7 @@ from lab.clusters.kind.obstacles import Obstacle
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 
-WELL = Host(
+HEALTHY = Host(
     root=True,
     distribution=DEBIAN_12,
     cores=4,
@@ -37,8 +37,8 @@ WELL = Host(
 )
 
 
-def test_a_well_host_has_nothing_to_mend() -> None:
-    assert {finding.level for finding in examine(WELL)} == {"ok"}
+def test_a_healthy_host_has_only_ok_findings() -> None:
+    assert {finding.level for finding in examine(HEALTHY)} == {"ok"}
 
 
 @pytest.mark.parametrize(
@@ -79,8 +79,8 @@ def test_a_well_host_has_nothing_to_mend() -> None:
         ({"ports_taken": (18500,)}, "ports", "missing", "18500"),
     ],
 )
-def test_each_shortage_is_named_with_what_to_run(change: dict, subject: str, level: str, says: str) -> None:
-    finding = next(f for f in examine(replace(WELL, **change)) if f.subject == subject)
+def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: str, says: str) -> None:
+    finding = next(f for f in examine(replace(HEALTHY, **change)) if f.subject == subject)
     assert finding.level == level
     assert says in finding.saw
     assert finding.level == "ok" or finding.fix
@@ -108,13 +108,13 @@ def test_each_shortage_is_named_with_what_to_run(change: dict, subject: str, lev
         ),
     ],
 )
-def test_what_to_run_is_the_distribution_s_own(distribution, engine, tools) -> None:
-    host = replace(WELL, root=False, engine="", tools_missing=("ip", "mvn"), distribution=distribution)
+def test_the_fix_uses_the_package_manager_of_the_distribution(distribution, engine, tools) -> None:
+    host = replace(HEALTHY, root=False, engine="", tools_missing=("ip", "mvn"), distribution=distribution)
     fixes = {finding.subject: finding.fix for finding in examine(host)}
     assert (fixes["engine"], fixes["tools"]) == (engine, tools)
 
 
-def test_a_port_that_somebody_has_is_refused_by_number() -> None:
+def test_a_port_in_use_is_refused_with_its_number() -> None:
     with socket.socket() as somebody:
         somebody.bind(("127.0.0.1", 0))
         somebody.listen()

@@ -26,7 +26,7 @@ RULES = """\
 """.splitlines()
 
 
-def test_docker_s_rules_go_before_its_chains_and_others_stay():
+def test_docker_rules_are_deleted_before_its_chains_and_other_rules_stay():
     assert firewall.undo(RULES) == [
         ["-D", "FORWARD", "-j", "DOCKER-USER"],
         ["-D", "FORWARD", "-o", "docker0", "-j", "DOCKER"],
@@ -44,25 +44,25 @@ def run(tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_a_pid_that_another_program_has_got_since_is_not_our_engine(run):
+def test_a_reused_pid_is_not_mistaken_for_the_engine(run):
     (run / "dockerd.pid").write_text(str(os.getpid()))
     assert engine.our_pid() is None
 
 
 @pytest.mark.parametrize("text", ["", "no number", "4194305"])
-def test_a_useless_pid_file_means_no_engine_of_ours(run, text):
+def test_an_invalid_pid_file_means_that_the_engine_is_not_running(run, text):
     (run / "dockerd.pid").write_text(text)
     assert engine.our_pid() is None
 
 
-def test_who_may_not_install_gets_the_command(monkeypatch):
+def test_a_user_without_root_is_shown_the_install_command(monkeypatch):
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(packages, "here", lambda: packages.Distribution("apt-get install", {"no-such-program": "no-such-package"}))
     with pytest.raises(Refused, match="sudo apt-get install no-such-package"):
         packages.ensure(["no-such-program"], FakeProgress())
 
 
-def test_a_dead_containers_cable_is_told_from_one_that_was_here_and_from_one_on_a_bridge(tmp_path, monkeypatch):
+def test_only_new_veths_without_a_bridge_are_orphaned(tmp_path, monkeypatch):
     for name in ("veth0ld", "vethdead", "veththeirs", "eth0"):
         (tmp_path / name).mkdir()
     (tmp_path / "veththeirs" / "master").mkdir()
@@ -88,7 +88,7 @@ def test_only_routes_into_the_range_count(monkeypatch):
 @pytest.mark.skipif(os.geteuid() != 0, reason="a network of its own takes root")
 @pytest.mark.parametrize("address", ["172.17.0.1/16", "", None])
 def test_docker_s_bridge_gets_its_address_back(address):
-    """In a network of its own; dockerd gives an existing bridge its own address."""
+    """dockerd changes the address of an existing bridge. The test runs in its own network namespace."""
     program = f"""
         from lab.adapters import shell
         from lab.clusters.kind import firewall
@@ -111,5 +111,5 @@ def test_only_an_empty_control_group_is_removed(tmp_path, monkeypatch):
     for hierarchy in ("memory", "pids"):
         (tmp_path / hierarchy / "docker").mkdir(parents=True)
     (tmp_path / "memory/docker/of-a-container").mkdir()
-    engine._dissolve("docker", tmp_path)
+    engine._remove_cgroup("docker", tmp_path)
     assert [group.parent.name for group in tmp_path.glob("*/docker")] == ["memory"]

@@ -14,7 +14,7 @@ MARK = "/run/lab-images/cascade-lab_consul:1.2.3"
 
 
 class Machine:
-    """The nodes' marks and images, and the commands of the engine."""
+    """This fake records the nodes' marker files and images, and the commands sent to the engine."""
 
     def __init__(self, **marks):
         self.marks, self.stores, self.ran = marks, {}, []
@@ -46,7 +46,7 @@ def machine(monkeypatch, tmp_path):
     return machine
 
 
-def test_nodes_without_it_or_with_an_older_one_get_it_from_one_archive(machine):
+def test_a_missing_or_outdated_image_is_loaded_from_one_archive(machine):
     assert machine.load(a=CONTAINERD, b=CONTAINERD, c=DOCKERD) == ["a", "c"]
     assert machine.ran[0][1] == "save"
     assert {argv[3]: argv[4] for argv in machine.ran[1:]} == {"a": "ctr", "c": "docker"}
@@ -54,7 +54,7 @@ def test_nodes_without_it_or_with_an_older_one_get_it_from_one_archive(machine):
     assert machine.load(a=CONTAINERD, b=CONTAINERD, c=DOCKERD) == machine.ran == []
 
 
-def test_a_node_that_did_not_import_it_is_an_error_and_gets_no_mark(machine):
+def test_a_failed_import_raises_and_writes_no_marker(machine):
     machine.imports = "cascade-lab/consul:1.2.2"
     with pytest.raises(LabError, match="the node only has"):
         machine.load(a=CONTAINERD)

@@ -1,4 +1,4 @@
-"""Which engine the lab uses, and what it says about one that it can't use."""
+"""These tests cover which engine the lab selects, and how it explains an unusable one."""
 
 import json
 import socket
@@ -16,7 +16,7 @@ from tests.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
 
 @pytest.fixture(autouse=True)
 def _bare(monkeypatch, tmp_path):
-    """A machine with neither a docker command nor a dockerd."""
+    """Fake a machine with neither a docker command nor a dockerd."""
     monkeypatch.setattr(obstacles.shell, "found", lambda _: None)
     monkeypatch.setattr(obstacles, "DOCKERD_PID", tmp_path / "docker.pid")
     monkeypatch.setattr(engine, "RUN", tmp_path / "run")
@@ -25,7 +25,7 @@ def _bare(monkeypatch, tmp_path):
 
 
 def choose(name, host, tmp_path):
-    """As `docker context create` and `docker context use` do."""
+    """Write the files that `docker context create` and `docker context use` would write."""
     context = tmp_path / "docker/contexts/meta" / sha256(name.encode()).hexdigest()
     context.mkdir(parents=True)
     (context / "meta.json").write_text(json.dumps({"Name": name, "Metadata": {}, "Endpoints": {"docker": {"Host": host}}}))
@@ -43,7 +43,7 @@ def choose(name, host, tmp_path):
         ({}, PODMAN, "Podman"),
     ],
 )
-def test_an_engine_that_the_lab_can_t_use_is_refused_with_a_way_out(info, version, says, tmp_path, monkeypatch):
+def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path, monkeypatch):
     monkeypatch.setattr(obstacles, "withheld", list)
     with served(MockEngine(info, version), tmp_path / "s") as host:
         monkeypatch.setenv("DOCKER_HOST", host)
@@ -58,7 +58,7 @@ def test_an_engine_that_the_lab_can_t_use_is_refused_with_a_way_out(info, versio
 
 
 def test_an_engine_that_lacks_capabilities_is_refused():
-    assert unfit(INFO, [24]) == obstacles.UNABLE
+    assert unfit(INFO, [24]) == obstacles.MISSING_CAPABILITIES
     assert unfit(INFO | {"DefaultRuntime": "boundcaps"}, [24]) is None
 
 
@@ -68,7 +68,7 @@ def test_the_capabilities_of_a_container_that_the_lab_runs_in_say_nothing_about_
 
 
 @pytest.mark.parametrize("host", ["ssh://me@127.0.0.1", "tcp://127.0.0.1:2376"])
-def test_the_docker_command_carries_the_connections_to_a_context_with_ssh_or_tls(host, tmp_path, monkeypatch):
+def test_the_docker_command_proxies_the_connections_to_a_context_with_ssh_or_tls(host, tmp_path, monkeypatch):
     choose("far", host, tmp_path)
     command = tmp_path / "bin" / "docker"
     command.parent.mkdir()
@@ -84,7 +84,7 @@ def test_without_an_engine_the_lab_may_start_one(docker_socket):
     assert obstacle({}, ours=False) is None
 
 
-def test_a_user_who_may_not_use_docker_gets_the_right(docker_socket, monkeypatch):
+def test_a_user_without_access_is_told_to_join_the_docker_group(docker_socket, monkeypatch):
     monkeypatch.setattr(obstacles, "ping", lambda _: "denied")  # root may open any socket
     assert obstacle({}, ours=False).fix.startswith("sudo usermod -aG docker $USER")
 
@@ -97,7 +97,7 @@ def test_a_user_who_may_not_use_docker_gets_the_right(docker_socket, monkeypatch
         ("npipe:////./pipe/docker_engine", "unset DOCKER_HOST"),
     ],
 )
-def test_no_engine_is_started_beside_one_that_was_chosen(given, says, monkeypatch):
+def test_no_engine_is_started_if_another_is_selected(given, says, monkeypatch):
     monkeypatch.setenv("DOCKER_HOST", given)
     with pytest.raises(Refused) as refused:
         engine.ensure(FakeProgress())
@@ -105,7 +105,7 @@ def test_no_engine_is_started_beside_one_that_was_chosen(given, says, monkeypatc
     assert given in refused.value.cause
 
 
-def test_no_engine_is_started_beside_one_that_is_slow_or_starts(docker_socket, tmp_path, monkeypatch):
+def test_no_engine_is_started_if_another_is_slow_or_starting(docker_socket, tmp_path, monkeypatch):
     with socket.socket(socket.AF_UNIX) as line:
         line.bind(str(docker_socket))
         line.listen()
@@ -130,7 +130,7 @@ def test_the_lab_s_own_engine_is_not_the_one_that_was_chosen(tmp_path, monkeypat
         assert engine.find() == engine.Engine(host, ours=False)
 
 
-def test_a_saved_context_counts_if_docker_s_own_socket_can_t_be_used(docker_socket, tmp_path):
+def test_a_saved_context_is_used_if_the_default_socket_is_unusable(docker_socket, tmp_path):
     theirs = tmp_path / "theirs.sock"
     theirs.touch()
     choose("colima", f"unix://{theirs}", tmp_path)
@@ -140,7 +140,7 @@ def test_a_saved_context_counts_if_docker_s_own_socket_can_t_be_used(docker_sock
     assert address().words == f"unix://{docker_socket} (not the Docker context colima)"
 
 
-def test_a_saved_context_of_another_machine_is_left_alone_but_one_in_the_environment_counts(docker_socket, tmp_path, monkeypatch):
+def test_a_remote_context_is_used_only_if_the_environment_selects_it(docker_socket, tmp_path, monkeypatch):
     choose("production", "ssh://ops@there", tmp_path)
     assert address().host == f"unix://{docker_socket}"
     monkeypatch.setenv("DOCKER_CONTEXT", "production")

@@ -1,4 +1,4 @@
-"""How each image comes: what is there stays, what a registry has is pulled, the rest is built."""
+"""Existing images are kept, those that a registry has are pulled, and the rest are built."""
 
 import contextlib
 from types import SimpleNamespace
@@ -15,8 +15,8 @@ from tests.fakes import FakeProgress, FakeStep
 from tests.mock_engine import MockEngine, served
 
 
-class Shop:
-    """Two official images and the lab's own on top, made in an instant; the registry answers or not, and lacks some."""
+class FakeImages:
+    """FakeImages provides two official images, one built from them, and a registry that can fail or lack images."""
 
     def __init__(self):
         self.made = []
@@ -43,43 +43,43 @@ class Shop:
 
 
 @pytest.fixture
-def shop(monkeypatch):
-    shop = Shop()
-    monkeypatch.setattr(auto, "parts", shop.parts)
+def images(monkeypatch):
+    images = FakeImages()
+    monkeypatch.setattr(auto, "parts", images.parts)
     monkeypatch.setattr(auto.target, "runs_here", lambda: True)
     monkeypatch.setattr(auto, "OFFICIAL", frozenset({"kafka", "vault"}))
-    monkeypatch.setattr(auto.registries, "refusal", shop.refusal)
+    monkeypatch.setattr(auto.registries, "refusal", images.refusal)
     monkeypatch.setattr(auto, "need_disk", lambda way, missing: None)
-    return shop
+    return images
 
 
-def test_what_a_registry_has_is_pulled_once(shop):
+def test_available_images_are_pulled_once(images):
     assert auto.ensure(FakeProgress()) == auto.ensure(FakeProgress()) == "pull"
-    assert sorted(shop.made) == ["kafka pulled", "node built", "vault pulled"]
-    assert shop.asked == 1
+    assert sorted(images.made) == ["kafka pulled", "node built", "vault pulled"]
+    assert images.asked == 1
 
 
-def test_without_a_registry_all_is_built_and_stays_until_pulling_is_asked_for(shop):
-    shop.refuses = "no such host"
+def test_built_images_are_kept_until_a_pull_is_requested(images):
+    images.refuses = "no such host"
     assert auto.ensure(FakeProgress()) == "build"
-    shop.refuses = ""
+    images.refuses = ""
     assert auto.ensure(FakeProgress()) == "build"
-    assert sorted(shop.made) == ["kafka built", "node built", "vault built"]
+    assert sorted(images.made) == ["kafka built", "node built", "vault built"]
     auto.ensure(FakeProgress(), "pull")
-    assert sorted(shop.made[3:]) == ["kafka pulled", "node built", "vault pulled"]
+    assert sorted(images.made[3:]) == ["kafka pulled", "node built", "vault pulled"]
 
 
-def test_one_that_the_registry_lacks_is_built_alone_and_never_again(shop):
-    shop.lacks = {"vault": "not found"}
+def test_only_the_image_that_the_registry_lacks_is_built(images):
+    images.lacks = {"vault": "not found"}
     progress = FakeProgress()
     assert auto.ensure(progress) == "pull"
     assert "Cannot pull vault; building it instead" in progress.titles
     auto.ensure(progress)
-    assert sorted(shop.made) == ["kafka pulled", "node built", "vault built"]
+    assert sorted(images.made) == ["kafka pulled", "node built", "vault built"]
 
 
 @pytest.mark.parametrize(("user_id", "same_platform", "way"), [(1000, True, "pull"), (0, False, "pull"), (0, True, "build")])
-def test_a_slow_registry_is_awaited_where_building_is_impossible(shop, monkeypatch, tmp_path_factory, user_id, same_platform, way):
+def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeypatch, tmp_path_factory, user_id, same_platform, way):
     engine = MockEngine()
     engine.registry_delay_s = 0.2
     monkeypatch.setattr(auto, "ASK_S_MAX", 0.05)
@@ -106,26 +106,26 @@ LIMIT = "toomanyrequests: You have reached your unauthenticated pull rate limit.
 
 
 @pytest.mark.parametrize("later", [False, True])
-def test_a_pull_limit_is_said_with_its_cure_and_nothing_is_built_instead(shop, later):
-    shop.refuses, shop.lacks = ("", {"kafka": LIMIT, "vault": LIMIT}) if later else (LIMIT, {})
+def test_a_rate_limit_advises_login_and_builds_nothing(images, later):
+    images.refuses, images.lacks = ("", {"kafka": LIMIT, "vault": LIMIT}) if later else (LIMIT, {})
     with pytest.raises(Refused, match="docker login") as refused:
         auto.ensure(FakeProgress())
     assert refused.value.cause == LIMIT
-    assert shop.made == []
+    assert images.made == []
 
 
-def test_the_disk_is_checked_again_before_an_image_is_built_instead_of_pulled(shop, monkeypatch):
-    shop.lacks, checked = {"vault": "not found"}, []
+def test_the_disk_is_checked_again_before_an_image_is_built_instead_of_pulled(images, monkeypatch):
+    images.lacks, checked = {"vault": "not found"}, []
     monkeypatch.setattr(auto, "need_disk", lambda way, missing: checked.append(way))
     auto.ensure(FakeProgress())
     assert checked == ["pull", "build"]
 
 
-def test_who_insists_on_pulling_is_told_that_nothing_answers(shop):
-    shop.refuses = "no such host"
+def test_pull_mode_fails_without_a_registry(images):
+    images.refuses = "no such host"
     with pytest.raises(Unavailable, match="no such host"):
         auto.ensure(FakeProgress(), "pull", "127.0.0.1:5000")
-    assert shop.made == []
+    assert images.made == []
 
 
 @pytest.mark.parametrize(
@@ -151,7 +151,7 @@ def stamp(name, **made):
 
 
 class Engine:
-    """Images of an engine by tag, those without one by their id, and what is removed."""
+    """A fake Engine holds images by tag, or by id if they have none."""
 
     def __init__(self, tags):
         self.tags = tags
@@ -167,7 +167,7 @@ class Engine:
     ("before", "after"),
     [({"old": "old"}, {}), ({"old": "old", "user:1": "old"}, {"old": "old", "user:1": "old"})],
 )
-def test_an_image_that_was_replaced_goes_unless_somebody_else_has_named_it(monkeypatch, before, after):
+def test_a_replaced_image_is_removed_unless_it_has_another_tag(monkeypatch, before, after):
     engine = Engine(before)
     monkeypatch.setattr(shell, "attempt", engine.attempt)
     stamp("kafka", tag="kafka:1", image="old")
@@ -188,7 +188,7 @@ def test_a_clean_build_removes_what_the_lab_made_under_any_name_and_nothing_else
     assert not list((tmp_path / "stamps").iterdir())
 
 
-def test_where_an_image_is_from_is_told_by_its_stamp(tmp_path, monkeypatch):
+def test_the_stamp_gives_the_origin_of_an_image(tmp_path, monkeypatch):
     stamp("cascade-lab-consul-1.2.2", image="sha256:1")
     stamp("cascade-lab-kafka-4.3.1", image="sha256:2", pulled="apache/kafka:4.3.1")
     (tmp_path / "stamps" / "cascade-lab-vault-1.1.2.json").write_text("{")
@@ -199,6 +199,6 @@ def test_where_an_image_is_from_is_told_by_its_stamp(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(("said", "minor"), [("go1.26.3", 26), ("go1.9", 9), ("devel +abc", 0)])
-def test_a_toolchain_s_version_is_read(monkeypatch, said, minor):
+def test_the_go_version_is_parsed(monkeypatch, said, minor):
     monkeypatch.setattr(shell, "attempt", lambda argv, **_: shell.Exited(0, said, ""))
     assert golang._minor("go") == minor

@@ -54,7 +54,7 @@ def check(trimmed):
 
 
 @pytest.mark.parametrize("flag", [["--bundle", "{}"], ["--bundle={}"], ["-b", "{}"]])
-def test_a_container_gets_no_more_than_the_host_has(shim, tmp_path, flag):
+def test_container_capabilities_are_limited_to_those_of_the_host(shim, tmp_path, flag):
     (tmp_path / "config.json").write_text(json.dumps({"process": process(), "root": {"path": "r"}}))
     words = ["--root", "/run/r", "create", *(word.format(tmp_path) for word in flag), "name"]
     assert shim(*words) == words
@@ -63,7 +63,7 @@ def test_a_container_gets_no_more_than_the_host_has(shim, tmp_path, flag):
     assert spec["root"] == {"path": "r"}
 
 
-def test_an_exec_gets_no_more_either(shim, tmp_path):
+def test_exec_capabilities_are_limited_to_those_of_the_host(shim, tmp_path):
     place = tmp_path / "process.json"
     place.write_text(json.dumps(process()))
     words = ["exec", "--process", str(place), "--detach", "name"]

@@ -1,9 +1,9 @@
-"""Images that are made of containers."""
+"""These tests cover images that are committed from containers."""
 
 from lab.images import containers, nodes
 
 
-def test_an_image_keeps_nothing_of_the_user_s_proxies_and_is_no_build(monkeypatch):
+def test_a_committed_image_has_no_proxy_variables_or_temporary_label(monkeypatch):
     said = []
     monkeypatch.setattr(nodes.shell, "run", lambda argv, **_: said.append(argv))
     monkeypatch.setattr(containers, "made_image", lambda tag: {"tag": tag})

@@ -1,4 +1,4 @@
-"""Other versions of Consul: their pins, and what is linked into them."""
+"""These tests cover the pins and linked modules of the other Consul versions."""
 
 import re
 from typing import get_args
@@ -28,7 +28,7 @@ def pins(version):
     return dict(re.findall(r"^\tgithub\.com/hashicorp/(\S+) (v\S+)", text, re.MULTILINE))
 
 
-def test_what_an_experiment_may_ask_for_is_what_there_is():
+def test_every_allowed_consul_version_has_a_recipe():
     assert set(get_args(ConsulVersion)) == set(versions.CONSUL_RECIPES)
     assert DEFAULT_VERSION == versions.CONSUL
 
@@ -38,20 +38,20 @@ def test_the_pins_are_those_of_the_release(version):
     assert pins(version)["consul"] == f"v{version.removesuffix('-newgossip')}"
 
 
-def test_the_arm_between_1_2_2_and_1_2_3_has_the_one_s_consul_and_the_other_s_gossip():
+def test_newgossip_is_consul_1_2_2_with_the_gossip_libraries_of_1_2_3():
     between, old, new = (pins(version) for version in ("1.2.2-newgossip", "1.2.2", "1.2.3"))
     assert {name for name in old if between[name] != old[name]} == {"memberlist", "serf"}
     assert (between["memberlist"], between["serf"]) == (new["memberlist"], new["serf"])
 
 
-def test_what_is_linked_is_told_in_one_line_and_a_replaced_module_by_its_replacement():
+def test_the_label_lists_linked_modules_and_resolves_replacements():
     said = (
         "consul v1.2.2, memberlist v0.1.1-0.20171117043418-9bdd37bfb26b, serf v0.8.2-0.20180504200640-4b67f2c2b2bb, raft v1.0.1, go1.26.8"
     )
     assert linked.sentence(LISTING) == said
 
 
-def test_a_program_that_does_not_tell_is_an_error():
+def test_a_program_without_module_information_is_an_error():
     with pytest.raises(ValueError, match="lists only"):
         linked.sentence(LISTING.replace("/serf", "/surf"))
 

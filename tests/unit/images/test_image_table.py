@@ -59,13 +59,13 @@ def test_an_image_on_request_is_built_with_only_what_it_needs(monkeypatch, asked
     assert all(("sha256:app-node" in part.settings) == (part.name == DOCKERD.part) for part in parts)
 
 
-def test_without_an_app_node_none_with_a_docker_daemon_is_made(monkeypatch):
+def test_the_dockerd_node_requires_the_app_node_image(monkeypatch):
     monkeypatch.setattr(containers, "image_id", lambda tag: None)
     with pytest.raises(Refused, match="lab images ensure"):
         build.parts_on_request(FakeProgress(), runtime=DOCKERD)
 
 
-def test_its_archive_holds_what_an_app_node_runs_by_name_and_in_the_order_of_need():
+def test_the_dockerd_archive_has_the_tagged_app_images_in_start_order():
     held = [
         "docker.io/library/consul:1.2.2",
         "registry.k8s.io/coredns/coredns:v1",
@@ -76,7 +76,7 @@ def test_its_archive_holds_what_an_app_node_runs_by_name_and_in_the_order_of_nee
     assert docker_node.wanted([*held, *digests]) == [held[2], held[3], held[0]]
 
 
-def test_recipes_stand_on_images_of_the_table():
+def test_every_dockerfile_base_is_in_the_image_table():
     tags = {"scratch", *(image.tag for image in (*IMAGES, *ON_REQUEST))}  # scratch is the word for no base
     for recipe in (project() / "images").glob("*/Dockerfile"):
         for base in re.findall(r"^FROM (\S+)", recipe.read_text(), re.MULTILINE):
@@ -112,6 +112,6 @@ def test_a_changed_a_new_and_a_missing_jar_are_all_named(tmp_path):
         lockfile.check(tmp_path, locked)
 
 
-def test_an_image_leaves_a_node_s_store_with_every_name_it_has():
+def test_all_references_of_an_image_are_found():
     assert nodes.refs_of(LISTING, ("etcd",)) == ["registry.example/etcd:3.6.5-0", "sha256:0123"]
     assert nodes.refs_of(LISTING, ()) == []

@@ -1,4 +1,4 @@
-"""The node's runc wrapper: where the host withholds CAP_SYS_RESOURCE no container asks for it, and elsewhere all stays as it was."""
+"""The node's runc wrapper drops CAP_SYS_RESOURCE if the host withholds it, and otherwise changes nothing."""
 
 import json
 import os
@@ -16,7 +16,7 @@ WITHHELD = {"process": {"capabilities": {"bounding": ["CAP_KILL"], "effective": 
 
 @pytest.mark.skipif(shutil.which("jq") is None, reason="the wrapper calls jq, which nodes have and this machine lacks")
 @pytest.mark.parametrize(("bounding", "wanted"), [("000001fffeffffff", WITHHELD), ("000001ffffffffff", ASKED)])
-def test_a_container_asks_for_no_more_than_the_host_gives(tmp_path, bounding, wanted):
+def test_the_wrapper_drops_capabilities_that_the_host_withholds(tmp_path, bounding, wanted):
     for name, text in {"runc": 'echo "$@"', "sed": f"echo {bounding}"}.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)

@@ -1,4 +1,4 @@
-"""The disk that is asked for is that of the way that is taken, and of what is still missing."""
+"""The required disk space depends on how the images are obtained and on how many are missing."""
 
 from types import SimpleNamespace
 
@@ -9,7 +9,7 @@ from lab.images import needs
 from lab.images.needs import need_disk
 
 
-def test_a_disk_with_room_to_build_is_too_small_to_compile_kubernetes_unless_the_images_are_there(monkeypatch):
+def test_compiling_kubernetes_requires_more_disk_while_images_are_missing(monkeypatch):
     monkeypatch.setattr(needs.shutil, "disk_usage", lambda _: SimpleNamespace(free=needs.NEEDS["build"].disk_bytes))
     need_disk("build", missing=1.0)
     need_disk("compile", missing=0.0)

@@ -1,4 +1,4 @@
-"""Manifests, recipes and code against what the official images are like (tests/official/facts.yaml)."""
+"""Manifests, recipes and code must fit the properties of the official images (tests/official/facts.yaml)."""
 
 import re
 from pathlib import PurePosixPath
@@ -16,7 +16,7 @@ SHELLS = {"/bin/sh", "sh"}
 
 
 def pods():
-    """Every pod of the manifests that runs an official image, by its object's name."""
+    """Return every pod of the manifests that runs an official image, by its object's name."""
     for file in sorted((project() / "manifests" / "core").glob("*.yaml")):
         for manifest in YAML(typ="safe").load_all(file.read_text()):
             spec = manifest.get("spec", {}).get("template", {}).get("spec", {}) if manifest else {}
@@ -28,7 +28,7 @@ PODS = dict(pods())
 CONTAINERS = [container for pod in PODS.values() for container in pod["containers"] if container["image"] in BY_TAG]
 
 
-def test_these_are_the_pods_that_run_official_images():
+def test_all_pods_with_official_images_are_found():
     assert set(PODS) == {"balancer", "canary", "kafka", "vault"}
 
 
@@ -50,7 +50,7 @@ def test_kafka_keeps_its_log_on_the_pod_s_volume():
 
 
 @pytest.mark.parametrize("name", sorted(PODS))
-def test_containers_that_signal_one_another_say_whose_they_are(name):
+def test_containers_that_signal_each_other_set_their_user(name):
     pod = PODS[name]
     users = {BY_TAG[container["image"]]["user"]["id"] for container in pod["containers"] if container["image"] in BY_TAG}
     assert len(users) == 1 or "runAsUser" in pod["securityContext"]

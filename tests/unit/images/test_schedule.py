@@ -36,7 +36,7 @@ def make(parts):
     return schedule.make_all(parts, FakeProgress(), FakeClock())
 
 
-def test_parts_are_made_once_and_after_what_they_need(shop):
+def test_parts_are_built_once_and_after_their_dependencies(shop):
     parts = [shop.part("image", "base"), shop.part("base")]
     assert make(parts) == make(parts)
     assert shop.made == ["base", "image"]
@@ -44,7 +44,7 @@ def test_parts_are_made_once_and_after_what_they_need(shop):
     assert build.timings() == {"base": 0.0, "image": 0.0}
 
 
-def test_what_vanished_is_made_again_and_what_stands_on_it_stays_if_it_came_out_the_same(shop):
+def test_an_identical_rebuild_does_not_rebuild_dependents(shop):
     parts = [shop.part("base"), shop.part("image", "base")]
     make(parts)
     shop.gone = {"base"}
@@ -62,7 +62,7 @@ def test_a_changed_recipe_remakes_the_part(shop, tmp_path):
     assert schedule.lacking(parts) == ["image"]
 
 
-def test_a_failure_keeps_what_was_made_and_the_next_call_goes_on_there(shop):
+def test_a_failed_build_resumes_after_the_finished_parts(shop):
     parts = [shop.part("base"), shop.part("image", "base")]
     shop.failing = {"image"}
     with pytest.raises(LabError, match="told to fail"):
@@ -79,7 +79,7 @@ def test_a_broken_stamp_counts_as_none(shop):
     assert remembered(part, {}) is None
 
 
-def test_the_longest_road_is_begun_first(shop, monkeypatch):
+def test_the_critical_path_starts_first(shop, monkeypatch):
     monkeypatch.setattr(schedule, "WORKERS", 1)
     short, long = shop.part("short", expect_s=5), shop.part("long", expect_s=1)
     make([short, long, shop.part("node", "long", expect_s=50)])

@@ -1,4 +1,4 @@
-"""Vault's lists of backends, as its source has them, without those of clouds and databases."""
+"""Cloud and database backends are removed from Vault's source."""
 
 from lab.images.slim import USED, without
 
@@ -21,7 +21,7 @@ import (
 """
 
 
-def test_the_backends_that_the_lab_uses_stay_and_the_others_go_with_every_line_that_names_them():
+def test_unused_backends_are_removed_with_all_their_references():
     left = without(SOURCE, USED)
     assert "physConsul.NewConsulBackend" in left
     assert "approle.NewApproleAuthMethod" in left

@@ -11,7 +11,7 @@ from tests.fakes import FakeClock, FakeProgress
 
 @pytest.fixture(autouse=True)
 def arm_engine(tmp_path, monkeypatch):
-    """And a `go` whose programs contain the platform that they were compiled for."""
+    """Fake an arm64 engine, and a `go` whose programs contain the platform that they were compiled for."""
     for name, script in {"docker": "echo arm64", "go": 'echo "$GOOS/$GOARCH" >"$4/pause"'}.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}")
         (tmp_path / name).chmod(0o755)

@@ -1,4 +1,4 @@
-"""Packages that one step needs get there with what is on the machine."""
+"""A wheel is installed with whichever installer the machine has."""
 
 from pathlib import Path
 
