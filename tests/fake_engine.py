@@ -32,7 +32,7 @@ class FakeDocker:
     def inspect(self, name):
         return {"State": {"StartedAt": self.started}, "Config": {"Image": self.image}}
 
-    def strangers(self, cluster=CLUSTER):
+    def foreign_nodes(self, cluster=CLUSTER):
         return []
 
     def addresses(self, cluster=CLUSTER):

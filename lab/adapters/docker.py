@@ -109,7 +109,7 @@ class Docker:
         """
         return _nodes(container for container, address in self._named(cluster) if address is not None)
 
-    def strangers(self, cluster: str = CLUSTER) -> list[NodeContainer]:
+    def foreign_nodes(self, cluster: str = CLUSTER) -> list[NodeContainer]:
         """Return the node containers of a cluster with the lab's name that the lab did not create."""
         return _nodes(container for container, address in self._named(cluster) if address is None)
 
@@ -201,14 +201,14 @@ class Docker:
         """Return the names of the volumes with the lab's label."""
         return [str(volume["Name"]) for volume in self._api.volumes(filters={"label": _PART_OF}).get("Volumes") or []]
 
-    def taken(self) -> list[str]:
+    def name_conflicts(self) -> list[str]:
         """Return the foreign objects that have names that the lab needs, as `container NAME`, `network NAME` and `volume NAME`."""
         with _translate_errors("look for names that the lab needs"):
             containers = self._api.containers(all=True, filters={"name": f"^/{AGENT}$"})
             networks = self._api.networks(names=[NETWORK])
             volumes = self._api.volumes(filters={"name": AGENT_VOLUME}).get("Volumes") or []
         agents = [_name(entry) for entry in containers if _foreign(entry)]
-        nodes = [node.name for node in self.strangers()]
+        nodes = [node.name for node in self.foreign_nodes()]
         return [
             *(f"container {name}" for name in (*agents, *nodes)),
             *(f"network {NETWORK}" for entry in networks if entry["Name"] == NETWORK and _foreign(entry)),

@@ -37,7 +37,7 @@ class Address:
     unused: str = ""
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """Return the address and its origin, for messages."""
         notes = [self.chosen_by, f"not the Docker context {self.unused}" if self.unused else ""]
         return self.host + "".join(f" ({note})" for note in notes if note)

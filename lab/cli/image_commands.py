@@ -84,7 +84,7 @@ def build_command(
     if single:
         shipper = shipper or DEFAULT_SHIPPER
         node = runtime_for("dockerd" if shipper == "docker-fluentd" else runtime or DEFAULT_RUNTIME, shipper)
-        build.build_few(console, build.parts_on_request(console, consul or versions.CONSUL, vault or DEFAULT_STORAGE, shipper, node))
+        build.build_missing(console, build.parts_on_request(console, consul or versions.CONSUL, vault or DEFAULT_STORAGE, shipper, node))
     else:
         build.build_all(console, from_scratch=clean)
 

@@ -8,10 +8,10 @@ from lab.adapters import registry as registries
 from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
 from lab.images import golang, state, target
-from lab.images.build import build_all, build_few, parts
+from lab.images.build import build_all, build_missing, parts
 from lab.images.needs import Way, need_disk
 from lab.images.pull import OFFICIAL, NotPulled, pulled
-from lab.images.schedule import lacking
+from lab.images.schedule import missing_parts
 from lab.images.table import by_part
 
 Mode = Literal["auto", "pull", "build"]
@@ -44,7 +44,7 @@ def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
         return "build"
     golang.prepare(progress)  # Consul is always compiled.
     wanted = OFFICIAL if mode == "pull" else pulled()
-    missing = OFFICIAL & set(lacking(parts(wanted)))
+    missing = OFFICIAL & set(missing_parts(parts(wanted)))
     if missing:
         refusal = _refusal(progress, registry, ASK_PATIENTLY_S_MAX if mode == "pull" else _ask_s_max())
         if mode == "pull" and refusal:
@@ -60,7 +60,7 @@ def _make(progress: Progress, wanted: Collection[str], registry: str) -> None:
     left = set(wanted)
     while True:
         try:
-            build_few(progress, parts(left, registry))
+            build_missing(progress, parts(left, registry))
         except NotPulled as refused:
             _need_login(refused.cause, registry)
             need_disk("build", state.missing())

@@ -20,14 +20,14 @@ from lab.images import containers, golang, linked, nodes, programs, pull, versio
 from lab.images.debian import debian
 from lab.images.docker_node import node_dockerd
 from lab.images.jars import jars
-from lab.images.parts import Bench, Make, Part, files_present, last_made, read_json
+from lab.images.parts import BuildContext, Make, Part, files_present, last_made, read_json
 from lab.images.schedule import Made, make_all
 from lab.images.table import IMAGES, by_part
 
 CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 """Debian and Red Hat keep the host's trusted certificates in these files."""
 
-NODE_SETTINGS = (*nodes.UNUSED, nodes.QUIET, nodes.UNHOOKED)
+NODE_SETTINGS = (*nodes.UNUSED, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_HOOK)
 
 PLAIN = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20}
 """These images need only their folder below images/. The values are build times in seconds."""
@@ -47,7 +47,7 @@ def build_all(progress: Progress, *, from_scratch: bool = False) -> Made:
     golang.prepare(progress)
     if from_scratch:
         clean(progress)
-    return build_few(progress, parts())
+    return build_missing(progress, parts())
 
 
 def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
@@ -84,12 +84,12 @@ def parts_on_request(
     return _with_needs([name for name in wanted if wanted[name]], pull.pulled())
 
 
-def parts_for_a_team() -> list[Part]:
+def parts_for_existing_cluster() -> list[Part]:
     """Return the parts of the images that only an existing cluster needs."""
     return _with_needs(["locust"], pull.pulled())
 
 
-def build_few(progress: Progress, wanted: Sequence[Part]) -> Made:
+def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
     """Build the wanted parts that are missing or outdated.
 
     Raises:
@@ -121,7 +121,7 @@ def _built(name: str) -> Part:
         Part("jars", jars, files_present, files=_recipe("kafka", "pom.xml", "jars.lock"), expect_s=30, tools=("mvn",)),
         replace(_image("debian", debian, 60), tools=("debootstrap",)),
         _image("node-base", nodes.node_base, 60, _recipe("node-base")),
-        _image("kindest-node", nodes.kindest_node, 60, _recipe("kube-proxy"), (nodes.LOOSEN, nodes.QUIET)),
+        _image("kindest-node", nodes.kindest_node, 60, _recipe("kube-proxy"), (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER)),
         _image("node-core", partial(nodes.bake, "node-core"), 25, _recipe("node-core"), NODE_SETTINGS),
         _image("node-app", partial(nodes.bake, "node-app"), 20, settings=NODE_SETTINGS),
         *(_image(part, partial(_with_pip, part), 20, _recipe(part)) for part in ("workload", "locust")),
@@ -154,13 +154,13 @@ def _from_dockerfile(part: str, expect_s: float, extra: Mapping[str, Path], *fil
     """Return a part that builds an image from the `extra` files and its folder below images/, which all its versions share."""
     image = by_part(part)
     recipe = image.name or part
-    return _image(part, lambda bench: containers.build(bench, recipe, image.tag, extra), expect_s, _recipe(recipe, *files))
+    return _image(part, lambda context: containers.build(context, recipe, image.tag, extra), expect_s, _recipe(recipe, *files))
 
 
-def _consul(part: str, bench: Bench) -> dict[str, Any]:
+def _consul(part: str, context: BuildContext) -> dict[str, Any]:
     """Build a Consul image with a label that lists the linked Go modules, for the history of a run."""
     program = golang.binary(part)
-    return containers.build(bench, "consul", by_part(part).tag, {"consul": program}, linked.label(program))
+    return containers.build(context, "consul", by_part(part).tag, {"consul": program}, linked.label(program))
 
 
 def _recipe(name: str, *files: str) -> tuple[Path, ...]:
@@ -169,13 +169,13 @@ def _recipe(name: str, *files: str) -> tuple[Path, ...]:
     return tuple(folder / file for file in files) if files else (folder,)
 
 
-def _with_pip(part: str, bench: Bench) -> dict[str, Any]:
+def _with_pip(part: str, context: BuildContext) -> dict[str, Any]:
     """Build an image whose pip trusts the host's certificates, because a proxy may intercept TLS. Only a temporary build stage contains
     them.
     """
-    places = (os.environ.get("PIP_CERT", ""), os.environ.get("SSL_CERT_FILE", ""), *CA_BUNDLES)
-    bundle = next((Path(place) for place in places if place and Path(place).is_file()), None)
-    return containers.build(bench, part, by_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
+    candidates = (os.environ.get("PIP_CERT", ""), os.environ.get("SSL_CERT_FILE", ""), *CA_BUNDLES)
+    bundle = next((Path(path) for path in candidates if path and Path(path).is_file()), None)
+    return containers.build(context, part, by_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
 
 
 def clean(progress: Progress) -> None:
@@ -193,15 +193,15 @@ def clean(progress: Progress) -> None:
             _remove(cache() / name)
 
 
-def _remove(place: Path) -> None:
+def _remove(path: Path) -> None:
     """Empty a folder, even Go's read-only module cache, except for the runtime shim that the lab's engine needs."""
-    if not place.is_dir():
+    if not path.is_dir():
         return
-    shell.run(["chmod", "-R", "u+w", str(place)], timeout_s=300)
-    for leaf in place.iterdir():
-        if leaf.name == "boundcaps":
+    shell.run(["chmod", "-R", "u+w", str(path)], timeout_s=300)
+    for entry in path.iterdir():
+        if entry.name == "boundcaps":
             continue
-        shutil.rmtree(leaf) if leaf.is_dir() else leaf.unlink()
+        shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
 
 
 def timings() -> dict[str, float]:

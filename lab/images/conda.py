@@ -9,7 +9,7 @@ from lab.adapters import shell
 from lab.core.errors import Unavailable
 from lab.core.paths import cache, project
 from lab.images import golang, lockfile, target, versions, wheel
-from lab.images.parts import Bench
+from lab.images.parts import BuildContext
 
 FETCH_S_MAX = 600.0
 """This allows for 130 MB at 2 Mbit/s."""
@@ -39,24 +39,24 @@ PREBUILT = {
 """Each key names the folder below images/ whose programs.lock holds the hashes."""
 
 
-def download(bench: Bench, recipe: str, names: Sequence[str]) -> list[Path]:
+def download(context: BuildContext, recipe: str, names: Sequence[str]) -> list[Path]:
     """Download the packages `PREBUILT[recipe]`, and move the named programs into the cache's bin folder.
 
     Raises:
         LabError: the channel does not answer, the programs differ from programs.lock, or they do not run on this host.
     """
-    if target.HERE != "amd64" or not target.runs_here():
+    if target.HOST_ARCH != "amd64" or not target.runs_here():
         raise Unavailable(f"download {recipe} from conda-forge", "only its linux/amd64 build is pinned", "nothing: it is compiled instead")
-    bench.step.say(f"conda-forge, log {bench.log}")
-    work = cache() / "work" / f"{bench.log.stem}-prebuilt"
+    context.step.say(f"conda-forge, log {context.log}")
+    work = cache() / "work" / f"{context.log.stem}-prebuilt"
     try:
         wheel.install(versions.CONDA_WHEEL, work / "venv")
         argv = [str(work / "venv" / "bin" / "python"), str(project() / "images" / "kubernetes" / "install.py")]
-        shell.run([*argv, str(work / "env"), *PREBUILT[recipe].packages], timeout_s=FETCH_S_MAX, log=bench.log)
+        shell.run([*argv, str(work / "env"), *PREBUILT[recipe].packages], timeout_s=FETCH_S_MAX, log=context.log)
         programs = work / "env" / "bin"
         lockfile.check(programs, lockfile.read(recipe, "programs.lock"))
         program, *arguments = PREBUILT[recipe].smoke_test
-        shell.run([str(programs / program), *arguments], timeout_s=60, log=bench.log)
-        return [golang.keep(programs / name, golang.binary(name)) for name in names]
+        shell.run([str(programs / program), *arguments], timeout_s=60, log=context.log)
+        return [golang.move_atomically(programs / name, golang.binary(name)) for name in names]
     finally:
         shutil.rmtree(work, ignore_errors=True)

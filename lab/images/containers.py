@@ -14,9 +14,9 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters import shell
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache, project
-from lab.images.parts import Bench, Make, last_made
+from lab.images.parts import BuildContext, Make, last_made
 
-CLASSIC = {"DOCKER_BUILDKIT": "0"}
+CLASSIC_BUILDER = {"DOCKER_BUILDKIT": "0"}
 """This selects the engine's built-in builder, which needs no extra package and finds base images in the engine's store."""
 
 BUILD_S_MAX = 1800.0
@@ -66,42 +66,44 @@ def made_image(tag: str) -> dict[str, Any]:
     return {"tag": tag, "image": image_id(tag)}
 
 
-def build(bench: Bench, recipe: str, tag: str, extra: Mapping[str, Path], marks: Mapping[str, str] | None = None) -> dict[str, Any]:
+def build(
+    context: BuildContext, recipe: str, tag: str, extra: Mapping[str, Path], image_labels: Mapping[str, str] | None = None
+) -> dict[str, Any]:
     """Build images/RECIPE/Dockerfile with additional files in its context.
 
     Args:
-        bench: shows progress and takes the output.
+        context: shows progress and takes the output.
         recipe: folder below images/.
         tag: tag of the new image.
         extra: additional files or folders for the build context, by their name there. The checkout is not changed.
-        marks: labels for the image.
+        image_labels: labels for the image.
     """
-    bench.step.say(f"docker build, log {bench.log}")
+    context.step.say(f"docker build, log {context.log}")
     argv = ["docker", "build", "--network", "host", "--force-rm", "--pull=false", "--tag", tag]
-    for name, text in (marks or {}).items():
+    for name, text in (image_labels or {}).items():
         argv += ["--label", f"{name}={text}"]
     for name in PROXIES:
         argv += ["--build-arg", name] if name in os.environ else []
-    with archive(f"context-{recipe}") as context:
-        _pack(context, project() / "images" / recipe, extra)
-        shell.run([*argv, "-"], timeout_s=BUILD_S_MAX, log=bench.log, env=CLASSIC, stdin=context)
+    with archive(f"context-{recipe}") as context_tar:
+        _pack(context_tar, project() / "images" / recipe, extra)
+        shell.run([*argv, "-"], timeout_s=BUILD_S_MAX, log=context.log, env=CLASSIC_BUILDER, stdin=context_tar)
     return made_image(tag)
 
 
 def replacing(stamp: str, make: Make) -> Make:
     """Wrap `make` so that it removes the image that this part built before."""
 
-    def replace(bench: Bench) -> dict[str, Any]:
+    def replace(context: BuildContext) -> dict[str, Any]:
         before = last_made(stamp)
-        made = make(bench)
+        made = make(context)
         if before and before["image"] != made["image"]:
-            forget(before["image"])
+            remove_unused(before["image"])
         return made
 
     return replace
 
 
-def forget(image: str) -> None:
+def remove_unused(image: str) -> None:
     """Remove an image of the lab, unless it has a tag or a container uses it."""
     named = shell.attempt(["docker", "image", "inspect", "--format", "{{len .RepoTags}}", image], timeout_s=60)
     if named.out.strip() == "0":
@@ -111,15 +113,15 @@ def forget(image: str) -> None:
 @contextlib.contextmanager
 def archive(name: str) -> Iterator[Path]:
     """Yield a path for a tar file, and remove the file on exit."""
-    place = cache() / "work" / f"{name}-{uuid.uuid4().hex[:8]}.tar"
-    place.parent.mkdir(parents=True, exist_ok=True)
+    path = cache() / "work" / f"{name}-{uuid.uuid4().hex[:8]}.tar"
+    path.parent.mkdir(parents=True, exist_ok=True)
     try:
-        yield place
+        yield path
     finally:
-        place.unlink(missing_ok=True)
+        path.unlink(missing_ok=True)
 
 
-def _pack(place: Path, folder: Path, extra: Mapping[str, Path]) -> None:
+def _pack(path: Path, folder: Path, extra: Mapping[str, Path]) -> None:
     """Pack a folder and the extra files with fixed owners and times, so that the builder can use its cache."""
 
     def normalize(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
@@ -130,9 +132,9 @@ def _pack(place: Path, folder: Path, extra: Mapping[str, Path]) -> None:
         member.mode = 0o755 if member.isdir() or member.mode & 0o111 else 0o644
         return member
 
-    with tarfile.open(place, "w") as tar:
-        for leaf in sorted(folder.iterdir()):
-            tar.add(leaf, leaf.name, filter=normalize)
+    with tarfile.open(path, "w") as tar:
+        for entry in sorted(folder.iterdir()):
+            tar.add(entry, entry.name, filter=normalize)
         for name, source in sorted(extra.items()):
             tar.add(source, name, filter=normalize)
 
@@ -162,12 +164,12 @@ def remove(name: str) -> None:
     shell.run(["docker", "rm", "--force", "--volumes", name], timeout_s=120)
 
 
-def inside(name: str, command: Sequence[str]) -> str:
+def exec_in(name: str, command: Sequence[str]) -> str:
     """Run a command in a container and return its output."""
     return shell.run(["docker", "exec", name, *command], timeout_s=120)
 
 
 def labels(tag: str) -> dict[str, str]:
     """Return an image's labels."""
-    said = shell.run(["docker", "image", "inspect", "--format", "{{json .Config.Labels}}", tag], timeout_s=60)
-    return json.loads(said) or {}
+    output = shell.run(["docker", "image", "inspect", "--format", "{{json .Config.Labels}}", tag], timeout_s=60)
+    return json.loads(output) or {}

@@ -13,13 +13,13 @@ from lab.core.paths import cache, project
 from lab.core.progress import Progress
 from lab.images import slim, target
 from lab.images import wheel as wheels
-from lab.images.parts import Bench
+from lab.images.parts import BuildContext
 from lab.images.versions import GO_MINOR_MIN, GO_WHEEL
 
 BUILD_S_MAX = 3600.0
 """Kubernetes compiles in 7 minutes on 2 cores; the rest allows for slow cores and networks."""
 
-UNDEBUGGED = "-gcflags=all=-dwarf=false"
+NO_DEBUG_INFO = "-gcflags=all=-dwarf=false"
 """The linker strips debugging information anyway; without it compiling is faster."""
 
 
@@ -31,9 +31,9 @@ class Program:
         recipe: folder below images/ with go.mod and go.sum.
         packages: import paths of the main packages.
         names: names of the programs, as `name`, or `old=new` to rename the output of `go build`.
-        stamped: package variables set by the linker, `path.name=value`.
+        linker_variables: package variables set by the linker, `path.name=value`.
         flags: more flags for `go build`.
-        shortened: a module that is built without the parts that the lab never uses (lab.images.slim).
+        slimmed_module: a module that is built without the parts that the lab never uses (lab.images.slim).
         expect_s: seconds that a first build takes on 2 cores.
         name: the part's name after `go-`, if it differs from `recipe`.
     """
@@ -41,9 +41,9 @@ class Program:
     recipe: str
     packages: tuple[str, ...]
     names: tuple[str, ...]
-    stamped: tuple[str, ...] = ()
+    linker_variables: tuple[str, ...] = ()
     flags: tuple[str, ...] = ()
-    shortened: str = ""
+    slimmed_module: str = ""
     expect_s: float = 60.0
     name: str = ""
 
@@ -57,40 +57,42 @@ def prepare(progress: Progress) -> None:
         go()
 
 
-def build(bench: Bench, program: Program) -> list[Path]:
+def build(context: BuildContext, program: Program) -> list[Path]:
     """Compile into the cache's bin folder."""
-    bench.step.say(f"fetching modules, log {bench.log}")
-    room = cache() / "work" / bench.log.stem
-    shutil.rmtree(room, ignore_errors=True)
-    shutil.copytree(project() / "images" / program.recipe, room / "module")
-    (room / "out").mkdir()
-    if shortened := program.shortened:
-        slim.copy(module_folder(bench, shortened, room / "module"), room / "module" / "source")
-        shell.run([str(go()), "mod", "edit", f"-replace={shortened}=./source"], timeout_s=60, env=environment(), cwd=room / "module")
-    bench.step.say(f"compiling, log {bench.log}")
-    linker = " -X ".join(["-ldflags=-s -w", *program.stamped])
-    argv = [str(go()), "build", "-v", "-o", f"{room / 'out'}/", UNDEBUGGED, linker, *program.flags, *program.packages]
+    context.step.say(f"fetching modules, log {context.log}")
+    work_dir = cache() / "work" / context.log.stem
+    shutil.rmtree(work_dir, ignore_errors=True)
+    shutil.copytree(project() / "images" / program.recipe, work_dir / "module")
+    (work_dir / "out").mkdir()
+    if slimmed_module := program.slimmed_module:
+        slim.copy(module_folder(context, slimmed_module, work_dir / "module"), work_dir / "module" / "source")
+        shell.run(
+            [str(go()), "mod", "edit", f"-replace={slimmed_module}=./source"], timeout_s=60, env=environment(), cwd=work_dir / "module"
+        )
+    context.step.say(f"compiling, log {context.log}")
+    linker = " -X ".join(["-ldflags=-s -w", *program.linker_variables])
+    argv = [str(go()), "build", "-v", "-o", f"{work_dir / 'out'}/", NO_DEBUG_INFO, linker, *program.flags, *program.packages]
     for_engine = {"GOOS": "linux", "GOARCH": target.architecture()}
-    shell.run(argv, timeout_s=BUILD_S_MAX, log=bench.log, env={**environment(), **for_engine}, cwd=room / "module")
-    made = [keep(room / "out" / name.split("=")[0], binary(name.split("=")[-1])) for name in program.names]
-    shutil.rmtree(room, ignore_errors=True)
+    shell.run(argv, timeout_s=BUILD_S_MAX, log=context.log, env={**environment(), **for_engine}, cwd=work_dir / "module")
+    made = [move_atomically(work_dir / "out" / name.split("=")[0], binary(name.split("=")[-1])) for name in program.names]
+    shutil.rmtree(work_dir, ignore_errors=True)
     return made
 
 
-def install(bench: Bench, module: str, name: str) -> Path:
+def install(context: BuildContext, module: str, name: str) -> Path:
     """Run `go install` for a module whose go.mod pins all dependencies; `module` is path@version."""
-    room = cache() / "work" / bench.log.stem
-    argv = [str(go()), "install", "-v", UNDEBUGGED, "-ldflags=-s -w", module]
-    shell.run(argv, timeout_s=BUILD_S_MAX, log=bench.log, env={**environment(), "GOBIN": str(room)})
-    return keep(room / name, binary(name))
+    work_dir = cache() / "work" / context.log.stem
+    argv = [str(go()), "install", "-v", NO_DEBUG_INFO, "-ldflags=-s -w", module]
+    shell.run(argv, timeout_s=BUILD_S_MAX, log=context.log, env={**environment(), "GOBIN": str(work_dir)})
+    return move_atomically(work_dir / name, binary(name))
 
 
-def module_folder(bench: Bench, module: str, pins: Path | None = None) -> Path:
+def module_folder(context: BuildContext, module: str, pins: Path | None = None) -> Path:
     """Return the folder of path@version in the module cache, and download it if it is missing. Without a version, the go.mod in `pins`
     decides.
     """
     listed = shell.run([str(go()), "mod", "download", "-json", module], timeout_s=600, env=environment(), cwd=pins)
-    with bench.log.open("a") as log:
+    with context.log.open("a") as log:
         log.write(listed)
     folder = re.search(r'"Dir": "(.*)"', listed)
     if not folder:
@@ -147,27 +149,27 @@ def wheel_go() -> Path:
 def toolchain() -> str:
     """Return the toolchain's version, for stamps: `go1.26.3`, or `go1.26.3 for arm64` if the engine has another architecture."""
     version = shell.run([str(go()), "env", "GOVERSION"], timeout_s=60, env=environment()).strip()
-    return f"{version} for {target.architecture()}".removesuffix(f" for {target.HERE}")
+    return f"{version} for {target.architecture()}".removesuffix(f" for {target.HOST_ARCH}")
 
 
 def _inside(venv: Path) -> Path:
-    places = [venv / "bin" / "go", *venv.glob("lib/python*/site-packages/**/bin/go")]
-    for place in places:
-        if place.exists():
-            return place
+    candidates = [venv / "bin" / "go", *venv.glob("lib/python*/site-packages/**/bin/go")]
+    for path in candidates:
+        if path.exists():
+            return path
     raise Unavailable(f"find go in {GO_WHEEL}", f"no bin/go below {venv}", f"install Go 1.{GO_MINOR_MIN} or newer, then run again")
 
 
 def _minor(program: Path) -> int:
-    said = shell.attempt([str(program), "env", "GOVERSION"], timeout_s=60, env={"GOTOOLCHAIN": "local"}).out
-    version = re.match(r"go1\.(\d+)", said)
+    output = shell.attempt([str(program), "env", "GOVERSION"], timeout_s=60, env={"GOTOOLCHAIN": "local"}).out
+    version = re.match(r"go1\.(\d+)", output)
     return int(version[1]) if version else 0
 
 
-def keep(source: Path, place: Path) -> Path:
+def move_atomically(source: Path, path: Path) -> Path:
     """Move a finished program to its destination atomically."""
-    place.parent.mkdir(parents=True, exist_ok=True)
-    draft = place.with_name(f".{place.name}.{os.getpid()}")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    draft = path.with_name(f".{path.name}.{os.getpid()}")
     shutil.move(source, draft)
-    draft.replace(place)
-    return place
+    draft.replace(path)
+    return path

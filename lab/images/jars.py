@@ -6,7 +6,7 @@ from typing import Any
 from lab.adapters import shell
 from lab.core.paths import cache, project
 from lab.images import lockfile
-from lab.images.parts import Bench, files_made
+from lab.images.parts import BuildContext, files_made
 
 FETCH_S_MAX = 900.0
 """45 MB of jars and Maven's plugins take 30 s; the rest allows for a slow mirror."""
@@ -14,13 +14,13 @@ FETCH_S_MAX = 900.0
 PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
 
 
-def jars(bench: Bench) -> dict[str, Any]:
+def jars(context: BuildContext) -> dict[str, Any]:
     """Download the jars into the cache, and verify every checksum."""
-    place = cache() / "jars"
-    bench.step.say(f"Maven, log {bench.log}")
-    shutil.rmtree(place, ignore_errors=True)
+    path = cache() / "jars"
+    context.step.say(f"Maven, log {context.log}")
+    shutil.rmtree(path, ignore_errors=True)
     pom = project() / "images" / "kafka" / "pom.xml"
     argv = ["mvn", "--batch-mode", "--no-transfer-progress", f"-Dmaven.repo.local={cache() / 'maven'}", "--file", str(pom)]
-    shell.run([*argv, PLUGIN, f"-DoutputDirectory={place}", "-DincludeScope=runtime"], timeout_s=FETCH_S_MAX, log=bench.log)
-    lockfile.check(place, lockfile.read("kafka", "jars.lock"))
-    return files_made(*sorted(place.glob("*.jar")))
+    shell.run([*argv, PLUGIN, f"-DoutputDirectory={path}", "-DincludeScope=runtime"], timeout_s=FETCH_S_MAX, log=context.log)
+    lockfile.check(path, lockfile.read("kafka", "jars.lock"))
+    return files_made(*sorted(path.glob("*.jar")))

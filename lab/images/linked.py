@@ -15,7 +15,7 @@ MODULES = ("consul", "memberlist", "serf", "raft")
 def label(program: Path) -> dict[str, str]:
     """Return the label for an image with this program."""
     listing = shell.run([str(golang.go()), "version", "-m", str(program)], timeout_s=60, env=golang.environment())
-    return {LABEL: sentence(listing)}
+    return {LABEL: summarize(listing)}
 
 
 def of_image(tag: str) -> str:
@@ -26,7 +26,7 @@ def of_image(tag: str) -> str:
         return "not recorded: the image no longer exists"
 
 
-def sentence(listing: str) -> str:
+def summarize(listing: str) -> str:
     """Return the toolchain and the relevant modules from the output of `go version -m`; for a replaced module, its replacement.
 
     Raises:

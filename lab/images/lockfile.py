@@ -15,19 +15,19 @@ def read(recipe: str, name: str) -> dict[str, str]:
     return {file: digest for digest, file in (line.split() for line in lines if line and not line.startswith("#"))}
 
 
-def digests(place: Path) -> dict[str, str]:
+def digests(path: Path) -> dict[str, str]:
     """Return the SHA-256 of every file in a folder."""
     by_name = {}
-    for leaf in sorted(place.iterdir()):
-        with leaf.open("rb") as opened:
-            by_name[leaf.name] = hashlib.file_digest(opened, "sha256").hexdigest()
+    for entry in sorted(path.iterdir()):
+        with entry.open("rb") as opened:
+            by_name[entry.name] = hashlib.file_digest(opened, "sha256").hexdigest()
     return by_name
 
 
-def check(place: Path, locked: Mapping[str, str]) -> None:
+def check(path: Path, locked: Mapping[str, str]) -> None:
     """Delete the folder and raise an error unless it has exactly the locked files."""
-    here = digests(place)
+    here = digests(path)
     wrong = sorted(name for name in here.keys() | locked.keys() if here.get(name) != locked.get(name))
     if wrong:
-        shutil.rmtree(place)
-        raise LabError(f"check the checksums of {place.name}", f"missing, new or changed: {', '.join(wrong)}", "see images/README.md")
+        shutil.rmtree(path)
+        raise LabError(f"check the checksums of {path.name}", f"missing, new or changed: {', '.join(wrong)}", "see images/README.md")

@@ -18,7 +18,7 @@ from lab.adapters.clock import SystemClock
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache, project
 from lab.images import containers, golang, versions
-from lab.images.parts import Bench
+from lab.images.parts import BuildContext
 from lab.images.table import by_part
 
 VERSION = f"v{versions.KUBERNETES}"
@@ -48,90 +48,92 @@ UNUSED = (
 whole image store."""
 
 STOP_CONTAINERD = "pkill -x containerd; while pgrep -x containerd >/dev/null; do sleep 0.1; done; rm -f /var/log/bake.log"
-LOOSEN = r"""
+DROP_RESOURCE_LIMITS = r"""
 set -eu
 sed -i 's/restrict_oom_score_adj = false/restrict_oom_score_adj = true/' /etc/containerd/config.toml
 find /etc/systemd/system -maxdepth 1 -name '*.service' -type f -exec sed -i -E '/^(Limit[A-Z]+=infinity|OOMScoreAdjust=)/d' {} +
 """
 """This script adapts a node to hosts without CAP_SYS_RESOURCE, where nothing may lower its OOM score or raise its limits."""
 
-QUIET = r"sed -i '/^\[proxy_plugins\]/,/containerd-fuse-overlayfs.sock/d' /etc/containerd/config.toml"
+REMOVE_FUSE_SNAPSHOTTER = r"sed -i '/^\[proxy_plugins\]/,/containerd-fuse-overlayfs.sock/d' /etc/containerd/config.toml"
 """This script removes a snapshotter that only rootless engines have. Elsewhere containerd keeps retrying its socket, which costs 2 % of
 a core per node."""
 
-UNHOOKED = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >new.json && mv new.json cri-base.json"
+REMOVE_HOOK = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >new.json && mv new.json cri-base.json"
 """This script removes kind's container hook, which the lab does not need and which takes 5 % of all CPU while the pods start."""
 
 NO_STORAGE = "rm -f /kind/manifests/default-storage.yaml"
 """This script removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
 
-FIT = f"{LOOSEN}\n{QUIET}\n{NO_STORAGE}"
+ADAPT_NODE = f"{DROP_RESOURCE_LIMITS}\n{REMOVE_FUSE_SNAPSHOTTER}\n{NO_STORAGE}"
 """This script applies the lab's changes to a published node image."""
 
 
-def node_base(bench: Bench) -> dict[str, Any]:
+def node_base(context: BuildContext) -> dict[str, Any]:
     """Build the base of the node image: Debian with systemd, containerd and the files of kind's Go module."""
-    kind = golang.module_folder(bench, f"sigs.k8s.io/kind@v{versions.KIND}")
-    return containers.build(bench, "node-base", by_part("node-base").tag, {"kind": kind / "images" / "base" / "files"})
+    kind = golang.module_folder(context, f"sigs.k8s.io/kind@v{versions.KIND}")
+    return containers.build(context, "node-base", by_part("node-base").tag, {"kind": kind / "images" / "base" / "files"})
 
 
-def kindest_node(bench: Bench) -> dict[str, Any]:
+def kindest_node(context: BuildContext) -> dict[str, Any]:
     """Build a node image like kind's own: node-base with Kubernetes and the images that kubeadm needs."""
     wanted = kubeadm_images()
     ours = {name: f"cascade-lab/{name}:{tag.rpartition(':')[2]}" for name, tag in wanted.items()}
     for name, tag in ours.items():
-        bench.step.say(f"image {tag}, log {bench.log}")
-        _program_image(bench, name, tag)
-    with containers.container(by_part("node-base").tag) as box:
+        context.step.say(f"image {tag}, log {context.log}")
+        _program_image(context, name, tag)
+    with containers.container(by_part("node-base").tag) as container:
         for name in ("kubeadm", "kubelet", "kubectl"):
-            shell.run(["docker", "cp", str(golang.binary(name)), f"{box}:/usr/bin/{name}"], timeout_s=120)
-        containers.inside(box, ["sh", "-c", f"chown root:root /usr/bin/kube* && printf {VERSION} > /kind/version"])
+            shell.run(["docker", "cp", str(golang.binary(name)), f"{container}:/usr/bin/{name}"], timeout_s=120)
+        containers.exec_in(container, ["sh", "-c", f"chown root:root /usr/bin/kube* && printf {VERSION} > /kind/version"])
         pause = wanted["pause"].replace("/", r"\/")
-        containers.inside(box, ["sed", "-i", f's/sandbox_image = .*/sandbox_image = "{pause}"/', "/etc/containerd/config.toml"])
-        containers.inside(box, ["sh", "-c", LOOSEN])
-        containers.inside(box, ["sh", "-c", QUIET])
-        fill(bench, box, list(ours.values()), names=dict(zip(ours.values(), wanted.values(), strict=True)))
-        made = commit(box, by_part("kindest-node").tag)
+        containers.exec_in(container, ["sed", "-i", f's/sandbox_image = .*/sandbox_image = "{pause}"/', "/etc/containerd/config.toml"])
+        containers.exec_in(container, ["sh", "-c", DROP_RESOURCE_LIMITS])
+        containers.exec_in(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
+        import_images(context, container, list(ours.values()), names=dict(zip(ours.values(), wanted.values(), strict=True)))
+        made = commit(container, by_part("kindest-node").tag)
     shell.attempt(["docker", "image", "rm", *ours.values()], timeout_s=120)  # The node image has copies.
     return made
 
 
-def fitted(source: str, tag: str) -> dict[str, Any]:
+def adapted(source: str, tag: str) -> dict[str, Any]:
     """Apply the lab's changes to a published node image, and give it a name of the lab."""
-    with containers.container(source) as box:
-        containers.inside(box, ["sh", "-c", FIT])
-        return commit(box, tag)
+    with containers.container(source) as container:
+        containers.exec_in(container, ["sh", "-c", ADAPT_NODE])
+        return commit(container, tag)
 
 
-def bake(part: str, bench: Bench) -> dict[str, Any]:
+def bake(part: str, context: BuildContext) -> dict[str, Any]:
     """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/PART."""
-    with containers.container(by_part("kindest-node").tag) as box:
-        containers.inside(box, ["sh", "-c", QUIET])
-        containers.inside(box, ["sh", "-c", UNHOOKED])
+    with containers.container(by_part("kindest-node").tag) as container:
+        containers.exec_in(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
+        containers.exec_in(container, ["sh", "-c", REMOVE_HOOK])
         for unit in sorted((project() / "images" / part).glob("*.service")):
-            shell.run(["docker", "cp", str(unit), f"{box}:/etc/systemd/system/{unit.name}"], timeout_s=60)
-            containers.inside(box, ["systemctl", "enable", unit.name])
-        fill(bench, box, [by_part(need).tag for need in by_part(part).needs if need != "kindest-node"], drop=UNUSED)
-        return commit(box, by_part(part).tag)
+            shell.run(["docker", "cp", str(unit), f"{container}:/etc/systemd/system/{unit.name}"], timeout_s=60)
+            containers.exec_in(container, ["systemctl", "enable", unit.name])
+        import_images(context, container, [by_part(need).tag for need in by_part(part).needs if need != "kindest-node"], drop=UNUSED)
+        return commit(container, by_part(part).tag)
 
 
-def fill(bench: Bench, box: str, tags: Sequence[str], drop: Sequence[str] = (), names: Mapping[str, str] | None = None) -> None:
+def import_images(
+    context: BuildContext, container: str, tags: Sequence[str], drop: Sequence[str] = (), names: Mapping[str, str] | None = None
+) -> None:
     """Import images from the engine into the container that becomes a node image.
 
     Args:
-        bench: shows progress and takes the output.
-        box: the container.
+        context: shows progress and takes the output.
+        container: the container.
         tags: images in the engine.
         drop: images to remove first, by the last part of their names.
         names: new names in the node, by tag, for images that are renamed.
     """
-    with store(box) as ctr:
+    with running_containerd(container) as ctr:
         _remove(ctr, refs_of(shell.run([*ctr, "list"], timeout_s=60), drop))
-        bench.step.say(f"importing {len(tags)} images, log {bench.log}")
+        context.step.say(f"importing {len(tags)} images, log {context.log}")
         # --all-platforms would fail: the archive of a pulled image lists platforms whose layers the engine does not have.
         importer = ["docker", "exec", "--interactive", *ctr[2:], "import", "--no-unpack", "--digests", "-"]
         try:
-            shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_S_MAX, log=bench.log)
+            shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_S_MAX, log=context.log)
         except LabError as failed:
             if layer := re.search(r"content digest (\S+): not found", failed.cause):
                 raise Unavailable(
@@ -140,18 +142,18 @@ def fill(bench: Bench, box: str, tags: Sequence[str], drop: Sequence[str] = (), 
             raise
         for tag, name in (names or {}).items():
             shell.run([*ctr, "tag", f"docker.io/{tag}", name], timeout_s=60)
-        held = shell.run([*ctr, "list", "--quiet"], timeout_s=60).split()
+        stored = shell.run([*ctr, "list", "--quiet"], timeout_s=60).split()
         # Otherwise the archive's index would keep removed images.
-        _remove(ctr, [name for name in held if name.startswith("import-") or name.removeprefix("docker.io/") in (names or {})])
+        _remove(ctr, [name for name in stored if name.startswith("import-") or name.removeprefix("docker.io/") in (names or {})])
 
 
 @contextlib.contextmanager
-def store(box: str) -> Iterator[list[str]]:
+def running_containerd(container: str) -> Iterator[list[str]]:
     """Run containerd in a container, and yield the prefix of a `ctr images` command for Kubernetes' images."""
-    shell.run(["docker", "exec", "--detach", box, "sh", "-c", "exec containerd >/var/log/bake.log 2>&1"], timeout_s=30)
-    _wait_for_containerd(box)
-    yield ["docker", "exec", box, "ctr", "--namespace", "k8s.io", "images"]
-    shell.run(["docker", "exec", box, "sh", "-c", STOP_CONTAINERD], timeout_s=60)
+    shell.run(["docker", "exec", "--detach", container, "sh", "-c", "exec containerd >/var/log/bake.log 2>&1"], timeout_s=30)
+    _wait_for_containerd(container)
+    yield ["docker", "exec", container, "ctr", "--namespace", "k8s.io", "images"]
+    shell.run(["docker", "exec", container, "sh", "-c", STOP_CONTAINERD], timeout_s=60)
 
 
 def refs_of(listing: str, names: Sequence[str]) -> list[str]:
@@ -171,12 +173,12 @@ def _remove(ctr: Sequence[str], refs: Sequence[str]) -> None:
         shell.run([*ctr, "remove", "--sync", *refs], timeout_s=120)
 
 
-def commit(box: str, tag: str) -> dict[str, Any]:
+def commit(container: str, tag: str) -> dict[str, Any]:
     """Stop a container and commit it as an image that starts like kind's nodes. Committing a running container would pause it, and it
     could stay paused.
     """
-    shell.run(["docker", "kill", box], timeout_s=60)
-    shell.run(["docker", "commit", *(word for change in AS_NODE for word in ("--change", change)), box, tag], timeout_s=600)
+    shell.run(["docker", "kill", container], timeout_s=60)
+    shell.run(["docker", "commit", *(word for change in AS_NODE for word in ("--change", change)), container, tag], timeout_s=600)
     return containers.made_image(tag)
 
 
@@ -186,21 +188,21 @@ def kubeadm_images() -> dict[str, str]:
     return {tag.rsplit(":", 1)[0].rsplit("/", 1)[-1]: tag for tag in listed.split()}
 
 
-def _program_image(bench: Bench, name: str, tag: str) -> None:
+def _program_image(context: BuildContext, name: str, tag: str) -> None:
     """Build an image with one program that needs no library; for kube-proxy also with iptables."""
     program = golang.binary(name)
     if name == "kube-proxy":
-        containers.build(bench, "kube-proxy", tag, {"program": program})
+        containers.build(context, "kube-proxy", tag, {"program": program})
         return
-    place = "/coredns" if name == "coredns" else "/pause" if name == "pause" else f"/usr/local/bin/{name}"
-    path = "ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+    path = "/coredns" if name == "coredns" else "/pause" if name == "pause" else f"/usr/local/bin/{name}"
+    env_path = "ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
     with containers.archive(name) as tar:
-        _tar_program(tar, program, place)
-        argv = ["docker", "import", "--change", path, "--change", f'ENTRYPOINT ["{place}"]', str(tar), tag]
-        shell.run(argv, timeout_s=120, log=bench.log)
+        _tar_program(tar, program, path)
+        argv = ["docker", "import", "--change", env_path, "--change", f'ENTRYPOINT ["{path}"]', str(tar), tag]
+        shell.run(argv, timeout_s=120, log=context.log)
 
 
-def _tar_program(tar: Path, program: Path, place: str) -> None:
+def _tar_program(tar: Path, program: Path, path: str) -> None:
     """Write a file system with a program, /tmp and /etc/passwd, which some programs read."""
     with tarfile.open(tar, "w") as packed:
         folder = tarfile.TarInfo("tmp")
@@ -210,7 +212,7 @@ def _tar_program(tar: Path, program: Path, place: str) -> None:
         text = b"root:x:0:0:root:/:/sbin/nologin\nnobody:x:65534:65534:nobody:/:/sbin/nologin\n"
         users.size, users.mode = len(text), 0o644
         packed.addfile(users, BytesIO(text))
-        packed.add(program, place.lstrip("/"), filter=_owned_by_root)
+        packed.add(program, path.lstrip("/"), filter=_owned_by_root)
         if LOADER.exists():
             packed.add(LOADER.resolve(), str(LOADER).lstrip("/"), filter=_owned_by_root)
 
@@ -222,20 +224,20 @@ def _owned_by_root(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def _wait_for_containerd(box: str) -> None:
+def _wait_for_containerd(container: str) -> None:
     clock = SystemClock()
     end_s = clock.now_s() + CONTAINERD_S_MAX
     while clock.now_s() < end_s:
-        ran = shell.attempt(["docker", "exec", box, "ctr", "version"], timeout_s=20)
+        ran = shell.attempt(["docker", "exec", container, "ctr", "version"], timeout_s=20)
         if ran.code == 0:
             return
         clock.sleep(0.3)
-    raise Unavailable("start containerd in a node image", ran.err.strip()[-500:], f"docker logs {box}")
+    raise Unavailable("start containerd in a node image", ran.err.strip()[-500:], f"docker logs {container}")
 
 
 def clean_work() -> None:
     """Remove the work folders and containers of interrupted builds."""
     shutil.rmtree(cache() / "work", ignore_errors=True)
     left = shell.run(["docker", "ps", "--all", "--quiet", "--filter", f"label={containers.BAKE}"], timeout_s=60).split()
-    for box in left:
-        containers.remove(box)
+    for container in left:
+        containers.remove(container)

@@ -16,7 +16,7 @@ from lab.core.progress import Step
 
 
 @dataclass(frozen=True, slots=True)
-class Bench:
+class BuildContext:
     """A BuildContext holds what a part's build function needs."""
 
     step: Step
@@ -25,7 +25,7 @@ class Bench:
     """This maps the name of each dependency to the `made` entry of its stamp."""
 
 
-Make = Callable[[Bench], dict[str, Any]]
+Make = Callable[[BuildContext], dict[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ def key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
     """Return a hash of everything that a part is built from: its recipe, its settings and the results of its dependencies."""
     digest = hashlib.sha256()
     digest.update(json.dumps([part.name, part.settings]).encode())
-    for file in (leaf for place in part.files for leaf in _leaves(place)):
+    for file in (entry for path in part.files for entry in _files_below(path)):
         digest.update(f"\0{file.name}\0{file.stat().st_mode & 0o111}\0".encode())
         digest.update(file.read_bytes())
     for need in part.needs:
@@ -69,7 +69,7 @@ def key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
     return digest.hexdigest()
 
 
-def remembered(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str, Any] | None:
+def cached_result(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str, Any] | None:
     """Return the stored result of a part, if it is up to date and still exists."""
     stamp = read_json(stamp_path(part.stamp or part.name))
     if stamp.get("key") != key(part, made) or not part.present(stamp["made"]):
@@ -82,19 +82,19 @@ def last_made(stamp: str) -> dict[str, Any]:
     return dict(read_json(stamp_path(stamp)).get("made", {}))
 
 
-def read_json(place: Path) -> dict[str, Any]:
+def read_json(path: Path) -> dict[str, Any]:
     """Read a JSON file of the cache; return an empty dict if it is missing or damaged."""
     try:
-        return dict(json.loads(place.read_text()))
+        return dict(json.loads(path.read_text()))
     except (FileNotFoundError, json.JSONDecodeError):
         return {}
 
 
-def remember(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mapping[str, Any]) -> None:
-    """Write the stamp, which marks the part as built."""
-    place = stamp_path(part.stamp or part.name)
-    place.parent.mkdir(parents=True, exist_ok=True)
-    write_whole(place, json.dumps({"key": key(part, made), "made": result}, indent=1))
+def write_stamp(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mapping[str, Any]) -> None:
+    """Write the stamp, which image_labels the part as built."""
+    path = stamp_path(part.stamp or part.name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    write_whole(path, json.dumps({"key": key(part, made), "made": result}, indent=1))
 
 
 def stamp_path(name: str) -> Path:
@@ -116,5 +116,5 @@ def files_made(*paths: Path) -> dict[str, Any]:
     return {"files": {str(path): path.stat().st_size for path in paths}, "sha256": digest.hexdigest()}
 
 
-def _leaves(place: Path) -> list[Path]:
-    return sorted(leaf for leaf in place.rglob("*") if leaf.is_file() and "__pycache__" not in leaf.parts) if place.is_dir() else [place]
+def _files_below(path: Path) -> list[Path]:
+    return sorted(entry for entry in path.rglob("*") if entry.is_file() and "__pycache__" not in entry.parts) if path.is_dir() else [path]

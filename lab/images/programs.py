@@ -10,7 +10,7 @@ from lab.core.paths import project
 from lab.images import conda, golang, versions
 from lab.images.golang import Program
 from lab.images.needs import need_disk
-from lab.images.parts import Bench, Part, files_made, files_present
+from lab.images.parts import BuildContext, Part, files_made, files_present
 
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubeadm", "kubectl")
 VAULT = "github.com/hashicorp/vault"
@@ -20,8 +20,8 @@ def _kubernetes() -> Program:
     major, minor, _ = versions.KUBERNETES.split(".")
     facts = {"gitVersion": f"v{versions.KUBERNETES}", "gitMajor": major, "gitMinor": minor, "gitTreeState": "clean"}
     homes = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
-    stamped = tuple(f"{home}.{name}={value}" for home in homes for name, value in facts.items())
-    return Program("kubernetes", tuple(f"k8s.io/kubernetes/cmd/{name}" for name in KUBERNETES), KUBERNETES, stamped, expect_s=420)
+    linker_variables = tuple(f"{home}.{name}={value}" for home in homes for name, value in facts.items())
+    return Program("kubernetes", tuple(f"k8s.io/kubernetes/cmd/{name}" for name in KUBERNETES), KUBERNETES, linker_variables, expect_s=420)
 
 
 def _consul(version: str, expect_s: float) -> Program:
@@ -31,8 +31,8 @@ def _consul(version: str, expect_s: float) -> Program:
     recipe = versions.CONSUL_RECIPES[version]
     main = "github.com/hashicorp/consul"
     names = ("consul",) if recipe == "consul" else (f"consul={recipe}",)
-    stamped = (f"{main}/version.GitDescribe={version}",) if version.startswith("1.2.") else ()
-    return Program(recipe, (main,), names, stamped, expect_s=expect_s)
+    linker_variables = (f"{main}/version.GitDescribe={version}",) if version.startswith("1.2.") else ()
+    return Program(recipe, (main,), names, linker_variables, expect_s=expect_s)
 
 
 PROGRAMS = (
@@ -42,7 +42,7 @@ PROGRAMS = (
     Program("coredns", ("go.etcd.io/etcd/server/v3",), ("server=etcd",), expect_s=80, name="etcd"),
     _consul(versions.CONSUL, expect_s=120),
     Program("pause", (".",), ("pause",), expect_s=3),
-    Program("vault", (VAULT,), ("vault",), flags=("-tags=vault",), shortened=VAULT, expect_s=80),
+    Program("vault", (VAULT,), ("vault",), flags=("-tags=vault",), slimmed_module=VAULT, expect_s=80),
     Program("consul-template", ("github.com/hashicorp/consul-template",), ("consul-template",), expect_s=60),
     _consul("1.2.2-newgossip", expect_s=120),
     _consul("1.2.3", expect_s=160),
@@ -59,30 +59,39 @@ def part(name: str) -> Part:
         make = partial(_download_or_compile, "kind", ("kind",), _compile_kind)
         return Part(name, make, files_present, (), _pins("kind"), (golang.toolchain(), versions.KIND), expect_s=30)
     program = next(program for program in PROGRAMS if name == f"go-{program.name or program.recipe}")
-    settings = (golang.toolchain(), *program.packages, *program.names, *program.stamped, *program.flags, *filter(None, [program.shortened]))
+    settings = (
+        golang.toolchain(),
+        *program.packages,
+        *program.names,
+        *program.linker_variables,
+        *program.flags,
+        *filter(None, [program.slimmed_module]),
+    )
     make = partial(_download_or_compile, program.name or program.recipe, program.names, partial(golang.build, program=program))
     return Part(name, make, files_present, (), _pins(program.recipe), settings, program.expect_s)
 
 
 def _pins(recipe: str) -> tuple[Path, ...]:
     folder = project() / "images" / recipe
-    return tuple(sorted(leaf for leaf in folder.iterdir() if leaf.suffix in {".go", ".mod", ".sum", ".lock", ".py"}))
+    return tuple(sorted(entry for entry in folder.iterdir() if entry.suffix in {".go", ".mod", ".sum", ".lock", ".py"}))
 
 
-def _download_or_compile(name: str, programs: Sequence[str], compile_all: Callable[[Bench], list[Path]], bench: Bench) -> dict[str, Any]:
+def _download_or_compile(
+    name: str, programs: Sequence[str], compile_all: Callable[[BuildContext], list[Path]], context: BuildContext
+) -> dict[str, Any]:
     """Download the programs if conda-forge has them and answers; otherwise compile them.
 
     The expected time of such a part is that of compiling, so that it starts early in either case.
     """
     if name in conda.PREBUILT:
         try:
-            return files_made(*conda.download(bench, name, programs))
+            return files_made(*conda.download(context, name, programs))
         except LabError as failed:
-            bench.log.write_text(f"{failed}\n")
+            context.log.write_text(f"{failed}\n")
             if name == "kubernetes":
                 need_disk("compile", missing=1.0)
-    return files_made(*compile_all(bench))
+    return files_made(*compile_all(context))
 
 
-def _compile_kind(bench: Bench) -> list[Path]:
-    return [golang.install(bench, f"sigs.k8s.io/kind@v{versions.KIND}", "kind")]
+def _compile_kind(context: BuildContext) -> list[Path]:
+    return [golang.install(context, f"sigs.k8s.io/kind@v{versions.KIND}", "kind")]

@@ -7,7 +7,7 @@ from typing import Any
 from lab.adapters import shell
 from lab.core.errors import LabError, Unavailable
 from lab.images import containers, golang, nodes, target
-from lab.images.parts import Bench, Part, files_made, files_present, last_made
+from lab.images.parts import BuildContext, Part, files_made, files_present, last_made
 from lab.images.table import IMAGES, Image, by_part
 
 PULL_S_MAX = 1800.0
@@ -37,15 +37,15 @@ def part(image: Image, registry: str = "") -> Part:
     It is up to date whichever registry it came from.
     """
     make = containers.replacing(image.stamp, partial(_pull, image=image, registry=registry))
-    fitted = (nodes.FIT,) if image.part == "kindest-node" else ()
-    settings = ("pulled", str(image.pulled_from), image.tag, *fitted)
+    adapted = (nodes.ADAPT_NODE,) if image.part == "kindest-node" else ()
+    settings = ("pulled", str(image.pulled_from), image.tag, *adapted)
     return Part(image.part, make, containers.present, settings=settings, expect_s=60, stamp=image.stamp)
 
 
 def kubectl() -> Part:
     """Return a part that copies `kubectl` from the pulled node image, or the user's own if that one cannot run on this machine."""
 
-    def make(bench: Bench) -> dict[str, Any]:
+    def make(context: BuildContext) -> dict[str, Any]:
         program = golang.binary("kubectl")
         program.parent.mkdir(parents=True, exist_ok=True)
         if not target.runs_here():
@@ -54,27 +54,27 @@ def kubectl() -> Part:
             program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
             shutil.copy(own, program)
             return files_made(program)
-        with containers.container(str(bench.made["kindest-node"]["image"])) as box:
-            shell.run(["docker", "cp", f"{box}:/usr/bin/kubectl", str(program)], timeout_s=120)
+        with containers.container(str(context.made["kindest-node"]["image"])) as container:
+            shell.run(["docker", "cp", f"{container}:/usr/bin/kubectl", str(program)], timeout_s=120)
         return files_made(program)
 
     return Part("kubectl", make, files_present, ("kindest-node",), expect_s=3)
 
 
-def _pull(bench: Bench, image: Image, registry: str) -> dict[str, Any]:
+def _pull(context: BuildContext, image: Image, registry: str) -> dict[str, Any]:
     asked = str(image.pulled_from)
     if registry:  # Other registries have the same tag, but not the publisher's digest.
         asked = f"{registry}/{asked.partition('@')[0]}"
     name, _, digest = asked.partition("@")
     here = f"{name.rpartition(':')[0]}@{digest}" if digest else name
     was_present = containers.image_id(here) is not None
-    bench.step.say(f"pulling {asked}, log {bench.log}")
+    context.step.say(f"pulling {asked}, log {context.log}")
     try:
-        shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_S_MAX, log=bench.log)
+        shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_S_MAX, log=context.log)
     except LabError as refused:
         raise NotPulled(image.part, asked, refused.cause) from refused
     if image.part == "kindest-node":
-        made = nodes.fitted(here, image.tag)
+        made = nodes.adapted(here, image.tag)
     else:
         shell.run(["docker", "tag", here, image.tag], timeout_s=60)
         made = containers.made_image(image.tag)

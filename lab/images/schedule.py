@@ -17,7 +17,7 @@ from lab.core.files import write_whole
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import target
-from lab.images.parts import Bench, Part, read_json, remember, remembered
+from lab.images.parts import BuildContext, Part, cached_result, read_json, write_stamp
 
 WORKERS = 2
 """Two workers let compiling and downloading overlap; more would only need more memory."""
@@ -27,14 +27,14 @@ Outcome = tuple[dict[str, Any], float | None]
 """An Outcome holds a part's result and its build time in seconds, which is None if the part was up to date."""
 
 
-def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, tidy: Callable[[], None] = lambda: None) -> Made:
+def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: Callable[[], None] = lambda: None) -> Made:
     """Build all missing parts.
 
     Args:
         parts: all wanted parts, in any order.
         progress: shows one step per part, two at a time, from two threads.
         clock: for the recorded build times.
-        tidy: called before the first build, while the cache is locked, to remove what a killed build left.
+        cleanup: called before the first build, while the cache is locked, to remove what a killed build left.
 
     Raises:
         Refused: a tool is missing and the lab cannot install it.
@@ -51,20 +51,20 @@ def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, tidy: Call
         cause = "no container registry answered, and debootstrap, which makes their base, needs root"
         raise Refused("build the images", cause, "lab images pull --registry HOST:PORT, or run the lab as root")
     packages.ensure(tools, progress)
-    with _alone():
-        tidy()
+    with _cache_lock():
+        cleanup()
         return _make(parts, left, made, progress, clock)
 
 
 def _make(parts: Sequence[Part], left: list[Part], made: Made, progress: Progress, clock: Clock) -> Made:
-    roads = road_s(parts)
+    critical_paths = critical_path_s(parts)
     halted = Event()
     running: dict[Future[Outcome], Part] = {}
     with ThreadPoolExecutor(WORKERS) as pool:
         try:
             while left or running:
                 ready = [part for part in left if set(part.needs) <= made.keys()]
-                for part in sorted(ready, key=lambda part: -roads[part.name])[: WORKERS - len(running)]:
+                for part in sorted(ready, key=lambda part: -critical_paths[part.name])[: WORKERS - len(running)]:
                     left.remove(part)
                     running[pool.submit(_make_part, part, dict(made), progress, clock, halted)] = part
                 done, _ = wait(running, return_when=FIRST_COMPLETED)
@@ -80,17 +80,19 @@ def _make(parts: Sequence[Part], left: list[Part], made: Made, progress: Progres
     return made
 
 
-def lacking(parts: Sequence[Part]) -> list[str]:
+def missing_parts(parts: Sequence[Part]) -> list[str]:
     """Return the names of the parts that are missing or outdated."""
     return [part.name for part in _skip_present(parts, {})]
 
 
-def road_s(parts: Sequence[Part]) -> dict[str, float]:
+def critical_path_s(parts: Sequence[Part]) -> dict[str, float]:
     """Return the seconds from the start of each part to the end of the last part that depends on it."""
-    roads: dict[str, float] = {}
+    critical_paths: dict[str, float] = {}
     for part in reversed(in_order(parts)):
-        roads[part.name] = part.expect_s + max((roads[other.name] for other in parts if part.name in other.needs), default=0.0)
-    return roads
+        critical_paths[part.name] = part.expect_s + max(
+            (critical_paths[other.name] for other in parts if part.name in other.needs), default=0.0
+        )
+    return critical_paths
 
 
 def in_order(parts: Sequence[Part]) -> list[Part]:
@@ -100,24 +102,24 @@ def in_order(parts: Sequence[Part]) -> list[Part]:
 
 
 @contextlib.contextmanager
-def _alone() -> Iterator[None]:
+def _cache_lock() -> Iterator[None]:
     """Hold the cache's lock. The kernel releases it if the process dies."""
-    place = cache() / "images.lock"
-    place.parent.mkdir(parents=True, exist_ok=True)
-    with place.open("w") as lock:
+    path = cache() / "images.lock"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with path.open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as held:
+        except BlockingIOError as stored:
             raise Refused(
-                "make images", f"another process is making them (lock {place})", "wait until it ends, then run the same command again"
-            ) from held
+                "make images", f"another process is making them (lock {path})", "wait until it ends, then run the same command again"
+            ) from stored
         yield
 
 
 def _skip_present(parts: Sequence[Part], made: Made) -> list[Part]:
     left = []
     for part in in_order(parts):
-        before = remembered(part, made) if set(part.needs) <= made.keys() else None
+        before = cached_result(part, made) if set(part.needs) <= made.keys() else None
         if before is None:
             left.append(part)
         else:
@@ -126,7 +128,7 @@ def _skip_present(parts: Sequence[Part], made: Made) -> list[Part]:
 
 
 def _make_part(part: Part, made: Made, progress: Progress, clock: Clock, halted: Event) -> Outcome:
-    before = remembered(part, made)  # A rebuilt dependency may give the same result.
+    before = cached_result(part, made)  # A rebuilt dependency may give the same result.
     if before is not None:
         return before, None
     if halted.is_set():
@@ -137,13 +139,13 @@ def _make_part(part: Part, made: Made, progress: Progress, clock: Clock, halted:
     start = clock.now_s()
     with progress.step(f"Making {part.name}") as step:
         step.say(f"log {log}")
-        result = part.make(Bench(step, log, made))
-        remember(part, made, result)
+        result = part.make(BuildContext(step, log, made))
+        write_stamp(part, made, result)
     return result, clock.now_s() - start
 
 
 def _note_time(name: str, took_s: float, ended_utc: str) -> None:
-    place = cache() / "logs" / "timings.json"
-    times = read_json(place)
+    path = cache() / "logs" / "timings.json"
+    times = read_json(path)
     times[name] = {"took_s": round(took_s, 1), "ended_utc": ended_utc}
-    write_whole(place, json.dumps(times, indent=1))
+    write_whole(path, json.dumps(times, indent=1))

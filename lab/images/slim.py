@@ -25,14 +25,14 @@ CLOUD_SEAL = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault
 def copy(source: Path, target: Path) -> None:
     """Copy Vault's module to a folder, without these backends."""
     shutil.copytree(source, target, ignore=shutil.ignore_patterns("ui", "website", "*_test.go"), copy_function=shutil.copyfile)
-    for folder in (target, *(leaf for leaf in target.rglob("*") if leaf.is_dir())):
+    for folder in (target, *(entry for entry in target.rglob("*") if entry.is_dir())):
         folder.chmod(0o755)  # The module cache is read-only.
     (target / "go.mod").write_text("module github.com/hashicorp/vault\n")
     for name in LISTS:
         (target / name).write_text(without(target.joinpath(name).read_text(), USED))
-    for leaf in (target / SEALS).glob("server_seal_*.go"):
-        if leaf.stem != "server_seal_transit":
-            leaf.unlink()
+    for entry in (target / SEALS).glob("server_seal_*.go"):
+        if entry.stem != "server_seal_transit":
+            entry.unlink()
     seals = target / SEALS / "server_seal.go"
     seals.write_text(CLOUD_SEAL.sub("", seals.read_text()))
 

@@ -6,18 +6,18 @@ import sys
 from lab.adapters import shell
 from lab.core.errors import Refused
 
-HERE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+HOST_ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 
 
 def architecture() -> str:
     """Return the engine's architecture, as Go and registries name it; this machine's if no engine answers."""
     ask = ["docker", "version", "--format", "{{.Server.Arch}}"]
-    return (shell.found("docker") and shell.attempt(ask, timeout_s=60).out.strip()) or HERE
+    return (shell.found("docker") and shell.attempt(ask, timeout_s=60).out.strip()) or HOST_ARCH
 
 
 def runs_here() -> bool:
     """Return whether the images' programs also run on this machine."""
-    return sys.platform == "linux" and architecture() == HERE
+    return sys.platform == "linux" and architecture() == HOST_ARCH
 
 
 def need_same_platform() -> None:
@@ -29,6 +29,6 @@ def need_same_platform() -> None:
     if not runs_here():
         raise Refused(
             f"build Debian and Kubernetes for linux/{architecture()}",
-            f"this machine is {sys.platform}/{HERE}, so their images must come from a container registry",
+            f"this machine is {sys.platform}/{HOST_ARCH}, so their images must come from a container registry",
             "lab images pull, or with a mirror: lab images pull --registry HOST:PORT",
         )

@@ -17,7 +17,7 @@ from lab.core.errors import Unavailable
 from lab.core.paths import cache
 from lab.faults.pause_broker import BROKER
 from lab.images import build, containers, pull
-from lab.images.schedule import lacking
+from lab.images.schedule import missing_parts
 from tests.cluster.command import lab, verdict
 from tests.fakes import FakeProgress
 from tests.official.look_alikes import serving
@@ -39,7 +39,7 @@ def bare() -> Iterator[Path]:
     engine.ensure(FakeProgress())
     if pull.pulled():
         pytest.skip("look-alikes are made of built images, and here the official ones were pulled")
-    if lacking(build.parts()):
+    if missing_parts(build.parts()):
         assert lab("images", "build", timeout_s=3600).code == 0
     usual = cache()
     place = Path(tempfile.mkdtemp(prefix="cascade-lab-bare-", dir="/var/tmp"))  # pytest's own would be gone too soon after an interrupt

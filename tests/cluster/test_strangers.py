@@ -38,7 +38,7 @@ def there(things: dict[str, str]) -> dict[str, str]:
 
 
 @pytest.fixture
-def strangers() -> Iterator[dict[str, str]]:
+def foreign_nodes() -> Iterator[dict[str, str]]:
     """Create foreign objects that do not conflict with the lab."""
     lab("down")
     engine.ensure(FakeProgress())

@@ -32,8 +32,8 @@ from lab.images.pull import OFFICIAL
 from lab.images.table import Image, by_part
 from lab.live.console import terminal
 
-HERE = Path(__file__).parent
-FACTS: Mapping[str, Any] = YAML(typ="safe").load((HERE / "facts.yaml").read_text(encoding="utf-8"))
+HOST_ARCH = Path(__file__).parent
+FACTS: Mapping[str, Any] = YAML(typ="safe").load((HOST_ARCH / "facts.yaml").read_text(encoding="utf-8"))
 """This holds the known properties of each official image, by name."""
 RECIPES = {"kindest-node": "node"}
 """This maps a part to the folder with its Dockerfile, where the names differ. A part without a Dockerfile is used unchanged."""
@@ -101,7 +101,7 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
     """Push a stand-in for each official image, built from the engine's current images."""
     for part in sorted(OFFICIAL):
         image = by_part(part)
-        recipe = HERE / RECIPES.get(part, part)
+        recipe = HOST_ARCH / RECIPES.get(part, part)
         digest = hashlib.sha256(f"{containers.image_id(image.tag)} {FACTS[official(image)[0]]}".encode())
         for file in sorted(recipe.glob("*")):
             digest.update(file.read_bytes())
@@ -139,7 +139,7 @@ def _build(image: Image, recipe: Path, tag: str, place: Path) -> None:
         shell.run(
             ["docker", "build", "--quiet", "--force-rm", "--pull=false", "--network", "none", "--tag", tag, str(context)],
             timeout_s=900,
-            env=containers.CLASSIC,
+            env=containers.CLASSIC_BUILDER,
         )
     if image.part == "kindest-node":
         _name_images(tag)
@@ -150,7 +150,7 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
     if not all((place / program).exists() for program in CONTAINERD):
         module = place / "module"
         shutil.rmtree(module, ignore_errors=True)
-        shutil.copytree(HERE / "containerd", module)
+        shutil.copytree(HOST_ARCH / "containerd", module)
         packages = [f"github.com/containerd/containerd/v2/cmd/{program}" for program in CONTAINERD]
         build = [str(golang.go()), "build", "-ldflags=-s -w", "-o", f"{place}/", *packages]
         shell.run(build, timeout_s=golang.BUILD_S_MAX, env=golang.environment(), cwd=module)
@@ -167,16 +167,18 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
 
 def _name_images(tag: str) -> None:
     """Name the images as kind's build does: Kubernetes' also by their archive names, and the sandbox image as containerd expects it."""
-    with containers.container(tag) as box:
-        sandbox = containers.inside(box, ["sed", "-n", 's/.*sandbox_image = "\\(.*\\)"/\\1/p', "/etc/containerd/config.toml"]).strip()
-        with nodes.store(box) as ctr:
+    with containers.container(tag) as container:
+        sandbox = containers.exec_in(
+            container, ["sed", "-n", 's/.*sandbox_image = "\\(.*\\)"/\\1/p', "/etc/containerd/config.toml"]
+        ).strip()
+        with nodes.running_containerd(container) as ctr:
             for name in shell.run([*ctr, "list", "--quiet"], timeout_s=60).split():
                 if "/kube-" in name:
                     shell.run([*ctr, "tag", name, name.replace(":", "-amd64:")], timeout_s=60)
                 if "/pause:" in name and name != sandbox:
                     shell.run([*ctr, "tag", name, sandbox], timeout_s=60)
                     shell.run([*ctr, "remove", name], timeout_s=60)
-        nodes.commit(box, tag)
+        nodes.commit(container, tag)
 
 
 def _make_index(place: str, tag: str, platforms: list[str]) -> None:

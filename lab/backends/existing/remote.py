@@ -148,7 +148,7 @@ def push_images(console: LabConsole, registry: str) -> None:
         f"The images are for linux/{architecture()}, like this Docker. For other nodes, push from a machine of their architecture."
     )
     auto.ensure(console)
-    build.build_few(console, build.parts_for_a_team())
+    build.build_missing(console, build.parts_for_existing_cluster())
     tags = [image.tag for image in (*IMAGES, *ON_REQUEST) if image.on not in ("build", "node")]
     push.push(console, registry, list(filter(containers.image_id, tags)))
 

@@ -26,7 +26,7 @@ from lab.runner.lock import run_lock
 def host() -> doctor.Host:
     """The state of this machine for `lab doctor`."""
     missing, running = images.missing(), engine.find()
-    info = engine.asked(running)
+    info = engine.info(running)
     unusable = obstacle(info, ours=running is not None and running.ours)
     usable = running is not None and not unusable
     names = engine.names_taken() if usable else []
@@ -60,7 +60,7 @@ def bring_lab_up(console: LabConsole, mode: auto.Mode = "auto", registry: str = 
     engine.ensure(console)
     auto.ensure(console, mode, registry)
     if runtime is not None:
-        build.build_few(console, build.parts_on_request(console, runtime=runtime))
+        build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         clusters[0].nodes.claim()
@@ -70,7 +70,7 @@ def bring_lab_up(console: LabConsole, mode: auto.Mode = "auto", registry: str = 
 
 def need_memory(experiment: Experiment) -> None:
     """Raise `Refused` if the engine's machine has too little memory for this experiment."""
-    doctor.need_memory(experiment, engine.asked(engine.find()))
+    doctor.need_memory(experiment, engine.info(engine.find()))
 
 
 def ensure_up(console: LabConsole, runtime: NodeRuntime) -> None:

@@ -27,9 +27,9 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime, runtime_for
 from lab.experiments.shipper import RSYSLOG
 from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import versions
-from lab.images.build import build_few, parts_on_request
+from lab.images.build import build_missing, parts_on_request
 from lab.images.containers import image_id
-from lab.images.schedule import lacking
+from lab.images.schedule import missing_parts
 from lab.images.table import by_part
 from lab.platform import calibrate as calibration
 from lab.platform import caps, components, fidelity, neighbour, reset
@@ -253,10 +253,10 @@ def _build_parts(progress: Progress, cluster: KindCluster, wanted: Experiment) -
                 f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
             )
     parts = parts_on_request(progress, wanted.consul.version, wanted.vault.storage, wanted.workload.shipper, _runtime_of(wanted))
-    if lacking(parts):
+    if missing_parts(parts):
         with contextlib.closing(cluster.kube()) as kube:
             pause_unrecoverable(cluster, kube)
-    build_few(progress, parts)
+    build_missing(progress, parts)
 
 
 def calibrate(
@@ -290,7 +290,9 @@ def fresh_cluster(
     kube = cluster.kube()
     if why := bring_up.other_runtime(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False):
         kube.close()
-        bring_up.renew(progress, cluster, why, runtime, Overlay(lines_per_request=arm.lines_per_request))  # saves restarting its services
+        bring_up.recreate(
+            progress, cluster, why, runtime, Overlay(lines_per_request=arm.lines_per_request)
+        )  # saves restarting its services
         kube = cluster.kube()
     for number, target in enumerate(beside):
         if not target.exists():

@@ -16,7 +16,7 @@ from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
 from lab.agent.commands import Handlers
 from lab.clusters.kind import engine, host, network, node_images
-from lab.clusters.kind.config import SMALL_MAX, Config, main, small
+from lab.clusters.kind.config import NEIGHBOURS_MAX, Config, main, small
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
@@ -76,7 +76,7 @@ class KindCluster(ManagedCluster):
             Refused: another cluster, not the lab's, has this name.
             Aborted: kind failed; the message has its last lines and the path of the log.
         """
-        if strangers := self.docker.strangers(self.name):
+        if strangers := self.docker.foreign_nodes(self.name):
             raise Refused(
                 f"create the cluster {self.name}",
                 f"another cluster has this name; its nodes are {', '.join(node.name for node in strangers)}",
@@ -197,7 +197,7 @@ def open_all() -> list[KindCluster]:
         raise Refused("reach the lab", "no container engine is running", "lab up")
     docker = Docker()
     agent = NodeAgent(docker)
-    configs = [main(), *map(small, range(SMALL_MAX))]
+    configs = [main(), *map(small, range(NEIGHBOURS_MAX))]
     clock = NodesClock(agent)
     clusters = [KindCluster(docker, agent, clock, config) for config in configs]
     with contextlib.suppress(Unavailable):  # healing and removing must go on without them

@@ -15,10 +15,10 @@ from lab.core.errors import Refused
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform.cluster import Role
 
-FILE, SMALL_FILE = "kind-config.yaml", "kind-neighbour.yaml"
+FILE, NEIGHBOUR_FILE = "kind-config.yaml", "kind-neighbour.yaml"
 COUNTERS = "/var/lib/docker/volumes/cascade-lab-node-agent/_data/tally"
 """kind-config.yaml mounts this folder for the pods' counters. The path is right for an engine with default settings."""
-SMALL_MAX = 3
+NEIGHBOURS_MAX = 3
 """The lab's address ranges have room for this many neighbour clusters."""
 
 
@@ -100,9 +100,9 @@ def main() -> Config:
     return config
 
 
-def small(number: int = 0) -> Config:
+def neighbour(number: int = 0) -> Config:
     """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
-    document = YAML(typ="safe").load((paths.project() / SMALL_FILE).read_text(encoding="utf-8"))
+    document = YAML(typ="safe").load((paths.project() / NEIGHBOUR_FILE).read_text(encoding="utf-8"))
     if number:
         document["name"] += f"-{number + 1}"
         network = document["networking"]

@@ -108,7 +108,7 @@ def read_host(
         capabilities_withheld=() if is_elsewhere(engine_info) else tuple(withheld()),
         open_files=_hard_open_files(),
         engine=str(engine_info.get("ServerVersion") or ("" if "dockerd" in tools_missing else "installed")),
-        engine_address=address().words,
+        engine_address=address().description,
         engine_is_elsewhere=is_elsewhere(engine_info),
         obstacle=obstacle,
         conflicts=tuple(conflicts),

@@ -66,8 +66,8 @@ def ensure(progress: Progress, clock: Clock | None = None) -> Engine:
         Unavailable: the started engine does not answer.
     """
     running = find()
-    if problem := obstacle(asked(running), ours=running is not None and running.ours):
-        raise Refused(f"use the container engine at {address().words}", problem.why, problem.fix)
+    if problem := obstacle(info(running), ours=running is not None and running.ours):
+        raise Refused(f"use the container engine at {address().description}", problem.why, problem.fix)
     if running:
         packages.ensure([name for name in packages.ENGINE_TOOLS if name not in packages.ENGINE_PARTS], progress)
         return running
@@ -109,7 +109,7 @@ def our_pid() -> int | None:
     return pid if str(RUN / "dockerd.pid").encode() in words else None
 
 
-def asked(running: Engine | None) -> dict[str, Any]:
+def info(running: Engine | None) -> dict[str, Any]:
     """Return the output of `docker info` and `docker version`, or an empty dict if no engine is running."""
     if running is None:
         return {}
@@ -120,7 +120,7 @@ def asked(running: Engine | None) -> dict[str, Any]:
 def names_taken() -> list[str]:
     """Return the foreign containers, networks and volumes that have names that the lab needs."""
     with contextlib.closing(Docker()) as docker:
-        return docker.taken()
+        return docker.name_conflicts()
 
 
 def has_agent() -> bool:

@@ -60,7 +60,7 @@ def veths() -> list[str]:
     return sorted(place.name for place in NET.glob("veth*"))
 
 
-def loose(earlier: list[str]) -> list[str]:
+def orphaned_veths(earlier: list[str]) -> list[str]:
     """Return the new veth interfaces without a bridge. Their containers are dead, and the kernel would remove them within a minute.
 
     Interfaces of other engines are on a bridge, and older ones stay.
@@ -70,7 +70,7 @@ def loose(earlier: list[str]) -> list[str]:
 
 def restore(before: dict[str, Any]) -> None:
     """Remove Docker's rules, chains and bridge, and restore policy and forwarding. Failures are ignored."""
-    for name in loose(before.get("veths", [])):
+    for name in orphaned_veths(before.get("veths", [])):
         shell.attempt(["ip", "link", "delete", name], timeout_s=10)
     _restore_bridge(before.get("bridge"))
     if before.get("docker_before"):

@@ -38,17 +38,17 @@ def obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
     """Return what keeps the lab from using the running engine, or from starting its own if none runs.
 
     Args:
-        info: what the running engine says about itself (`lab.clusters.kind.engine.asked`); empty if none answers.
+        info: what the running engine says about itself (`lab.clusters.kind.engine.info`); empty if none answers.
         ours: did the lab start it?
     """
     if _is_podman(shell.found("docker")):
         return PODMAN
     if not info:
         return _why_unreachable(address())
-    return None if ours else unfit(info, () if is_elsewhere(info) else withheld())
+    return None if ours else unsupported(info, () if is_elsewhere(info) else withheld())
 
 
-def unfit(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:
+def unsupported(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:
     """Return why the lab cannot use a running engine, if it cannot. The node agent must be able to reach all processes of the nodes.
 
     Args:
@@ -74,18 +74,21 @@ def is_elsewhere(info: Mapping[str, Any]) -> bool:
 
 def _why_unreachable(chosen: Address) -> Obstacle | None:
     """Return why the engine does not answer, or None if Docker's default socket is unused, so that the lab may start an engine."""
-    how, host, words = ping(chosen.plain), chosen.host, chosen.words
+    how, host, described = ping(chosen.plain), chosen.host, chosen.description
     group = "sudo usermod -aG docker $USER, then log out and in again"
     return _first(
         (not host, Obstacle(f"there is no {chosen.chosen_by}", f"docker context ls, or {LOCAL}")),
         (host.startswith("/"), Obstacle(f"DOCKER_HOST has no unix:// before {host}", f"export DOCKER_HOST=unix://{host}")),
         (
             not host.startswith(("unix://", "tcp://", "ssh://")),
-            Obstacle(f"the lab can't reach {words}, only unix://, tcp:// and ssh://", LOCAL),
+            Obstacle(f"the lab can't reach {described}, only unix://, tcp:// and ssh://", LOCAL),
         ),
-        (how == "denied", Obstacle(f"your user may not use Docker at {words}", group)),
-        (bool(chosen.chosen_by), Obstacle(f"no engine answers at {words}", f"docker version shows why. Or {LOCAL}")),
-        (how == "silent" or _runs(DOCKERD_PID), Obstacle(f"Docker runs, but does not answer at {words}", "sudo systemctl restart docker")),
+        (how == "denied", Obstacle(f"your user may not use Docker at {described}", group)),
+        (bool(chosen.chosen_by), Obstacle(f"no engine answers at {described}", f"docker version shows why. Or {LOCAL}")),
+        (
+            how == "silent" or _runs(DOCKERD_PID),
+            Obstacle(f"Docker runs, but does not answer at {described}", "sudo systemctl restart docker"),
+        ),
     )
 
 

@@ -57,7 +57,7 @@ def test_nodes_are_the_clusters_containers_by_name(engine, docker):
 def test_a_cluster_of_the_same_name_on_another_network_is_not_the_labs(engine, docker):
     engine.routes[f"GET {API}/containers/json"] = (200, [container("n1"), container("n2", network="kind")])
     assert [node.name for node in docker.nodes()] == ["n1"]
-    assert [node.name for node in docker.strangers()] == ["n2"]
+    assert [node.name for node in docker.foreign_nodes()] == ["n2"]
     assert docker.addresses() == {"n1": "198.18.1.2"}
 
 

@@ -39,7 +39,7 @@ def test_a_stranger_s_network_container_and_cluster_stay_and_are_named(engine, d
     assert engine.names("networks") == [NETWORK]
     assert engine.names("containers") == [AGENT, "cascade-lab-worker"]
     assert engine.names("volumes") == [AGENT_VOLUME]
-    assert docker.taken() == [f"container {AGENT}", "container cascade-lab-worker", f"network {NETWORK}", f"volume {AGENT_VOLUME}"]
+    assert docker.name_conflicts() == [f"container {AGENT}", "container cascade-lab-worker", f"network {NETWORK}", f"volume {AGENT_VOLUME}"]
 
 
 @pytest.mark.parametrize("name", [NETWORK, "lab"])  # an earlier version's
@@ -51,7 +51,7 @@ def test_the_lab_s_own_are_known_by_their_label(engine, docker, name):
     node(engine, "cascade-lab-worker", name)
     assert docker.ensure_network("198.18.1.0/24") == name
     assert docker.addresses() == {"cascade-lab-worker": "198.18.1.2"}
-    assert docker.taken() == []
+    assert docker.name_conflicts() == []
     docker.remove_network()
     docker.remove_agent()
     assert engine.names("volumes") == []

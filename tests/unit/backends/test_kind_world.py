@@ -102,7 +102,7 @@ def did(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """What was done to a healthy cluster with the usual runtime."""
     did: list[str] = []
     monkeypatch.setattr(kind_world.bring_up, "other_runtime", lambda *_: "")
-    monkeypatch.setattr(kind_world.bring_up, "renew", lambda *call: did.append(f"renew: {call[2]}"))
+    monkeypatch.setattr(kind_world.bring_up, "recreate", lambda *call: did.append(f"renew: {call[2]}"))
     monkeypatch.setattr(kind_world, "needs_recreate", lambda *_, keep: "")
     monkeypatch.setattr(kind_world.reset, "clear", lambda *_: did.append("clear"))
     monkeypatch.setattr(kind_world.reset, "fresh", lambda *_: did.append("fresh"))

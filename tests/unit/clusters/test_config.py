@@ -13,7 +13,7 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.experiments.runtime import CONTAINERD, DOCKERD
 
-CLUSTERS = [config.main(), *map(config.small, range(config.SMALL_MAX))]
+CLUSTERS = [config.main(), *map(config.small, range(config.NEIGHBOURS_MAX))]
 
 
 def test_the_main_cluster_has_five_app_nodes_and_the_doctor_checks_its_ports():

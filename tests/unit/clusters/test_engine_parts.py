@@ -67,7 +67,7 @@ def test_only_new_veths_without_a_bridge_are_orphaned(tmp_path, monkeypatch):
         (tmp_path / name).mkdir()
     (tmp_path / "veththeirs" / "master").mkdir()
     monkeypatch.setattr(firewall, "NET", tmp_path)
-    assert firewall.loose(["veth0ld"]) == ["vethdead"]
+    assert firewall.orphaned_veths(["veth0ld"]) == ["vethdead"]
 
 
 ROUTES = """\

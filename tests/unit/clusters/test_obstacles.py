@@ -8,7 +8,7 @@ import pytest
 
 from lab.adapters.engine_address import Address, address
 from lab.clusters.kind import engine, obstacles
-from lab.clusters.kind.obstacles import obstacle, unfit
+from lab.clusters.kind.obstacles import obstacle, unsupported
 from lab.core.errors import Refused
 from tests.fakes import FakeProgress
 from tests.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
@@ -47,7 +47,7 @@ def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path,
     monkeypatch.setattr(obstacles, "withheld", list)
     with served(MockEngine(info, version), tmp_path / "s") as host:
         monkeypatch.setenv("DOCKER_HOST", host)
-        found = obstacle(engine.asked(engine.find()), ours=False)
+        found = obstacle(engine.info(engine.find()), ours=False)
         if says is None:
             assert found is None
             return
@@ -58,8 +58,8 @@ def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path,
 
 
 def test_an_engine_that_lacks_capabilities_is_refused():
-    assert unfit(INFO, [24]) == obstacles.MISSING_CAPABILITIES
-    assert unfit(INFO | {"DefaultRuntime": "boundcaps"}, [24]) is None
+    assert unsupported(INFO, [24]) == obstacles.MISSING_CAPABILITIES
+    assert unsupported(INFO | {"DefaultRuntime": "boundcaps"}, [24]) is None
 
 
 def test_the_capabilities_of_a_container_that_the_lab_runs_in_say_nothing_about_the_engine(monkeypatch):
@@ -134,10 +134,10 @@ def test_a_saved_context_is_used_if_the_default_socket_is_unusable(docker_socket
     theirs = tmp_path / "theirs.sock"
     theirs.touch()
     choose("colima", f"unix://{theirs}", tmp_path)
-    assert address().words == f"unix://{theirs} (Docker context colima)"
+    assert address().description == f"unix://{theirs} (Docker context colima)"
     docker_socket.touch()
     address.cache_clear()
-    assert address().words == f"unix://{docker_socket} (not the Docker context colima)"
+    assert address().description == f"unix://{docker_socket} (not the Docker context colima)"
 
 
 def test_a_remote_context_is_used_only_if_the_environment_selects_it(docker_socket, tmp_path, monkeypatch):

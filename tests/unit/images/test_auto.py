@@ -95,11 +95,11 @@ def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(m
     def pipe(*_, **__):
         raise LabError("run docker save", "exits 1 and 0: ctr: content digest sha256:4f4f: not found")
 
-    monkeypatch.setattr(nodes, "store", lambda box: contextlib.nullcontext(["docker", "exec", box, "ctr"]))
+    monkeypatch.setattr(nodes, "running_containerd", lambda container: contextlib.nullcontext(["docker", "exec", container, "ctr"]))
     monkeypatch.setattr(shell, "run", lambda argv, **_: "")
     monkeypatch.setattr(shell, "pipe", pipe)
     with pytest.raises(Unavailable, match=r"(?s)kafka:1.*sha256:4f4f.*lab images build"):
-        nodes.fill(parts.Bench(FakeStep(), "log", {}), "box", ["kafka:1"])
+        nodes.import_images(parts.BuildContext(FakeStep(), "log", {}), "container", ["kafka:1"])
 
 
 LIMIT = "toomanyrequests: You have reached your unauthenticated pull rate limit."
@@ -139,15 +139,15 @@ def test_the_node_is_pulled_by_its_digest_and_from_another_registry_by_its_tag(m
     said = []
     monkeypatch.setattr(containers, "image_id", lambda tag: None)
     monkeypatch.setattr(shell, "run", lambda argv, **_: said.append(" ".join(argv)))
-    monkeypatch.setattr(pull.nodes, "fitted", lambda source, tag: {"source": source, "tag": tag})
-    made = pull.part(by_part("kindest-node"), registry).make(parts.Bench(FakeStep(), "log", {}))
+    monkeypatch.setattr(pull.nodes, "adapted", lambda source, tag: {"source": source, "tag": tag})
+    made = pull.part(by_part("kindest-node"), registry).make(parts.BuildContext(FakeStep(), "log", {}))
     assert made["pulled"].startswith(asked)
     assert (made["source"][: len(here)], made["tag"]) == (here, "cascade-lab/node:v1.34.3")
     assert said == [f"docker pull --quiet {made['pulled']}", f"docker image rm {made['source']}"]
 
 
 def stamp(name, **made):
-    parts.remember(Part(name, dict, bool), {}, made)
+    parts.write_stamp(Part(name, dict, bool), {}, made)
 
 
 class Engine:

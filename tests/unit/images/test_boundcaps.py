@@ -39,14 +39,14 @@ def process():
     }
 
 
-def held(bit):
+def stored(bit):
     status = Path("/proc/self/status").read_text().splitlines()
     bits = next(int(line.split()[1], 16) for line in status if line.startswith("CapBnd:"))
     return bool(bits >> bit & 1)
 
 
 def check(trimmed):
-    expected = [name for name, bit in (("CAP_CHOWN", 0), ("CAP_SYS_RESOURCE", 24)) if held(bit)]
+    expected = [name for name, bit in (("CAP_CHOWN", 0), ("CAP_SYS_RESOURCE", 24)) if stored(bit)]
     assert trimmed["capabilities"]["bounding"] == expected
     top = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     assert trimmed["rlimits"][0]["hard"] == (HUGE if top == resource.RLIM_INFINITY else min(HUGE, top))

@@ -7,7 +7,7 @@ def test_a_committed_image_has_no_proxy_variables_or_temporary_label(monkeypatch
     said = []
     monkeypatch.setattr(nodes.shell, "run", lambda argv, **_: said.append(argv))
     monkeypatch.setattr(containers, "made_image", lambda tag: {"tag": tag})
-    nodes.commit("box", "cascade-lab/node:1")
+    nodes.commit("container", "cascade-lab/node:1")
     changes = " ".join(said[-1])
     assert all(f'{name}=""' in changes for name in ("HTTP_PROXY", "https_proxy", "NO_PROXY"))
     assert containers.BAKE not in changes

@@ -8,7 +8,7 @@ import pytest
 from lab.adapters import shell
 from lab.core.errors import LabError
 from lab.images import conda, golang, lockfile, programs, target, wheel
-from lab.images.parts import Bench
+from lab.images.parts import BuildContext
 from tests.fakes import FakeStep
 
 PROGRAMS = {"kubernetes": programs.KUBERNETES, "kind": ("kind",), "coredns": ("coredns",)}
@@ -42,11 +42,11 @@ def channel(monkeypatch):
     monkeypatch.setattr(shell, "run", channel.run)
     monkeypatch.setattr(wheel, "install", lambda requirement, venv: None)
     monkeypatch.setattr(lockfile, "read", lambda recipe, name: dict.fromkeys(PROGRAMS[recipe], hashlib.sha256(b"prebuilt").hexdigest()))
-    monkeypatch.setattr(target, "HERE", "amd64")
+    monkeypatch.setattr(target, "HOST_ARCH", "amd64")
     monkeypatch.setattr(target, "runs_here", lambda: True)
     monkeypatch.setattr(programs, "need_disk", lambda way, missing: None)
-    monkeypatch.setattr(golang, "build", lambda bench, program: [compiled(name) for name in program.names])
-    monkeypatch.setattr(golang, "install", lambda bench, module, name: compiled(name))
+    monkeypatch.setattr(golang, "build", lambda context, program: [compiled(name) for name in program.names])
+    monkeypatch.setattr(golang, "install", lambda context, module, name: compiled(name))
     return channel
 
 
@@ -54,7 +54,7 @@ def make(name, folder):
     """Make the part; return the contents of its programs, and its log."""
     log = folder / f"go-{name}.log"
     log.touch()
-    programs.part(f"go-{name}").make(Bench(FakeStep(), log, {}))
+    programs.part(f"go-{name}").make(BuildContext(FakeStep(), log, {}))
     return {golang.binary(program).read_text() for program in PROGRAMS[name]}, log.read_text()
 
 
@@ -73,7 +73,7 @@ def test_a_failed_download_falls_back_to_compiling_and_logs_the_reason(channel, 
 
 
 def test_kind_is_compiled_on_a_platform_without_a_pinned_build(channel, tmp_path, monkeypatch):
-    monkeypatch.setattr(target, "HERE", "arm64")
+    monkeypatch.setattr(target, "HOST_ARCH", "arm64")
     assert make("kind", tmp_path)[0] == {"compiled"}
 
 

@@ -48,12 +48,12 @@ def test_the_label_lists_linked_modules_and_resolves_replacements():
     said = (
         "consul v1.2.2, memberlist v0.1.1-0.20171117043418-9bdd37bfb26b, serf v0.8.2-0.20180504200640-4b67f2c2b2bb, raft v1.0.1, go1.26.8"
     )
-    assert linked.sentence(LISTING) == said
+    assert linked.summarize(LISTING) == said
 
 
 def test_a_program_without_module_information_is_an_error():
     with pytest.raises(ValueError, match="lists only"):
-        linked.sentence(LISTING.replace("/serf", "/surf"))
+        linked.summarize(LISTING.replace("/serf", "/surf"))
 
 
 def test_an_image_s_label_is_read_back_and_a_pulled_one_has_none(monkeypatch):

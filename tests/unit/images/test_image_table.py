@@ -66,14 +66,14 @@ def test_the_dockerd_node_requires_the_app_node_image(monkeypatch):
 
 
 def test_the_dockerd_archive_has_the_tagged_app_images_in_start_order():
-    held = [
+    stored = [
         "docker.io/library/consul:1.2.2",
         "registry.k8s.io/coredns/coredns:v1",
         "registry.k8s.io/kube-proxy:v1",
         "registry.k8s.io/pause:3",
     ]
     digests = ["registry.k8s.io/pause@sha256:1", "sha256:2"]
-    assert docker_node.wanted([*held, *digests]) == [held[2], held[3], held[0]]
+    assert docker_node.wanted([*stored, *digests]) == [stored[2], stored[3], stored[0]]
 
 
 def test_every_dockerfile_base_is_in_the_image_table():

@@ -4,12 +4,12 @@ import pytest
 
 from lab.core.errors import LabError, Refused
 from lab.images import build, schedule
-from lab.images.parts import Part, remembered, stamp_path
+from lab.images.parts import Part, cached_result, stamp_path
 from tests.fakes import FakeClock, FakeProgress
 
 
 class Workshop:
-    """Makes parts that remember the order they were made in."""
+    """Makes parts that write_stamp the order they were made in."""
 
     def __init__(self):
         self.made = []
@@ -17,12 +17,12 @@ class Workshop:
         self.failing = set()
 
     def part(self, name, *needs, **more):
-        def make(bench):
+        def make(context):
             if name in self.failing:
                 raise LabError(f"make {name}", "told to fail")
             self.made.append(name)
             self.gone.discard(name)
-            return {"name": name, "from": sorted(bench.made)}
+            return {"name": name, "from": sorted(context.made)}
 
         return Part(name, make, lambda _: name not in self.gone, needs, **more)
 
@@ -40,7 +40,7 @@ def test_parts_are_built_once_and_after_their_dependencies(shop):
     parts = [shop.part("image", "base"), shop.part("base")]
     assert make(parts) == make(parts)
     assert shop.made == ["base", "image"]
-    assert schedule.lacking(parts) == []
+    assert schedule.missing_parts(parts) == []
     assert build.timings() == {"base": 0.0, "image": 0.0}
 
 
@@ -59,7 +59,7 @@ def test_a_changed_recipe_remakes_the_part(shop, tmp_path):
     parts = [shop.part("base"), shop.part("image", "base", files=(tmp_path / "recipe",))]
     make(parts)
     recipe.write_text("FROM b")
-    assert schedule.lacking(parts) == ["image"]
+    assert schedule.missing_parts(parts) == ["image"]
 
 
 def test_a_failed_build_resumes_after_the_finished_parts(shop):
@@ -76,7 +76,7 @@ def test_a_broken_stamp_counts_as_none(shop):
     part = shop.part("base")
     make([part])
     stamp_path("base").write_text('{"key": ')
-    assert remembered(part, {}) is None
+    assert cached_result(part, {}) is None
 
 
 def test_the_critical_path_starts_first(shop, monkeypatch):

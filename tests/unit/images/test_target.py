@@ -4,7 +4,7 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.images import golang, target
-from lab.images.parts import Bench, Part
+from lab.images.parts import BuildContext, Part
 from lab.images.schedule import make_all
 from tests.fakes import FakeClock, FakeProgress
 
@@ -17,12 +17,12 @@ def arm_engine(tmp_path, monkeypatch):
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setattr(golang, "go", lambda: tmp_path / "go")
-    monkeypatch.setattr(target, "HERE", "amd64")
+    monkeypatch.setattr(target, "HOST_ARCH", "amd64")
 
 
 def test_programs_are_compiled_for_the_engine(tmp_path):
     with FakeProgress().step("pause") as step:
-        (program,) = golang.build(Bench(step, tmp_path / "pause.log", {}), golang.Program("pause", (".",), ("pause",)))
+        (program,) = golang.build(BuildContext(step, tmp_path / "pause.log", {}), golang.Program("pause", (".",), ("pause",)))
     assert program.read_text() == "linux/arm64\n"
 
 
