@@ -69,7 +69,7 @@ class NodeContainer:
 
 
 class _SharedPoolAdapter(UnixHTTPAdapter):
-    """This adapter shares one connection pool. docker-py opens a connection for each new URL, and over SSH each one is a login."""
+    """Share one connection pool: docker-py opens a connection for each new URL, and over SSH each one is a login."""
 
     def get_connection(self, url: Any, proxies: Any = None) -> Any:  # noqa: ARG002
         return super().get_connection("http+docker://localhost")

@@ -1,1 +1,1 @@
-"""This package pulls and builds the lab's images, and adds them to the node images."""
+"""Pulls and builds the lab's images, and adds them to the node images."""

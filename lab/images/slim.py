@@ -9,7 +9,8 @@ USED = frozenset(["approle", "cert", "consul", "database", "file", "inmem", "kv"
 """These backends are kept. Each is the last component of a package name."""
 
 BACKEND = re.compile(
-    r'^\t(?:(\w+) )?"github\.com/hashicorp/vault(?:-plugin-|/(?:builtin/credential|builtin/logical|physical|plugins/(?:helper/)?database|command/agent/auth)/)'
+    r'^\t(?:(\w+) )?"github\.com/hashicorp/vault'
+    r'(?:-plugin-|/(?:builtin/credential|builtin/logical|physical|plugins/(?:helper/)?database|command/agent/auth)/)'
     r'(?:[\w-]+-)?(\w+)(?:/plugin)?"\n',
     re.MULTILINE,
 )

@@ -1,1 +1,1 @@
-"""This package manages the lab's kind clusters in a container engine."""
+"""Manages the lab's kind clusters in a container engine."""
