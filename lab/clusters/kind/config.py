@@ -100,7 +100,7 @@ def main() -> Config:
     return config
 
 
-def neighbour(number: int = 0) -> Config:
+def small(number: int = 0) -> Config:
     """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
     document = YAML(typ="safe").load((paths.project() / NEIGHBOUR_FILE).read_text(encoding="utf-8"))
     if number:
