@@ -14,28 +14,28 @@ Result = TypeVar("Result")
 Jobs = Mapping[Key, Callable[[], Result]]
 
 
-def on_all_cores(jobs: Jobs[Key, Result], progress: Progress, title: str, allowed_s: float, instead: str) -> dict[Key, Result]:
-    """The result of each job, in the order of `jobs`.
+def on_all_cores(jobs: Jobs[Key, Result], progress: Progress, title: str, allowed_s: float, next_step: str) -> dict[Key, Result]:
+    """Run the jobs and return their results in the order of `jobs`.
 
     Args:
-        jobs: pickled, like their results.
+        jobs: the functions to call; they and their results are pickled.
         progress: shows the number of finished jobs.
-        title: of the step.
+        title: the title of the progress step.
         allowed_s: time limit for all jobs together.
-        instead: what to try if the time is not enough.
+        next_step: what the error suggests if the time is not enough.
 
     Raises:
         Aborted: the time is up; running jobs finish first.
     """
     results: dict[Key, Result] = {}
     with progress.step(title, allowed_s) as step:
-        for key, result in as_finished(jobs, allowed_s, instead):
+        for key, result in as_finished(jobs, allowed_s, next_step):
             results[key] = result
             step.say(f"{len(results)} of {len(jobs)}")
     return {key: results[key] for key in jobs}
 
 
-def as_finished(jobs: Jobs[Key, Result], allowed_s: float, instead: str) -> Iterator[tuple[Key, Result]]:
+def as_finished(jobs: Jobs[Key, Result], allowed_s: float, next_step: str) -> Iterator[tuple[Key, Result]]:
     """Yield the key and result of each job as it ends. Leaving the loop early starts no more jobs.
 
     Raises:
@@ -45,10 +45,10 @@ def as_finished(jobs: Jobs[Key, Result], allowed_s: float, instead: str) -> Iter
     with ProcessPoolExecutor(min(len(jobs), cores()), multiprocessing.get_context("spawn")) as pool:
         running = {pool.submit(job): key for key, job in jobs.items()}
         try:
-            for ended in as_completed(running, timeout=allowed_s):
-                yield running[ended], ended.result()
+            for future in as_completed(running, timeout=allowed_s):
+                yield running[future], future.result()
                 done += 1
-        except TimeoutError as late:
-            raise Aborted("finish the computation", f"{done} of {len(jobs)} jobs finished within {allowed_s:.0f} s", instead) from late
+        except TimeoutError as error:
+            raise Aborted("finish the computation", f"{done} of {len(jobs)} jobs finished within {allowed_s:.0f} s", next_step) from error
         finally:
             pool.shutdown(cancel_futures=True)  # wait, because a pool that ends together with Python may write to a closed pipe

@@ -1,1 +1,1 @@
-"""The command line: parses arguments, shows progress and sets the exit code."""
+"""Implements the command line, which parses arguments, shows progress and sets the exit code."""

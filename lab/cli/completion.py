@@ -1,4 +1,4 @@
-"""Shell completion for experiments, fields of `--set` and runs. Only reads files, and never fails."""
+"""Completes experiments, fields of `--set` and runs in the shell. It only reads files, and never fails."""
 
 from pathlib import Path
 
@@ -11,45 +11,47 @@ from lab.experiments.fields import FieldWords, fields
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.history.history import HISTORY_FILE
 
-Offer = tuple[str, str]
-"""A completion and its description."""
+Completion = tuple[str, str]
+"""A completion consists of its text and its description."""
 RUNS = Path("runs")
 
 
-def experiments(incomplete: str) -> list[Offer]:
-    """Names of experiments; the shell completes paths."""
+def experiments(incomplete: str) -> list[Completion]:
+    """Complete the name of a built-in experiment. The shell completes paths."""
     return [(name, load_experiment(name).title) for name in EXPERIMENTS if name.startswith(incomplete)]
 
 
-def settings(context: typer.Context, incomplete: str) -> list[Offer]:
-    """`FIELD=VALUE` with the current value of the chosen experiment; after the `=`, the allowed values if there are few.
+def settings(context: typer.Context, incomplete: str) -> list[Completion]:
+    """Complete `FIELD=VALUE` with the experiment's current value. After the `=`, offer the allowed values if there are few.
 
     Bash splits words at `=`, so there only fields are completed.
     """
-    chosen = _chosen(context.params.get("experiment") or context.params.get("base") or "cascade")
-    name, equals, begun = incomplete.partition("=")
-    offered = [field for field in fields([spec.fault for spec in chosen.faults] if chosen else ()) if field.path.startswith(name)]
+    experiment = _try_load(context.params.get("experiment") or context.params.get("base") or "cascade")
+    name, equals, prefix = incomplete.partition("=")
+    matching = [field for field in fields([spec.fault for spec in experiment.faults] if experiment else ()) if field.path.startswith(name)]
     if equals:
-        return [(f"{name}={value}", "") for field in offered if field.path == name for value in field.choices if value.startswith(begun)]
-    return [(f"{field.path}={_now(chosen, field)}", f"{field.description or field.path} ({field.allowed})") for field in offered]
+        return [(f"{name}={value}", "") for field in matching if field.path == name for value in field.choices if value.startswith(prefix)]
+    return [
+        (f"{field.path}={_current_value(experiment, field)}", f"{field.description or field.path} ({field.allowed})") for field in matching
+    ]
 
 
-def runs(incomplete: str) -> list[Offer]:
-    """Folders of runs, latest first."""
+def runs(incomplete: str) -> list[Completion]:
+    """Complete the folder of a run, with the latest run first."""
     folders = reversed(list(folders_with(HISTORY_FILE, RUNS)))
-    return [(str(place), "") for place in folders if str(place).startswith(incomplete)]
+    return [(str(folder), "") for folder in folders if str(folder).startswith(incomplete)]
 
 
-def _chosen(name: str) -> Experiment | None:
+def _try_load(name: str) -> Experiment | None:
     try:
         return load_experiment(name)
     except LabError:
         return None
 
 
-def _now(chosen: Experiment | None, field: FieldWords) -> str:
-    """The current value in `chosen` if it is a single word, otherwise ""."""
-    node: object = chosen
+def _current_value(experiment: Experiment | None, field: FieldWords) -> str:
+    """Return the field's value in the experiment, or else its default, if that is a single word."""
+    node: object = experiment
     for key in field.path.split("."):
         node = node[int(key)] if isinstance(node, list) and key.isdecimal() else getattr(node, key, None)
     if isinstance(node, bool):

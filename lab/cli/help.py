@@ -1,4 +1,4 @@
-"""Declares commands, each with the end of its help: exit codes, examples and related commands."""
+"""Declares commands, each with the epilog of its help: exit codes, examples and related commands."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -6,21 +6,21 @@ from typing import Any
 import typer
 
 LOADED = typer.Typer(rich_markup_mode=None)
-"""The commands whose modules are imported; see `lab.cli.on_demand`."""
+"""A command is registered here when `lab.cli.on_demand` imports its module."""
 HEADING = "Examples:"
 DONE = "0 done, 2 usage or refused"
 GIVEN_UP = f"{DONE}, 4 failed or interrupted"
 HEALED = f"{GIVEN_UP}, 5 not healed"
-"""The same codes as in `lab.core.errors`."""
+"""These texts describe the exit codes of `lab.core.errors`."""
 JUDGED = "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown"
 
 
 def examples(*commands: str, exits: str = DONE, see: Sequence[str] = ()) -> str:
-    r"""The end of a command's help. `\\b` keeps each example on its own line.
+    r"""Return the epilog of a command's help. `\\b` keeps each example on its own line.
 
     Args:
         commands: the examples.
-        exits: meaning of its exit codes; "" for a group of commands.
+        exits: the meaning of the exit codes; it is empty for a group of commands.
         see: related commands.
     """
     shown = [HEADING, "\b\n" + "\n".join(f"  {command}" for command in commands)]
@@ -28,5 +28,5 @@ def examples(*commands: str, exits: str = DONE, see: Sequence[str] = ()) -> str:
 
 
 def command(*lines: str, exits: str = DONE, see: Sequence[str] = (), name: str | None = None) -> Callable[[Any], Any]:
-    """Make a function a command of `lab`, by default with its name; the other arguments are those of `examples`."""
+    """Register a function as a command of `lab`, by default under the function's name. The other arguments go to `examples`."""
     return LOADED.command(name, epilog=examples(*lines, exits=exits, see=see))

@@ -1,4 +1,4 @@
-"""The entry point of `lab`, with its help and exit codes."""
+"""Runs the `lab` command, and turns errors into messages and exit codes."""
 
 import signal
 import sys
@@ -10,7 +10,7 @@ import typer
 from lab import __version__
 from lab.cli import streams
 from lab.cli.help import examples
-from lab.cli.on_demand import OnDemand
+from lab.cli.on_demand import LazyGroup
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.paths import STATE
 from lab.live import command_log
@@ -18,32 +18,35 @@ from lab.live.command_log import log
 from lab.live.console import terminal
 
 CRASHED = 70
-"""Exit code for a bug in the lab. Source: sysexits.h, EX_SOFTWARE."""
+"""A bug in the lab exits with this code, which is EX_SOFTWARE in sysexits.h."""
 EXIT_CODES = (
     "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown, 4 aborted or interrupted, 5 not healed, "
     f"{CRASHED} a bug in the lab"
 )
-PLACES = (
-    f"Files: runs/UTC-NAME has the files of a run, ~/.cache/cascade-lab downloads, builds and calibrations, {STATE} the state of the running cluster.",
-    "Environment: CASCADE_LAB_CACHE sets the cache folder, CASCADE_LAB_REGISTRY a registry with the official images, DOCKER_HOST the container engine, NO_COLOR disables colours.",
+FILES_AND_ENVIRONMENT = (
+    f"Files: runs/UTC-NAME has the files of a run, ~/.cache/cascade-lab downloads, builds and calibrations, "
+    f"{STATE} the state of the running cluster.",
+    "Environment: CASCADE_LAB_CACHE sets the cache folder, CASCADE_LAB_REGISTRY a registry with the official images, "
+    "DOCKER_HOST the container engine, NO_COLOR disables colours.",
     "Documentation: run make docs in a checkout.",
 )
 
 app = typer.Typer(
     name="lab",
-    cls=OnDemand,
+    cls=LazyGroup,
     no_args_is_help=True,
     add_completion=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
     context_settings={"help_option_names": ["-h", "--help"]},
-    help="Reproduces Target's cascading failure of January 2019 on real containers: Kafka fails and returns, logs flood it, nodes starve, pods move, Consul slows down.\n\n"
+    help="Reproduces Target's cascading failure of January 2019 on real containers: Kafka fails and returns, logs flood it, "
+    "nodes starve, pods move, Consul slows down.\n\n"
     "Start with lab example, a recorded run to read, then lab run cascade.",
-    epilog="\n\n".join([*PLACES, examples("lab doctor", "lab up", "lab run cascade", "lab down", exits=EXIT_CODES)]),
+    epilog="\n\n".join([*FILES_AND_ENVIRONMENT, examples("lab doctor", "lab up", "lab run cascade", "lab down", exits=EXIT_CODES)]),
 )
 
 
-def _say_version(wanted: bool) -> None:  # called by Typer
+def _print_version(wanted: bool) -> None:  # called by Typer
     if wanted:
         from lab.backends import provenance  # noqa: PLC0415
 
@@ -54,7 +57,7 @@ def _say_version(wanted: bool) -> None:  # called by Typer
 
 @app.callback()
 def _lab(
-    version: Annotated[bool, typer.Option("--version", help="print the version and exit", callback=_say_version, is_eager=True)] = False,
+    version: Annotated[bool, typer.Option("--version", help="print the version and exit", callback=_print_version, is_eager=True)] = False,
 ) -> None:
     pass
 
@@ -65,31 +68,33 @@ NO_NUMBA = Refused(
     "use another machine for the simulator; runs on containers work without it: lab run cascade",
 )
 INTERRUPTED_BY_CLICK = 130
-"""Typer's exit code for Ctrl-C; the lab uses 4."""
+"""Typer exits with this code after Ctrl-C; the lab exits with 4 instead."""
 
 
 def main() -> None:
     """Run the command line; an error is printed and sets the exit code."""
-    signal.signal(signal.SIGTERM, _as_interrupt)
-    streams.guard()
-    kept = command_log.begin(sys.argv[1:])
-    code = _run(kept)
-    if lost := streams.output_lost():
-        terminal().error(LabError("write all of the output", lost.strerror or str(lost), "free disk space, or write to another disk"))
+    signal.signal(signal.SIGTERM, _raise_keyboard_interrupt)
+    streams.install()
+    log_file = command_log.begin(sys.argv[1:])
+    code = _run(log_file)
+    if write_error := streams.stdout_error():
+        terminal().error(
+            LabError("write all of the output", write_error.strerror or str(write_error), "free disk space, or write to another disk")
+        )
         code = code or LabError.exit_code
     command_log.end(code)
     sys.exit(code)
 
 
-def _run(kept: Path | None) -> int:
+def _run(log_file: Path | None) -> int:
     try:
         app()
     except LabError as error:
         terminal().error(error)
         return error.exit_code
-    except SystemExit as ended:
-        if ended.code != INTERRUPTED_BY_CLICK:
-            return int(ended.code or 0)
+    except SystemExit as exit_request:
+        if exit_request.code != INTERRUPTED_BY_CLICK:
+            return int(exit_request.code or 0)
         terminal().error(Aborted("finish the command", "it was interrupted", "lab status shows what is left"))
         return Aborted.exit_code
     except Exception as error:  # noqa: BLE001  # a bug must not look like a verdict
@@ -97,11 +102,11 @@ def _run(kept: Path | None) -> int:
             terminal().error(NO_NUMBA)
             return NO_NUMBA.exit_code
         log.exception("a bug in the lab")
-        where = f"read {kept}" if kept else "set CASCADE_LAB_CACHE to a folder that can be written, and run it again for its log"
+        where = f"read {log_file}" if log_file else "set CASCADE_LAB_CACHE to a folder that can be written, and run it again for its log"
         terminal().error(LabError("finish the command", f"a bug in the lab: {type(error).__name__}: {error}", where))
         return CRASHED
     return 0
 
 
-def _as_interrupt(_number: int, _frame: object) -> None:
+def _raise_keyboard_interrupt(_number: int, _frame: object) -> None:
     raise KeyboardInterrupt

@@ -42,21 +42,21 @@ GROUPS: Mapping[str, Mapping[str, tuple[str, str]]] = {
         "validate": ("pool_commands", "Compare the simulated gossip pool with published results."),
     },
 }
-"""Module and help text of each command, in the groups and the order of the help. The text is also the first sentence of the command's own
-help. To add a command, add a line here."""
+"""This table has the module and the summary of each command, grouped and ordered as in the help. The summary is also the first sentence of
+the command's own help. To add a command, add a line here."""
 COMMANDS = {name: command for group in GROUPS.values() for name, command in group.items()}
 WIDTH = max(map(len, COMMANDS))
 
 
-class OnDemand(TyperGroup):
-    """The commands of `COMMANDS`. Loads only the called command, because loading all takes seconds."""
+class LazyGroup(TyperGroup):
+    """Offers the commands of `COMMANDS` and imports only the one that is called, because importing all takes seconds."""
 
     def list_commands(self, ctx: Any) -> list[str]:  # noqa: ARG002  # signature of the base class
-        """Names of all commands."""
+        """Return the names of all commands."""
         return list(COMMANDS)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
-        """Load a command; None if it does not exist."""
+        """Import and return a command, or return None if it does not exist."""
         if cmd_name in COMMANDS and cmd_name not in self.commands:
             import_module(f"lab.cli.{COMMANDS[cmd_name][0]}")
             self.commands.update(get_group(LOADED).commands)
@@ -69,7 +69,7 @@ class OnDemand(TyperGroup):
                 formatter.write_dl([(f"{name:<{WIDTH}}", sentence) for name, (_, sentence) in group.items()])
 
     def invoke(self, ctx: Any) -> Any:
-        """Like the base class, with plainer words for a wrong value and a hint for a missing experiment."""
+        """Run the command. A wrong value gets a plainer message, and a missing experiment gets a hint."""
         try:
             return super().invoke(ctx)
         except BadParameter as error:
@@ -78,7 +78,7 @@ class OnDemand(TyperGroup):
             raise
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Like the base class, but with all names, so that it can suggest one for a typo."""
+        """Find the command. For an unknown name, register all names first, so that Typer can suggest one."""
         if args and args[0] not in COMMANDS:
             self.commands.update({name: TyperCommand(name) for name in COMMANDS if name not in self.commands})
         return super().resolve_command(ctx, args)

@@ -1,4 +1,4 @@
-"""Options that name files, and writing these files."""
+"""Declares options that name files, and writes these files."""
 
 from pathlib import Path
 from typing import Any
@@ -11,7 +11,7 @@ from lab.core.paths import given
 
 
 def path_option(meaning: str) -> Any:
-    """An option that takes a path, in which `~` is the home folder."""
+    """Declare an option that takes a path, in which `~` is the home folder."""
     return typer.Option(parser=given, metavar="PATH", help=meaning)
 
 
@@ -19,7 +19,7 @@ def write_output(path: Path, content: str | bytes) -> None:
     """Write or replace a file, and create its folder if needed.
 
     Raises:
-        Refused: it cannot be written; an existing file is unchanged.
+        Refused: the file cannot be written; an existing file is unchanged.
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""`lab status`. Loads only the container engine's client, to be fast."""
+"""Implements `lab status`. It imports only the container engine's client, so that it starts quickly."""
 
 from dataclasses import asdict
 from typing import Annotated
@@ -20,17 +20,17 @@ def status(
 ) -> None:
     """Show what the lab has on this machine.
 
-    Lists clusters, active faults and leftovers of earlier runs. Changes nothing. With `--context`: on that cluster.
+    Lists clusters, active faults and leftovers of earlier runs. Changes nothing. `--context` shows an existing cluster instead.
     """
-    if there := context_of(context, kubeconfig):
+    if resolved := context_of(context, kubeconfig):
         from lab.backends.existing import remote  # noqa: PLC0415
 
-        present = remote.status(there, terminal(on_stderr=as_json))
+        present = remote.status(resolved, terminal(on_stderr=as_json))
     else:
         present = leftovers.status(open_all() if engine.find() else [], is_held(paths.LOCK))
     console = terminal()
     if as_json:
         console.rich.print_json(data=asdict(present))
         return
-    for name, things in asdict(present).items():
-        console.line(f"{name.replace('_', ' '):<13}{', '.join(things) or 'none'}")
+    for name, items in asdict(present).items():
+        console.line(f"{name.replace('_', ' '):<13}{', '.join(items) or 'none'}")

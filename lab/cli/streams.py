@@ -6,49 +6,51 @@ import os
 import sys
 from typing import Any
 
-SIGNS = {"✓": "+", "✗": "x", "…": "...", "→": "->"}
-"""Replacements for symbols that the terminal's encoding does not have."""
-PLAIN = "lab-plain"
+ASCII_FALLBACKS = {"✓": "+", "✗": "x", "…": "...", "→": "->"}
+"""These replace symbols that the terminal's encoding does not have."""
+ERROR_HANDLER = "lab-plain"
 
 
-class _Unbroken(io.FileIO):
+class _TolerantFile(io.FileIO):
     """Drops output that cannot be written, so that a run still heals and has the right exit code after `| head -1` or with a full disk."""
 
-    lost: OSError | None = None
+    write_error: OSError | None = None
 
     def write(self, text: Any) -> int:
         try:
             return super().write(text)
         except OSError as error:
             if not isinstance(error, BrokenPipeError):
-                self.lost = error
-            nowhere = os.open(os.devnull, os.O_WRONLY)
-            os.dup2(nowhere, self.fileno())
-            os.close(nowhere)
+                self.write_error = error
+            devnull = os.open(os.devnull, os.O_WRONLY)
+            os.dup2(devnull, self.fileno())
+            os.close(devnull)
             return len(text)
 
 
-def plain(error: UnicodeError) -> tuple[str, int]:
-    """Encoding error handler for both streams."""
+def replace_symbols(error: UnicodeError) -> tuple[str, int]:
+    """Handle an encoding error by replacing the characters with ASCII."""
     if not isinstance(error, UnicodeEncodeError):
         raise error
-    return "".join(SIGNS.get(sign, "?") for sign in error.object[error.start : error.end]), error.end
+    return "".join(ASCII_FALLBACKS.get(symbol, "?") for symbol in error.object[error.start : error.end]), error.end
 
 
-def output_lost() -> OSError | None:
-    """The error if standard output is incomplete; None if it is complete or the reader closed the pipe."""
+def stdout_error() -> OSError | None:
+    """Return the error that cut standard output short, if any. A pipe that the reader closed is no error."""
     raw = getattr(getattr(sys.stdout, "buffer", None), "raw", None)
-    if not isinstance(raw, _Unbroken):
+    if not isinstance(raw, _TolerantFile):
         return None
     sys.stdout.flush()
-    return raw.lost
+    return raw.write_error
 
 
-def guard() -> None:
+def install() -> None:
     """Replace the process's own output streams. Other streams, such as those of tests, are not changed."""
-    codecs.register_error(PLAIN, plain)
+    codecs.register_error(ERROR_HANDLER, replace_symbols)
     for name in ("stdout", "stderr"):
         stream = getattr(sys, name)
         if stream is not None and stream is getattr(sys, f"__{name}__"):
-            file = io.BufferedWriter(_Unbroken(stream.fileno(), "w", closefd=False))
-            setattr(sys, name, io.TextIOWrapper(file, stream.encoding, PLAIN, line_buffering=stream.line_buffering or name == "stderr"))
+            file = io.BufferedWriter(_TolerantFile(stream.fileno(), "w", closefd=False))
+            setattr(
+                sys, name, io.TextIOWrapper(file, stream.encoding, ERROR_HANDLER, line_buffering=stream.line_buffering or name == "stderr")
+            )

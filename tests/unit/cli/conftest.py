@@ -1,4 +1,4 @@
-"""The command line in this process: what it prints and its exit code."""
+"""Calls the command line in this process, and captures its output and its exit code."""
 
 import sys
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.command_line import Answer, Lab
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> Lab:
-    """Called in an empty folder."""
+    """Return a function that runs `lab` in an empty folder."""
     monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.chdir(tmp_path)
 

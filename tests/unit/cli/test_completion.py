@@ -1,4 +1,4 @@
-"""What the shell offers after Tab, asked as bash and zsh ask it."""
+"""The shell completes commands, experiments, fields and runs."""
 
 import os
 import shlex
@@ -15,7 +15,7 @@ SCRIPTS = Path(sys.executable).parent
 
 
 @pytest.mark.parametrize(
-    ("experiment", "begun", "offered"),
+    ("experiment", "prefix", "offered"),
     [
         ("cascade", "faults.0.i", ["faults.0.inject_at_s=0"]),
         ("baseline", "faults.0", []),
@@ -24,8 +24,8 @@ SCRIPTS = Path(sys.executable).parent
         ("./not-there.yaml", "workload.p", ["workload.pods=50"]),
     ],
 )
-def test_a_field_is_offered_with_its_value_or_its_choices(experiment: str, begun: str, offered: list[str]) -> None:
-    assert [value for value, _ in completion.settings(SimpleNamespace(params={"experiment": experiment}), begun)] == offered
+def test_a_field_is_offered_with_its_value_or_its_choices(experiment: str, prefix: str, offered: list[str]) -> None:
+    assert [value for value, _ in completion.settings(SimpleNamespace(params={"experiment": experiment}), prefix)] == offered
 
 
 def test_runs_are_offered_newest_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -39,12 +39,12 @@ def test_runs_are_offered_newest_first(tmp_path: Path, monkeypatch: pytest.Monke
 
 
 def test_bash_completes_commands_experiments_and_fields(tmp_path: Path) -> None:
-    """With the script that `lab --install-completion` installs, in a real bash."""
+    """This test uses a real bash with the script that `lab --install-completion` installs."""
     environment = {**os.environ, "PATH": f"{SCRIPTS}:{os.environ['PATH']}", "HOME": str(tmp_path)}
     subprocess.run(["bash", "-c", "lab --install-completion; exit $?"], env=environment, capture_output=True, check=True)
-    asked = (["lab", "experiments", "va"], ["lab", "run", "cas"], ["lab", "run", "cascade", "--set", "workload.p"])
+    lines = (["lab", "experiments", "va"], ["lab", "run", "cas"], ["lab", "run", "cascade", "--set", "workload.p"])
     calls = [
-        f"COMP_WORDS=({shlex.join(words)}); COMP_CWORD={len(words) - 1}; _lab_completion lab; echo ${{COMPREPLY[*]}}" for words in asked
+        f"COMP_WORDS=({shlex.join(words)}); COMP_CWORD={len(words) - 1}; _lab_completion lab; echo ${{COMPREPLY[*]}}" for words in lines
     ]
-    said = subprocess.run(["bash", "-c", "\n".join([". ~/.bashrc", *calls])], env=environment, capture_output=True, text=True, check=True)
-    assert said.stdout.splitlines() == ["validate", "cascade", "workload.pods=25"]
+    result = subprocess.run(["bash", "-c", "\n".join([". ~/.bashrc", *calls])], env=environment, capture_output=True, text=True, check=True)
+    assert result.stdout.splitlines() == ["validate", "cascade", "workload.pods=25"]

@@ -1,4 +1,4 @@
-"""Help like a manual page: a sentence, what follows, every option, exit codes, examples that the command line accepts, where to read on."""
+"""Every command's help has a summary, all options, exit codes, valid examples and related commands."""
 
 import re
 import shlex
@@ -18,7 +18,7 @@ def examples(command: Any) -> list[str]:
 
 ALL = dict(commands())
 SUMMARY_MAX = 58
-"""Characters: what 80 columns leave for a command's sentence beside the longest name."""
+"""In 80 columns, this many characters are left for a summary beside the longest command name."""
 
 
 @pytest.mark.parametrize("path", sorted(ALL))
@@ -37,7 +37,7 @@ def test_the_list_of_commands_says_the_first_sentence_of_each(name: str) -> None
 
 
 @pytest.mark.parametrize("path", sorted(path for path, command in ALL.items() if path == "lab" or not hasattr(command, "commands")))
-def test_every_command_says_what_its_exit_codes_mean_and_where_to_read_on(path: str) -> None:
+def test_every_command_lists_exit_codes_and_related_commands(path: str) -> None:
     codes = re.search(r"^Exit codes: (0 .*)\.$", ALL[path].epilog, re.MULTILINE)
     assert codes
     assert all(re.fullmatch(r"([0-5]|70) \D+", each) for each in re.split(r", (?=\d)", codes[1]))
@@ -56,6 +56,6 @@ def test_every_example_is_understood_by_the_command_line(example: str) -> None:
     command.make_context(command.name, words)
 
 
-def test_a_missing_or_wrong_argument_is_told_in_plain_words(lab):
+def test_a_missing_or_wrong_argument_has_a_plain_message(lab):
     assert "lab experiments list has their names" in lab("run").text
     assert "'--format': 'xml' is not one of" in lab("export", "run", "--format", "xml").text

@@ -1,4 +1,4 @@
-"""The frame of every command: where errors go, what a crash and a closed pipe exit with, what a terminal without signs shows, the log."""
+"""Every command reports errors, survives closed or full output streams, and writes a log."""
 
 import os
 import subprocess
@@ -19,7 +19,7 @@ def _own_logs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(command_log, "folder", lambda: tmp_path / "logs")
 
 
-def test_what_people_expect_of_a_command(lab) -> None:
+def test_help_and_version_are_available(lab) -> None:
     assert lab("-h").out.startswith("Usage: ")
     assert lab("--version").out.startswith("cascade-lab 0.")
 
@@ -33,7 +33,7 @@ def logs() -> list[Path]:
     return sorted(command_log.folder().glob("*.log"), key=lambda path: path.stat().st_mtime_ns)
 
 
-def test_a_crash_is_no_verdict_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run_commands.judging, "judge", lambda _: {}["value"])
     answer = lab("judge", "runs/any")
     assert (answer.code, answer.out, "Traceback" in answer.text) == (main.CRASHED, "", False)
@@ -41,7 +41,7 @@ def test_a_crash_is_no_verdict_and_names_its_log(lab, monkeypatch: pytest.Monkey
     assert "in <lambda>" in logs()[-1].read_text()
 
 
-def test_the_log_says_what_was_asked_and_why_it_was_refused(lab) -> None:
+def test_the_log_has_the_command_and_its_error(lab) -> None:
     lab("judge", "runs/no such run")
     lab("experiments", "list")
     text = command_log.last_failed().read_text()
@@ -51,17 +51,17 @@ def test_the_log_says_what_was_asked_and_why_it_was_refused(lab) -> None:
 
 
 def test_help_leaves_no_log_and_only_the_newest_of_a_command_are_kept(lab, tmp_path: Path) -> None:
-    place = tmp_path / "logs"
+    folder = tmp_path / "logs"
     assert lab("judge", "--help").code == 0
     assert logs() == []
     for number in range(command_log.KEPT + 5):
-        (place / f"judge-20200101T000000Z-{number + 100}.log").touch()
-    (place / "run-20200101T000000Z-1.log").touch()
+        (folder / f"judge-20200101T000000Z-{number + 100}.log").touch()
+    (folder / "run-20200101T000000Z-1.log").touch()
     lab("judge", "none")
-    kept = sorted(path.name for path in place.glob("judge-*"))
+    kept = sorted(path.name for path in folder.glob("judge-*"))
     assert len(kept) == command_log.KEPT
     assert not kept[-1].startswith("judge-2020")
-    assert (place / "run-20200101T000000Z-1.log").exists()
+    assert (folder / "run-20200101T000000Z-1.log").exists()
 
 
 def test_a_log_that_cannot_be_written_stops_nothing(lab, monkeypatch: pytest.MonkeyPatch, run: Path, tmp_path: Path) -> None:
@@ -75,12 +75,12 @@ def test_a_pipe_that_nobody_reads_does_not_change_the_exit_code(run: Path) -> No
     os.close(read)
     ran = subprocess.run([*LAB, "judge", str(run)], stdout=write, stderr=subprocess.PIPE, text=True, check=False)
     os.close(write)
-    whole = subprocess.run([*LAB, "judge", str(run)], capture_output=True, text=True, check=False)
-    assert (ran.returncode, ran.stderr) == (whole.returncode, "")
-    assert "verdict" in whole.stdout
+    normal = subprocess.run([*LAB, "judge", str(run)], capture_output=True, text=True, check=False)
+    assert (ran.returncode, ran.stderr) == (normal.returncode, "")
+    assert "verdict" in normal.stdout
 
 
-def test_output_that_a_full_disk_loses_is_told(run: Path) -> None:
+def test_output_lost_to_a_full_disk_is_reported(run: Path) -> None:
     with Path("/dev/full").open("w") as full:
         ran = subprocess.run([*LAB, "judge", str(run)], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
     assert ran.returncode not in (0, 70, 120)
@@ -88,6 +88,6 @@ def test_output_that_a_full_disk_loses_is_told(run: Path) -> None:
     assert "Traceback" not in ran.stderr
 
 
-def test_a_terminal_without_the_labs_signs_gets_others() -> None:
-    main.streams.guard()
-    assert "✓ done → 5 µs … 日".encode("iso-8859-1", main.streams.PLAIN).decode("iso-8859-1") == "+ done -> 5 µs ... ?"
+def test_symbols_fall_back_to_ascii() -> None:
+    main.streams.install()
+    assert "✓ done → 5 µs … 日".encode("iso-8859-1", main.streams.ERROR_HANDLER).decode("iso-8859-1") == "+ done -> 5 µs ... ?"
