@@ -1,22 +1,22 @@
-"""What a version has offered, later ones keep: scripts, build servers and dashboards hang on it."""
+"""Later versions keep what a released version offered, because scripts, build servers and dashboards depend on it."""
 
 import re
 import shlex
 
 import pytest
 
+from lab.cli.example_command import RECORDED
 from lab.core.paths import project
-from lab.report.exports.metrics import HELP, metric_of
+from lab.history.history import HISTORY_FILE, History
 from lab.report.serve.live_metrics import LiveMetrics
 from scripts.update_docs import commands
-from tests import histories
 
 LINES = (project() / "tests" / "golden" / "released-commands.txt").read_text(encoding="utf-8").splitlines()[1:]
 ALL = dict(commands())
 
 
 @pytest.mark.parametrize("line", [line for line in LINES if line.startswith("lab")])
-def test_a_command_is_there_with_its_arguments_and_options(line: str) -> None:
+def test_a_released_command_keeps_its_arguments_and_options(line: str) -> None:
     words = shlex.split(line)
     path = " ".join(word for word in words if re.fullmatch("[a-z][a-z-]*", word))
     parameters = ALL[path].params
@@ -26,14 +26,13 @@ def test_a_command_is_there_with_its_arguments_and_options(line: str) -> None:
     assert len([word for word in words if word.isupper()]) == len(arguments)
 
 
-def test_a_make_target_is_there() -> None:
+def test_every_released_make_target_exists() -> None:
     targets = set(re.findall(r"^([\w-]+):", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE))
     assert {line.removeprefix("make ") for line in LINES if line.startswith("make ")} <= targets
 
 
-def test_a_metric_is_told_of_a_run_that_goes_on() -> None:
-    going = LiveMetrics("run")
-    going.see(event for event in histories.cascade().history().events if event.kind != "end")
-    told = {sample.name for family in going.families() for sample in family.samples}
-    known = {metric_of(series).name for series in HELP}
-    assert {line for line in LINES if line.startswith("cascade_lab_")} <= {*told, *known, *(f"{name}_total" for name in known)}
+def test_every_released_metric_is_served_while_the_recorded_run_is_active() -> None:
+    metrics = LiveMetrics("run")
+    metrics.see(event for event in History.read(RECORDED / HISTORY_FILE).events if event.kind != "end")
+    served = {sample.name for family in metrics.families() for sample in family.samples}
+    assert {line for line in LINES if line.startswith("cascade_lab_")} - served == set()
