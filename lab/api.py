@@ -1,4 +1,4 @@
-"""The Python API of the lab: run experiments, and read the verdict, links and series of stored runs.
+"""Runs experiments from Python, and reads the verdict, links and series of stored runs.
 
 The names in `__all__`, their parameters and fields are stable; everything else in the package may change. Errors are `LabError`, with the
 exit code of the command line in `exit_code`.
@@ -10,27 +10,31 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 from numpy.typing import NDArray
 
 from lab.backends import dispatch, judging
+from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import add_packages, given
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import load_experiment
+from lab.experiments.load import load_experiment, read
 from lab.history.history import History
 from lab.live.console import terminal
+
+if TYPE_CHECKING:
+    from lab.backends.existing.remote import RemoteTarget
 
 __all__ = ["LabError", "LinkResult", "Run", "Series", "Verdict", "judge", "open_run", "run"]
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """The samples of one target, in order of time.
+    """Holds the samples of one target, in order of time.
 
     Args:
         at_s: seconds on the run's clock.
@@ -42,7 +46,7 @@ class Series:
 
 
 class Run:
-    """A stored run.
+    """Gives access to a stored run.
 
     Attributes:
         folder: folder of the run.
@@ -61,15 +65,15 @@ class Run:
 
     @property
     def report(self) -> Path:
-        """Path of the report, which `run` and `judge` write."""
+        """Return the path of the report, which `run` and `judge` write."""
         return self.folder / "report.html"
 
     def series_names(self) -> list[str]:
-        """Names of the measured series, such as `consul_read_ms`."""
+        """Return the names of the measured series, such as `consul_read_ms`."""
         return sorted({event["series"] for event in self._history.of("sample")})
 
     def series(self, name: str) -> dict[str, Series]:
-        """A series by target: a node, a server, a pod, or "" if there is only one target.
+        """Return a series, keyed by target: a node, a server, a pod, or "" if there is only one target.
 
         Raises:
             KeyError: there is no series with this name.
@@ -80,7 +84,7 @@ class Run:
         return {target: _series(self._history, name, target) for target in targets}
 
     def frame(self, *names: str) -> Any:
-        """These series (default: all) as a pandas DataFrame with the columns at_s, series, target and value.
+        """Return these series (default: all) as a pandas DataFrame with the columns at_s, series, target and value.
 
         Raises:
             KeyError: there is no series with one of these names.
@@ -98,7 +102,7 @@ class Run:
         return pandas.concat(parts, ignore_index=True)
 
     def summary(self) -> str:
-        """The summary that `lab judge` prints."""
+        """Return the summary that `lab judge` prints."""
         return "\n".join(judging.lines(self._history, self.verdict))
 
 
@@ -112,7 +116,7 @@ def open_run(folder: str | Path) -> Run:
 
 
 def judge(folder: str | Path) -> Run:
-    """Like `open_run`, but also write verdict.json and report.html into the folder.
+    """Read and judge a stored run, and write verdict.json and report.html into its folder.
 
     Raises:
         Refused: as for `open_run`, or the folder cannot be written.
@@ -120,13 +124,17 @@ def judge(folder: str | Path) -> Run:
     return Run(*judging.judge_and_report(given(folder)))
 
 
-def run(
+def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
     experiment: str | Path,
     *,
     world: Literal["kind", "sim"] = "kind",
     settings: Mapping[str, Any] | None = None,
     components: Sequence[str | Path] = (),
     out: str | Path | None = None,
+    context: str | None = None,
+    kubeconfig: str | Path | None = None,
+    images_from: str | None = None,
+    pull_secret: str | Path | None = None,
 ) -> Run:
     """Run and judge an experiment, like `lab run`. Progress goes to standard error.
 
@@ -136,28 +144,54 @@ def run(
         settings: fields and their values, such as `{"workload.pods": 20}`.
         components: folders of your own kustomize components, applied to the lab's manifests.
         out: folder of the run; default: runs/UTC-NAME.
+        context: runs it on the existing cluster of this kubeconfig context. The plan is printed, and no confirmation is asked for.
+        kubeconfig: the kubeconfig file with that context; default: as for kubectl.
+        images_from: the registry of `lab images push`; default: the one used last.
+        pull_secret: a file like Docker's config.json, with the login for that registry.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
         KeyboardInterrupt: Ctrl-C; all faults are healed first.
     """
-    return start(check(experiment, world, settings, components), out)
+    return start(check(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret)), out)
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
-    """A run that can start: its experiment, its world, and the command that repeats it."""
+class RunRequest:
+    """Holds the validated arguments of a run, and the command that repeats it."""
 
     experiment: Experiment
     world: str
     command: str
+    target: "RemoteTarget | None"
 
 
-def check(experiment: str | Path, world: str, settings: Mapping[str, Any] | None = None, components: Sequence[str | Path] = ()) -> Checked:
-    """Check the arguments of `run` as strictly as the command line checks its own; starts nothing.
+def remote_target(
+    context: str | None, kubeconfig: str | Path | None, images_from: str | None, pull_secret: str | Path | None
+) -> "RemoteTarget | None":
+    """Return the existing cluster that these arguments of `run` select, or None for this machine's lab.
 
     Raises:
-        Refused: one of them is wrong.
+        Refused: the context does not exist, or an argument needs a context.
+    """
+    if context is None:
+        if kubeconfig or images_from or pull_secret:
+            raise Refused("use kubeconfig, images_from or pull_secret", "they are for an existing cluster", 'add context="NAME"')
+        return None
+    from lab.adapters.kubeconfig import resolve  # noqa: PLC0415  # a simulated run needs no clients
+    from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415
+
+    resolved = resolve(context, given(kubeconfig) if kubeconfig else None)
+    return RemoteTarget(resolved, images_from or "", given(pull_secret) if pull_secret else None)
+
+
+def check(
+    experiment: str | Path, world: str, settings: Mapping[str, Any] | None, components: Sequence[str | Path], target: "RemoteTarget | None"
+) -> RunRequest:
+    """Check the arguments of `run` as strictly as the command line checks its own, without starting anything.
+
+    Raises:
+        Refused: an argument is wrong.
     """
     if not isinstance(settings or {}, Mapping):
         raise Refused(f"run {experiment}", f"settings is {settings!r:.60}; allowed: fields with values", 'settings={"workload.pods": 20}')
@@ -165,16 +199,19 @@ def check(experiment: str | Path, world: str, settings: Mapping[str, Any] | None
     if components:
         wanted["components"] = [str(folder) for folder in ([components] if isinstance(components, str | Path) else components)]
     changes = [f"{field}={value if isinstance(value, str) else json.dumps(value, default=str)}" for field, value in wanted.items()]
-    chosen = load_experiment(str(experiment), changes)
-    dispatch.refuse_unsupported(chosen, world)
-    return Checked(chosen, world, shlex.join(["lab", "run", str(experiment), *(word for change in changes for word in ("--set", change))]))
+    source = read(str(experiment))
+    chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
+    dispatch.refuse_unsupported(chosen, world, of_a_team=target is not None)
+    command = shlex.join(["lab", "run", str(experiment), *(word for change in changes for word in ("--set", change))])
+    return RunRequest(chosen, world, f"{command} {target.context.options}" if target else command, target)
 
 
-def start(checked: Checked, out: str | Path | None = None) -> Run:
-    """Run and judge what `check` has accepted; see `run`."""
+def start(request: RunRequest, out: str | Path | None = None) -> Run:
+    """Run and judge a request that `check` has accepted. The errors are those of `run`."""
+    folder = None if out is None else given(out)
     console = terminal(on_stderr=True)
     try:
-        judged = dispatch.run(checked.experiment, checked.world, None if out is None else given(out), checked.command, console)
+        judged = dispatch.run(request.experiment, request.world, folder, request.command, console, request.target)
     except LabError as error:
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error

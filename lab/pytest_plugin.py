@@ -1,4 +1,4 @@
-"""The pytest plugin: tests run an experiment and fail if certain links of the chain fire.
+"""Provides the pytest fixture with which a test runs an experiment and fails if certain links of the chain fire.
 
 Every pytest in the environment loads it, so it imports the lab only when a test needs it.
 """
@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-KEEP = "--keep-cascade-lab"
+KEEP_OPTION = "--keep-cascade-lab"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The plugin's only option."""
+    """Add the option that keeps the cluster after the session."""
     parser.getgroup("cascade-lab").addoption(
-        KEEP, action="store_true", help="keep the lab's cluster after the session; lab down removes it"
+        KEEP_OPTION, action="store_true", help="keep the lab's cluster after the session; lab down removes it"
     )
 
 
@@ -23,14 +23,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def cascade_lab(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
     """Run an experiment and fail unless links stay quiet: `cascade_lab("cascade", quiet=[3, 4, 6], components=["remedy"])`."""
 
-    def say(text: str) -> None:
-        """Past pytest, which otherwise shows output only after the test."""
+    def print_uncaptured(text: str) -> None:
+        """Print at once, because pytest shows captured output only after the test."""
         capture = pytestconfig.pluginmanager.getplugin("capturemanager")
         with capture.global_and_fixture_disabled() if capture else nullcontext():
             print(f"\n{text}", flush=True)  # noqa: T201
 
-    from lab.testing import Lab  # noqa: PLC0415  # see above
+    from lab.testing import Lab  # noqa: PLC0415  # only tests that use the fixture pay for the import
 
-    lab = Lab(keep=pytestconfig.getoption(KEEP), say=say)
+    lab = Lab(keep=pytestconfig.getoption(KEEP_OPTION), say=print_uncaptured)
     yield lab
     lab.close()

@@ -22,9 +22,9 @@ class Lab:
     def __init__(self, *, keep: bool, say: Callable[[str], None]) -> None:
         self._keep = keep
         self._say = say
-        self._remover: ChildProcess | None = None
+        self._reaper: ChildProcess | None = None
 
-    def __call__(
+    def __call__(  # noqa: PLR0913  # these are the documented arguments of the fixture
         self,
         experiment: str | Path,
         *,
@@ -32,6 +32,10 @@ class Lab:
         components: Sequence[str | Path] = (),
         settings: Mapping[str, Any] | None = None,
         world: Literal["kind", "sim"] = "kind",
+        context: str | None = None,
+        kubeconfig: str | Path | None = None,
+        images_from: str | None = None,
+        pull_secret: str | Path | None = None,
     ) -> api.Run:
         """Run an experiment; the test fails unless the links in `quiet` stay quiet. Other links may fire.
 
@@ -41,6 +45,10 @@ class Lab:
             components: folders of your own kustomize components.
             settings: fields and their values, such as `{"workload.pods": 20}`.
             world: kind for containers, sim for the simulator.
+            context: runs the experiment on the existing cluster of this kubeconfig context.
+            kubeconfig: as for `lab.api.run`.
+            images_from: as for `lab.api.run`.
+            pull_secret: as for `lab.api.run`.
 
         Raises:
             LabError: the run was refused, aborted or not healed.
@@ -50,56 +58,56 @@ class Lab:
         if not quiet:
             raise ValueError("quiet must name at least one link of the chain")
         try:
-            hypothesis = {"hypothesis_links": _links(quiet), "expected.verdict": "held", "expected.links": []}
-            run = self._run(experiment, world, {**(settings or {}), **hypothesis}, components)
+            hypothesis = {"hypothesis_links": _validate_links(quiet), "expected.verdict": "held", "expected.links": []}
+            target = api.remote_target(context, kubeconfig, images_from, pull_secret)
+            run = self._run(api.check(experiment, world, {**(settings or {}), **hypothesis}, components, target))
         except LabError as error:
-            raise error.with_traceback(None) from None  # its message says all, so pytest need not print the lab's code
+            raise error.with_traceback(None) from None  # the message is complete, so pytest need not print the lab's code
         if not run.verdict.as_expected:
             chain = judging.chain(run.verdict)
-            pytest.fail("\n".join([*_why(run, quiet), *chain, f"report: {run.report.absolute()}"]), pytrace=False)
+            pytest.fail("\n".join([*_failure_reasons(run, quiet), *chain, f"report: {run.report.absolute()}"]), pytrace=False)
         return run
 
     def close(self) -> None:
         """Remove the cluster if this session created it."""
-        if self._remover is not None:
-            self._remover.release(within_s=None)
-            if self._remover.code:
+        if self._reaper is not None:
+            self._reaper.release(within_s=None)
+            if self._reaper.code:
                 warnings.warn("the cluster of this session could not be removed; try: lab down", stacklevel=2)
-            self._remover = None
+            self._reaper = None
 
-    def _run(self, experiment: str | Path, world: str, settings: Mapping[str, Any], components: Sequence[str | Path]) -> api.Run:
-        checked = api.check(experiment, world, settings, components)
-        if world != "sim":
-            self._prepare_cluster()
-        return api.start(checked)
-
-    def _prepare_cluster(self) -> None:
-        """If there is no cluster yet, say how long it takes, and start the process that removes it after this session ends for any reason."""
-        if "PYTEST_XDIST_WORKER" in os.environ:
+    def _run(self, request: api.RunRequest) -> api.Run:
+        if request.world != "sim" and "PYTEST_XDIST_WORKER" in os.environ:
             raise Refused(
                 "run an experiment on containers", "pytest-xdist runs tests in parallel, but a machine can only have one lab", "pytest -n 0"
             )
-        # Imported here, because a simulated run needs none of their packages.
+        if request.world != "sim" and request.target is None:
+            self._prepare_cluster()
+        return api.start(request)
+
+    def _prepare_cluster(self) -> None:
+        """If there is no cluster yet, say how long it takes, and start the process that removes it however this session ends."""
+        # These imports are local, because a simulated run needs none of their packages.
         from lab.backends.kind import local_lab, reaper  # noqa: PLC0415
         from lab.clusters.kind import bring_up, engine  # noqa: PLC0415
 
         if bring_up.is_up():
             return
         self._say(local_lab.starts_first())
-        if self._keep or self._remover is not None:
+        if self._keep or self._reaper is not None:
             return
         leave = [reaper.LEAVE_ENGINE] if engine.find() else []
-        self._remover = ChildProcess([sys.executable, "-m", reaper.__name__, *leave], log=Path(os.devnull))
+        self._reaper = ChildProcess([sys.executable, "-m", reaper.__name__, *leave], log=Path(os.devnull))
 
 
-def _links(quiet: Sequence[int]) -> list[int]:
+def _validate_links(quiet: Sequence[int]) -> list[int]:
     if isinstance(quiet, Collection) and all(type(number) is int and number in LINKS for number in quiet):
         return list(quiet)
     allowed = "; ".join(f"{number}: {link.title}" for number, link in LINKS.items())
     raise Refused("run the experiment", f"quiet is {quiet!r}; allowed: a list of links ({allowed})", "quiet=[3, 4]")
 
 
-def _why(run: api.Run, quiet: Sequence[int]) -> list[str]:
+def _failure_reasons(run: api.Run, quiet: Sequence[int]) -> list[str]:
     if fired := [f"{number} ({run.links[number].title})" for number in quiet if run.links[number].status == "fired"]:
         return [f"links that must stay quiet fired: {', '.join(fired)}"]
     return ["the run does not prove that these links stay quiet:", *run.verdict.reasons]

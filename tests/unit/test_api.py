@@ -1,7 +1,8 @@
-"""The lab from Python, and in tests of others: what is documented, on stored runs and on simulated ones."""
+"""`lab.api` and the pytest plugin work as documented, on stored and on simulated runs."""
 
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -10,6 +11,8 @@ import numpy as np
 import pytest
 
 from lab import api
+from lab.adapters.kubeconfig import Context
+from lab.backends.judging import judge
 from tests import histories
 
 pytest_plugins = "pytester"
@@ -60,15 +63,15 @@ def test_judging_writes_the_verdict_and_the_page(stored: Path) -> None:
 
 def test_an_experiment_runs_in_the_simulator(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     run = api.run("cascade", world="sim", settings=SHORT, out=tmp_path / "run")
-    told = capsys.readouterr()
+    output = capsys.readouterr()
     assert run.folder == tmp_path / "run"
     assert run.links[0].status == "fired"
-    assert (told.out, "Simulating cascade" in told.err) == ("", True)
+    assert (output.out, "Simulating cascade" in output.err) == ("", True)
 
 
 @pytest.fixture
 def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """What would have started a cluster, and the process that removes it."""
+    """Record the calls that would start a cluster, or the process that removes it."""
     calls: list[str] = []
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: False)
@@ -76,28 +79,29 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr(
         "lab.backends.kind.local_lab.bring_lab_up", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
     )
-    monkeypatch.setattr("lab.testing.ChildProcess", lambda *_, **__: calls.append("remover") or SimpleNamespace(release=dict, code=0))
+    monkeypatch.setattr("lab.testing.ChildProcess", lambda *_, **__: calls.append("reaper") or SimpleNamespace(release=dict, code=0))
     return calls
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         ({"world": "simulated"}, r"world is 'simulated'; allowed: \"kind\" .* or \"sim\""),
+        ({"images_from": "registry.example/team"}, "they are for an existing cluster"),
         ({"world": None}, "world is None; allowed"),
         ({"settings": ["workload.pods=20"]}, "settings is .* allowed: fields with values"),
         ({"settings": {"workload.pod": 20}}, "did you mean pods"),
         ({"components": "there/is/none"}, "use the component there/is/none"),
     ],
 )
-def test_a_wrong_argument_is_refused_before_anything_starts(arguments: dict[str, Any], said: str, started: list[str]) -> None:
-    with pytest.raises(api.LabError, match=said):
+def test_a_wrong_argument_is_refused_before_anything_starts(arguments: dict[str, Any], message: str, started: list[str]) -> None:
+    with pytest.raises(api.LabError, match=message):
         api.run("cascade", **arguments)
     assert started == []
 
 
 @pytest.mark.parametrize(
-    ("call", "said"),
+    ("call", "message"),
     [
         ('"cascade", quiet=[3], world="simulated"', "world is 'simulated'; allowed"),
         ('"cascad", quiet=[3]', "did you mean cascade?"),
@@ -106,10 +110,12 @@ def test_a_wrong_argument_is_refused_before_anything_starts(arguments: dict[str,
         ('"cascade", quiet=True', "quiet is True; allowed"),
     ],
 )
-def test_a_slip_in_a_test_is_shown_in_a_few_lines(call: str, said: str, started: list[str], pytester: pytest.Pytester) -> None:
+def test_a_wrong_fixture_argument_is_shown_without_a_traceback(
+    call: str, message: str, started: list[str], pytester: pytest.Pytester
+) -> None:
     pytester.makepyfile(f"def test_remedy(cascade_lab):\n    cascade_lab({call})")
     shown = pytester.runpytest_inprocess("-p", "no:cacheprovider").stdout.str()
-    assert said in shown
+    assert message in shown
     assert "lab/" not in shown, "no code of the lab"
     assert started == []
 
@@ -121,10 +127,26 @@ def test_the_first_test_on_containers_says_how_long_it_takes(
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3])')
     shown = pytester.runpytest_inprocess("-p", "no:cacheprovider").stdout.str()
     assert "minutes to pull them" in shown
-    assert started == ["remover", "cluster"]
+    assert started == ["reaper", "cluster"]
 
 
-def test_a_test_of_others_passes_and_fails_by_the_links_that_it_names(tmp_path: Path) -> None:
+def test_the_api_and_the_plugin_run_on_an_existing_cluster(
+    stored: Path, started: list[str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    installs, expected = [], []
+    monkeypatch.setattr("lab.adapters.kubeconfig.resolve", lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"))
+    monkeypatch.setattr("lab.backends.existing.remote.deployed", lambda target, *_: nullcontext(installs.append(target)))
+    monkeypatch.setattr(
+        "lab.backends.existing.runner.run", lambda _, experiment, *__: expected.append(experiment.expected) or judge(stored)
+    )
+    api.run("cascade", context="staging", images_from="registry.example/team")
+    pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3], context="other")')
+    pytester.runpytest_inprocess("-p", "no:cacheprovider")
+    assert [(target.context.name, target.registry) for target in installs] == [("staging", "registry.example/team"), ("other", "")]
+    assert ([each.verdict for each in expected], started) == (["held", "held"], [])
+
+
+def test_a_users_test_passes_or_fails_by_the_links_that_it_names(tmp_path: Path) -> None:
     (tmp_path / "test_remedy.py").write_text(
         f"SHORT = {SHORT!r}\n"
         "def test_calm(cascade_lab):\n"

@@ -32,7 +32,7 @@ def test_a_cluster_that_is_there_or_is_to_stay_gets_no_remover(is_up: bool, keep
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: is_up)
     lab = Lab(keep=keep, say=print)
     lab._prepare_cluster()
-    assert lab._remover is None
+    assert lab._reaper is None
 
 
 def test_a_killed_session_is_heard_by_its_remover(tmp_path: Path) -> None:
