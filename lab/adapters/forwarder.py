@@ -1,7 +1,7 @@
-"""Brings the ports that an engine publishes on its own 127.0.0.1 to this machine's, through the connection to the engine.
+"""Forwards the ports that a remote Docker daemon publishes on its 127.0.0.1 to this machine's, through the Docker connection.
 
-A background process for each cluster, so that `kubectl`, browsers and the watchdog have the ports too. It opens no port to the network.
-On a team's cluster it forwards through a pod instead, and only while a command needs it.
+Each cluster has a background process for this, so that `kubectl`, browsers and the watchdog can use the ports too. It listens on
+loopback only. For an existing cluster it forwards through a pod instead, and only while a command needs the ports.
 """
 
 import asyncio
@@ -25,15 +25,15 @@ from lab.core.errors import Unavailable
 
 MODULE = "lab.adapters.forwarder"
 LEASHED = "--leashed"
-"""First argument of a forwarder that ends with its standard input; the command of the other end follows, as JSON."""
+"""With this first argument, the forwarder exits when its standard input closes. The remote end's command follows as JSON."""
 LISTENS_WITHIN_S = 30.0
-"""Chosen: it starts in under a second, and in several while nodes boot."""
+"""The forwarder starts in under a second, or in several while nodes boot."""
 CONNECTIONS_MAX = 8192
-"""Chosen: `cascade` opens 750. macOS allows a process 256 unless it asks for more."""
+"""`cascade` opens 750 connections, and macOS allows a process only 256 unless it asks for more."""
 
 
 def is_free(port: int, host: str = tunnel.LOOPBACK) -> bool:
-    """Could a program of this machine listen there?"""
+    """Return whether a program on this machine could listen on the port."""
     try:
         socket.create_server((host, port)).close()
     except OSError:
@@ -42,10 +42,10 @@ def is_free(port: int, host: str = tunnel.LOOPBACK) -> bool:
 
 
 def start(cluster: str, ports: Sequence[int], clock: Clock) -> None:
-    """Forward those of these ports on which nothing listens here yet; Docker Desktop, for one, forwards them itself.
+    """Forward each of these ports unless something already listens on it. Docker Desktop, for example, forwards them itself.
 
     Raises:
-        Unavailable: they are not there in time.
+        Unavailable: the ports were not ready in time.
     """
     if not (missing := list(filter(is_free, ports))):
         return
@@ -58,7 +58,7 @@ def await_port(cluster: str, port: int, clock: Clock, log: Path) -> None:
     """Wait until a forwarder that writes to `log` listens on its last port.
 
     Raises:
-        Unavailable: it is not there in time.
+        Unavailable: the port was not ready in time.
     """
     end_s = clock.now_s() + LISTENS_WITHIN_S
     while clock.now_s() < end_s:
@@ -69,25 +69,25 @@ def await_port(cluster: str, port: int, clock: Clock, log: Path) -> None:
 
 
 def stop(cluster: str) -> None:
-    """End what `start` began. Idempotent."""
-    for pid in local_processes.matching(lambda words: words[1:4] == ["-m", MODULE, cluster]):
+    """Stop the forwarder of a cluster, if it is running."""
+    for pid in local_processes.matching(lambda argv: argv[1:4] == ["-m", MODULE, cluster]):
         local_processes.kill(pid)
 
 
-async def forward(far_end: Sequence[str], ports: dict[int, int]) -> None:
-    """Run the command of the tunnel's other end, and forward each port here to a port there until that command ends."""
-    program = await asyncio.create_subprocess_exec(*far_end, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE)
+async def forward(remote_command: Sequence[str], ports: dict[int, int]) -> None:
+    """Start the tunnel's remote end, and forward each local port to its remote port until that command exits."""
+    program = await asyncio.create_subprocess_exec(*remote_command, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE)
     assert program.stdin is not None
     assert program.stdout is not None
-    near_end = tunnel.Tunnel(program.stdin.write)
-    for here, there in ports.items():
-        with contextlib.suppress(OSError):  # the engine's own forwarding can come late
-            await asyncio.start_server(partial(near_end.accept, there), tunnel.LOOPBACK, here, backlog=CONNECTIONS_MAX)
-    await near_end.receive(program.stdout)
+    local_end = tunnel.Tunnel(program.stdin.write)
+    for local_port, remote_port in ports.items():
+        with contextlib.suppress(OSError):  # Docker's own forwarding may have taken the port by now.
+            await asyncio.start_server(partial(local_end.accept, remote_port), tunnel.LOOPBACK, local_port, backlog=CONNECTIONS_MAX)
+    await local_end.receive(program.stdout)
 
 
 if __name__ == "__main__":
-    with contextlib.suppress(ValueError):  # `lab doctor` reports a lower hard limit
+    with contextlib.suppress(ValueError):  # `lab doctor` reports a hard limit that is too low.
         resource.setrlimit(resource.RLIMIT_NOFILE, (CONNECTIONS_MAX, CONNECTIONS_MAX))
     if sys.argv[1] == LEASHED:
         command, wanted = json.loads(sys.argv[2]), sys.argv[3:]

@@ -1,4 +1,4 @@
-"""Commands to a node agent and its answers, as lines of JSON on any stream. Thread-safe."""
+"""Sends commands to a node agent and reads its replies, as lines of JSON on any stream."""
 
 import itertools
 import json
@@ -10,13 +10,13 @@ from lab.core.errors import Unavailable
 
 
 class RpcClient:
-    """Matches answers with orders.
+    """Matches replies with requests. It is thread-safe.
 
     Args:
         send: writes one line.
 
     Attributes:
-        over: nobody listens any more.
+        over: is true once the stream has ended.
     """
 
     def __init__(self, send: Callable[[bytes], object]) -> None:
@@ -26,45 +26,45 @@ class RpcClient:
         self._rest = b""
         self.over = False
 
-    def begin(self, order: Mapping[str, Any]) -> Future[Any]:
-        """Send an order. Its answer fails with `Unavailable` if it is not carried out; cancel it to stop waiting."""
+    def begin(self, request: Mapping[str, Any]) -> Future[Any]:
+        """Send a request, and return its future reply, which fails with `Unavailable` if the command fails. Cancel it to stop waiting."""
         number = next(self._numbers)
-        answer = self._waiting[number] = Future()
-        answer.add_done_callback(lambda _: self._waiting.pop(number, None))
+        reply = self._waiting[number] = Future()
+        reply.add_done_callback(lambda _: self._waiting.pop(number, None))
         try:
             if self.over:
                 raise ConnectionResetError("it was stopped")
-            self._send(json.dumps({"id": number, **order}).encode() + b"\n")
+            self._send(json.dumps({"id": number, **request}).encode() + b"\n")
         except OSError as error:
             self.end(str(error))
-        return answer
+        return reply
 
     def hear(self, received: bytes) -> None:
-        """Take what the agent has written.
+        """Process bytes that the agent has written.
 
         Raises:
-            ValueError: it is not JSON.
+            ValueError: a line is not JSON.
         """
         *lines, self._rest = (self._rest + received).split(b"\n")
-        for said in map(json.loads, lines):
-            if not (answer := self._take(said["id"])):
-                continue  # too late
-            if "failed" in said:
-                answer.set_exception(Unavailable(*said["failed"]))
+        for message in map(json.loads, lines):
+            if not (reply := self._take(message["id"])):
+                continue  # The caller has stopped waiting.
+            if "failed" in message:
+                reply.set_exception(Unavailable(*message["failed"]))
             else:
-                answer.set_result(said["answer"])
+                reply.set_result(message["answer"])
 
     def end(self, why: str) -> None:
-        """The stream has ended: fail all that wait."""
+        """Mark the stream as ended, and fail all pending requests."""
         self.over = True
-        for answer in filter(None, map(self._take, list(self._waiting))):
-            answer.set_exception(Unavailable("reach the node agent", f"it has ended: {why}", "lab heal"))
+        for reply in filter(None, map(self._take, list(self._waiting))):
+            reply.set_exception(Unavailable("reach the node agent", f"it has ended: {why}", "lab heal"))
 
     def _take(self, number: int) -> Future[Any] | None:
-        answer = self._waiting.pop(number, None)
-        return answer if answer and answer.set_running_or_notify_cancel() else None
+        reply = self._waiting.pop(number, None)
+        return reply if reply and reply.set_running_or_notify_cancel() else None
 
 
-def late(order: str, within_s: float, node: str = "a node") -> Unavailable:
-    """The error for an order without an answer."""
-    return Unavailable(f"{order.replace('_', ' ')} on {node}", f"the node agent did not answer within {within_s:g} s", "lab status")
+def late(command: str, within_s: float, node: str = "a node") -> Unavailable:
+    """Return the error for a command that got no reply in time."""
+    return Unavailable(f"{command.replace('_', ' ')} on {node}", f"the node agent did not answer within {within_s:g} s", "lab status")

@@ -1,4 +1,4 @@
-"""The agent beside the nodes of a container engine: one session on standard input and output."""
+"""Runs the agent for kind: one session on standard input and output."""
 
 import json
 import sys
@@ -9,15 +9,17 @@ from .session import Session
 
 
 def main() -> None:
-    """Read orders until the input ends, then undo what is still open. The first argument names the process that gives the orders."""
-    session = Session(Handlers(*sys.argv[1:2]), _say)
-    for line in sys.stdin:
-        session.take(json.loads(line))
-    session.end()
+    """Execute commands until the input ends, then undo all open faults. The first argument identifies the client process."""
+    session = Session(Handlers(*sys.argv[1:2]), _reply)
+    try:
+        for line in sys.stdin:
+            session.submit(json.loads(line))
+    finally:
+        session.end()
 
 
-def _say(answer: dict[str, Any]) -> None:
-    sys.stdout.write(json.dumps(answer) + "\n")
+def _reply(reply: dict[str, Any]) -> None:
+    sys.stdout.write(json.dumps(reply) + "\n")
     sys.stdout.flush()
 
 

@@ -1,4 +1,4 @@
-"""One user of an engine's lab at a time. The lock of `lab.runner.lock` is a file where `lab` runs; an engine can have callers elsewhere, too."""
+"""Implements the lock that allows one client per Docker daemon. `lab.runner.lock` only covers clients on the same machine."""
 
 import contextlib
 import fcntl
@@ -10,11 +10,11 @@ from .undo import FOLDER
 
 
 class Claim:
-    """The lab of this engine, held by all sessions of one owner.
+    """Locks the lab on this Docker daemon. All sessions of one owner share the lock.
 
     Args:
-        owner: the process that gives the orders.
-        folder: where the file is.
+        owner: identifies the client process.
+        folder: contains the lock file.
     """
 
     def __init__(self, owner: str, folder: Path = FOLDER) -> None:
@@ -23,7 +23,7 @@ class Claim:
         self._file: IO[str] | None = None
 
     def acquire(self, who: str) -> str | None:
-        """Take it until `release` or the end of this session. Returns "", or who has it already. Idempotent."""
+        """Hold the lock until `release` or the end of this session. Return a description of the other holder, if there is one."""
         self.release()
         self._folder.mkdir(parents=True, exist_ok=True)
         self._file = (self._folder / "claim").open("a+", encoding="utf-8")
@@ -33,7 +33,7 @@ class Claim:
             self._file.write(json.dumps([self._owner, who]))
             self._file.flush()
         with contextlib.suppress(BlockingIOError, ValueError):
-            fcntl.flock(self._file, fcntl.LOCK_SH | fcntl.LOCK_NB)  # other sessions of this owner share it
+            fcntl.flock(self._file, fcntl.LOCK_SH | fcntl.LOCK_NB)  # Other sessions of this owner share the lock.
             self._file.seek(0)
             owner, holder = json.load(self._file)
             if owner != self._owner:
@@ -43,7 +43,7 @@ class Claim:
         return "another process that has just begun"
 
     def release(self) -> None:
-        """Let others take it. Idempotent."""
+        """Release the lock, if this session holds it."""
         if self._file:
             self._file.close()
         self._file = None

@@ -1,7 +1,7 @@
-"""Passes orders from the lab to the agents on a team's cluster, and their answers back.
+"""Routes commands from the lab to the agents of an existing cluster, and their replies back.
 
-Agents call its port and show the token. Handlers come only through a socket in its own pod, which the lab reaches with `kubectl exec`
-(`coordinator relay`): so only those who may use the namespace can give any.
+Agents connect to its port and present the token. Commands arrive only through a Unix socket in its own pod, which the lab reaches with
+`kubectl exec` (`coordinator relay`). Sending a command therefore requires RBAC permissions in the namespace.
 """
 
 import asyncio
@@ -15,88 +15,88 @@ import threading
 from typing import Any
 from uuid import uuid4
 
+from .protocol import COMMAND_KEY
+
 PORT = int(os.environ.get("PORT", "7000"))
-SOCKET = os.environ.get("SOCKET", "/tmp/orders")
+SOCKET = os.environ.get("SOCKET", "/tmp/commands")
 LINE_BYTES_MAX = 32 * 1024 * 1024
-"""Chosen: the largest answer has the counters of a node's pods, 22 kB each."""
-GREET_EVERY_S = 2.0
-GREETS_WITHIN_S = 10.0
-"""Chosen: an agent sends its greeting as soon as it is connected."""
+"""The largest reply holds the counters of a node's pods, at 22 kB each."""
+HEARTBEAT_INTERVAL_S = 2.0
+HANDSHAKE_TIMEOUT_S = 10.0
+"""An agent sends its handshake as soon as it is connected."""
 
 
 class Coordinator:
-    """The connected agents by node, and the sessions of the lab by name."""
+    """Tracks the connected agents by node, and the lab's sessions by name."""
 
     def __init__(self, token: str) -> None:
         self._token = token
         self._agents: dict[str, asyncio.StreamWriter] = {}
         self._sessions: dict[str, asyncio.StreamWriter] = {}
 
-    async def agent(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Serve one agent."""
+    async def serve_agent(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer), contextlib.suppress(OSError, ValueError, LookupError, TypeError):
-            greeting = json.loads(await asyncio.wait_for(reader.readline(), GREETS_WITHIN_S))
-            if not hmac.compare_digest(greeting["token"], self._token):
+            handshake = json.loads(await asyncio.wait_for(reader.readline(), HANDSHAKE_TIMEOUT_S))
+            if not hmac.compare_digest(handshake["token"], self._token):
                 return
-            self._agents[greeting["node"]] = writer
+            self._agents[handshake["node"]] = writer
             try:
                 async for line in reader:
                     if session := self._sessions.get(json.loads(line)["session"]):
                         session.write(line)
             finally:
-                if self._agents.get(greeting["node"]) is writer:
-                    del self._agents[greeting["node"]]
+                if self._agents.get(handshake["node"]) is writer:
+                    del self._agents[handshake["node"]]
 
-    async def session(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Serve one process of the lab. An order names its node as `to`; a line without an order tells all agents that it is alive."""
+    async def serve_session(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Serve one lab process. A request names its node in `to`; a line without a command is a heartbeat for all agents."""
         name = uuid4().hex
         self._sessions[name] = writer
         with contextlib.closing(writer), contextlib.suppress(OSError, ValueError):
             async for line in reader:
-                self._pass_on(name, json.loads(line))
+                self._route(name, json.loads(line))
         del self._sessions[name]
-        self.tell_all({"session": name, "over": True})
+        self.broadcast({"session": name, "over": True})
 
-    def tell_all(self, message: dict[str, Any]) -> None:
-        """Send it to every agent."""
-        for agent in self._agents.values():
-            _send(agent, message)
+    def broadcast(self, message: dict[str, Any]) -> None:
+        for writer in self._agents.values():
+            _send(writer, message)
 
-    def _pass_on(self, name: str, order: dict[str, Any]) -> None:
-        node = order.pop("to", "")
-        if "order" not in order:
-            self.tell_all({"session": name})
+    def _route(self, name: str, request: dict[str, Any]) -> None:
+        node = request.pop("to", "")
+        if COMMAND_KEY not in request:
+            self.broadcast({"session": name})
             _send(self._sessions[name], {"id": -1})
         elif node in self._agents:
-            _send(self._agents[node], {"session": name, **order})
+            _send(self._agents[node], {"session": name, **request})
         else:
-            _send(self._sessions[name], {"id": order["id"], "failed": [f"reach the agent on {node}", "it is not connected"]})
+            _send(self._sessions[name], {"id": request["id"], "failed": [f"reach the agent on {node}", "it is not connected"]})
 
 
 def _send(writer: asyncio.StreamWriter, message: dict[str, Any]) -> None:
-    writer.write(json.dumps(message).encode() + b"\n")  # never waits: a starved node must not hold up the others
+    writer.write(json.dumps(message).encode() + b"\n")  # This never blocks, so a starved node cannot delay the others.
 
 
 async def _serve() -> None:
     coordinator = Coordinator(os.environ["TOKEN"])
-    await asyncio.start_unix_server(coordinator.session, SOCKET, limit=LINE_BYTES_MAX)
-    await asyncio.start_server(coordinator.agent, os.environ["POD_IP"], PORT, limit=LINE_BYTES_MAX, backlog=4096)
+    await asyncio.start_unix_server(coordinator.serve_session, SOCKET, limit=LINE_BYTES_MAX)
+    await asyncio.start_server(coordinator.serve_agent, os.environ["POD_IP"], PORT, limit=LINE_BYTES_MAX, backlog=4096)
     while True:
-        await asyncio.sleep(GREET_EVERY_S)
-        coordinator.tell_all({})
+        await asyncio.sleep(HEARTBEAT_INTERVAL_S)
+        coordinator.broadcast({})
 
 
 def _relay() -> None:
-    """Join standard input and output to the coordinator's socket, until either ends."""
+    """Connect standard input and output to the coordinator's socket until either side closes."""
     connection = socket.socket(socket.AF_UNIX)
     connection.connect(SOCKET)
 
-    def orders() -> None:
+    def copy_input() -> None:
         while chunk := os.read(0, 65_536):
             connection.sendall(chunk)
         connection.shutdown(socket.SHUT_RDWR)
 
-    threading.Thread(target=orders, daemon=True).start()
+    threading.Thread(target=copy_input, daemon=True).start()
     while chunk := connection.recv(65_536):
         sys.stdout.buffer.write(chunk)
         sys.stdout.buffer.flush()

@@ -1,11 +1,13 @@
-"""The agent on a node of a team's cluster. It calls the coordinator, so it opens no port, and no order passes the node's kubelet.
+"""Runs the agent on a node of an existing cluster.
 
-NODE_NAME, COORDINATOR (host:port) and TOKEN come from its pod (manifests/existing).
+The agent connects to the coordinator, so it opens no port and no command passes through the node's kubelet. Its pod sets NODE_NAME,
+COORDINATOR (host:port) and TOKEN (manifests/existing).
 """
 
 import contextlib
 import json
 import os
+import select
 import signal
 import socket
 import sys
@@ -17,85 +19,98 @@ from typing import Any
 
 from .commands import Handlers
 from .own_node import OwnNodeHandlers
+from .protocol import COMMAND_KEY
 from .session import Session
 
-SILENCE_S = 10.0
-"""A session that says nothing for this long is over. Chosen: five missed greetings of the lab."""
-LOOK_S = 1.0
+SILENCE_TIMEOUT_S = 10.0
+"""A session or connection ends after this long without traffic, which is five missed heartbeats."""
+POLL_INTERVAL_S = 1.0
+CONNECT_TIMEOUT_S = 3.0
 
 
 class Sessions:
-    """The sessions on one connection to the coordinator.
+    """Serves all sessions that share one connection to the coordinator.
 
     Args:
-        connection: to the coordinator.
-        orders_of: makes the orders of a session, given its name.
-        silence_s: see `SILENCE_S`.
+        connection: leads to the coordinator.
+        new_handlers: creates the handlers of a session, given its name.
+        silence_s: limits how long the coordinator or a session may send nothing, and how long a write may make no progress.
     """
 
-    def __init__(self, connection: socket.socket, orders_of: Callable[[str], Handlers], silence_s: float = SILENCE_S) -> None:
+    def __init__(self, connection: socket.socket, new_handlers: Callable[[str], Handlers], silence_s: float = SILENCE_TIMEOUT_S) -> None:
         self._connection = connection
-        self._orders_of = orders_of
+        self._new_handlers = new_handlers
         self._silence_s = silence_s
         self._open: dict[str, Session] = {}
-        self._heard_s: dict[str, float] = {}
-        self._writing = threading.Lock()
+        self._last_seen_s: dict[str, float] = {}
+        self._write_lock = threading.Lock()
 
     def serve(self) -> None:
-        """Carry out orders until the coordinator is gone or silent, then undo what is open."""
-        self._connection.settimeout(LOOK_S)
-        rest, heard_s = b"", time.monotonic()
+        """Execute commands until the coordinator disconnects or falls silent, then undo all open faults."""
+        self._connection.settimeout(self._silence_s)  # Only writes can reach this time-out, because reads wait in `select`.
+        rest, last_seen_s = b"", time.monotonic()
         try:
-            while time.monotonic() - heard_s < self._silence_s:
-                with contextlib.suppress(TimeoutError):
+            while time.monotonic() - last_seen_s < self._silence_s:
+                if select.select([self._connection], [], [], POLL_INTERVAL_S)[0]:
                     if not (received := self._connection.recv(1 << 20)):
                         return
                     *lines, rest = (rest + received).split(b"\n")
-                    heard_s = time.monotonic()
+                    last_seen_s = time.monotonic()
                     for line in lines:
-                        self._take(json.loads(line))
-                for name in [name for name, at_s in self._heard_s.items() if time.monotonic() - at_s >= self._silence_s]:
+                        self._handle(json.loads(line))
+                for name in [name for name, at_s in self._last_seen_s.items() if time.monotonic() - at_s >= self._silence_s]:
                     self._end(name)
         finally:
+            self._disconnect()  # This also wakes threads that are blocked in a write.
             for name in list(self._open):
                 self._end(name)
 
-    def _take(self, message: dict[str, Any]) -> None:
+    def _handle(self, message: dict[str, Any]) -> None:
         name = message.pop("session", "")
         if message.get("over"):
             self._end(name)
-        elif "order" in message:
+        elif COMMAND_KEY in message:
             if name not in self._open:
-                self._open[name] = Session(self._orders_of(name), partial(self._say, name))
-            self._open[name].take(message)
+                self._open[name] = Session(self._new_handlers(name), partial(self._reply, name))
+            self._open[name].submit(message)
         if name in self._open:
-            self._heard_s[name] = time.monotonic()
+            self._last_seen_s[name] = time.monotonic()
 
     def _end(self, name: str) -> None:
-        self._heard_s.pop(name, None)
+        self._last_seen_s.pop(name, None)
         if session := self._open.pop(name, None):
-            threading.Thread(target=session.end).start()  # Python waits for it before it exits
+            threading.Thread(target=session.end).start()  # Python waits for this thread before it exits.
 
-    def _say(self, name: str, answer: dict[str, Any]) -> None:
-        with self._writing, contextlib.suppress(OSError):  # `serve` notices it, too
-            self._connection.sendall(json.dumps({"session": name, **answer}).encode() + b"\n")
+    def _reply(self, name: str, reply: dict[str, Any]) -> None:
+        """Write one complete line, however slow the link is. If the write fails, disconnect, so that nothing follows a partial line."""
+        unsent = memoryview(json.dumps({"session": name, **reply}).encode() + b"\n")
+        with self._write_lock:
+            try:
+                while unsent:  # `sendall` would apply the time-out to the whole line.
+                    unsent = unsent[self._connection.send(unsent) :]
+            except OSError:
+                self._disconnect()
+
+    def _disconnect(self) -> None:
+        with contextlib.suppress(OSError):
+            self._connection.shutdown(socket.SHUT_RDWR)
 
 
 def main() -> None:
-    """Undo what a killed agent has left, then serve the coordinator, and call it again whenever it is gone."""
+    """Undo the faults that a killed agent has left, then serve the coordinator and reconnect whenever the connection ends."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     OwnNodeHandlers().undo_all()
     host, _, port = os.environ["COORDINATOR"].rpartition(":")
-    greeting = json.dumps({"node": os.environ["NODE_NAME"], "token": os.environ["TOKEN"]}).encode() + b"\n"
+    handshake = json.dumps({"node": os.environ["NODE_NAME"], "token": os.environ["TOKEN"]}).encode() + b"\n"
     while True:
         try:
-            with socket.create_connection((host, int(port)), LOOK_S * 3) as connection:
+            with socket.create_connection((host, int(port)), CONNECT_TIMEOUT_S) as connection:
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                connection.sendall(greeting)
+                connection.sendall(handshake)
                 Sessions(connection, OwnNodeHandlers).serve()
         except OSError as error:
             sys.stderr.write(f"no connection to the coordinator: {error}\n")
-        time.sleep(LOOK_S)
+        time.sleep(POLL_INTERVAL_S)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""The error of an order that could not be carried out."""
+"""Defines the errors of commands."""
 
 
 class Failed(Exception):
-    """What was tried, and why it failed."""
+    """Reports what a command tried to do, and why it failed."""
 
     def __init__(self, tried: str, cause: str) -> None:
         super().__init__(f"{tried}: {cause}")

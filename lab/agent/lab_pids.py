@@ -1,4 +1,4 @@
-"""`pgrep [-c] -x NAME` and `pkill -SIGNAL -x NAME` for the processes of the lab's pods alone: a team's node may run its own Consul or Java."""
+"""Implements `pgrep [-c] -x NAME` and `pkill -SIGNAL -x NAME` for the lab's pods only, since a node may run other Consuls or JVMs."""
 
 import signal
 import sys
@@ -7,13 +7,13 @@ from . import processes
 from .own_node import lab_pods
 
 
-def main(command: str, *words: str) -> int:
-    """Returns the exit code: 1 if there is no such process."""
-    found = processes.of_program(lab_pods(), words[-1])
+def main(command: str, *args: str) -> int:
+    """Return the exit code, which is 1 if no process matches."""
+    found = processes.of_program(lab_pods(), args[-1])
     if command == "pkill":
-        processes.send_signal(found, signal.Signals[f"SIG{words[0][1:]}"] if words[0][1:].isupper() else signal.SIGTERM)
+        processes.send_signal(found, signal.Signals[f"SIG{args[0][1:]}"] if args[0][1:].isupper() else signal.SIGTERM)
     else:
-        sys.stdout.write(f"{len(found)}\n" if "-c" in words else "".join(f"{process.pid}\n" for process in found))
+        sys.stdout.write(f"{len(found)}\n" if "-c" in args else "".join(f"{process.pid}\n" for process in found))
     return int(not found)
 
 

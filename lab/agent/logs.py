@@ -3,35 +3,37 @@
 memberlist reports a full hand-off queue only in its log, not in its telemetry.
 """
 
+import glob
 import os
 import threading
 from collections import Counter
 from pathlib import Path
+from stat import S_ISLNK
 from typing import Final
 
 from .failure import Failed
 
 LOGS: Final = "var/log/pods"
-_OF_AGENTS: Final = "lab_*/consul*/*.log*"
+_AGENT_LOGS: Final = "lab_*/consul*/*.log*"
 """The kubelet rotates a log at 10 MiB from 0.log to 0.log.TIME, and compresses all rotated logs but the latest."""
-_PACKED: Final = (".gz", ".tmp")
+_COMPRESSED: Final = (".gz", ".tmp")
 _DROPPED: Final = b"handler queue full, dropping message"
-"""hashicorp/memberlist net.go ; since August 2018 with the same text for the queue that replaced it."""
+"""This message is from hashicorp/memberlist net.go. The queue that replaced the old one in August 2018 logs the same text."""
 
 
 class AgentLogs:
-    """The logs of the agents and servers on each node; each byte is read once."""
+    """Follows the logs of the Consul agents and servers on each node, and reads each byte once."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._read: dict[tuple[Path, int], int] = {}
+        self._offsets: dict[tuple[str, int], int] = {}
         self._dropped: Counter[Path] = Counter()
 
     def dropped(self, root: Path) -> int:
-        """Number of messages that agents dropped because their hand-off queue was full. Deleted logs count as far as they were read.
+        """Return how many messages the agents dropped because their hand-off queue was full. Deleted logs count as far as read.
 
         Args:
-            root: the node's file system.
+            root: is the root of the node's file system.
 
         Raises:
             Failed: the node has no logs.
@@ -40,32 +42,33 @@ class AgentLogs:
         if not logs.is_dir():
             raise Failed("read the logs of a node", f"no {logs}")
         with self._lock:
-            for file in logs.glob(_OF_AGENTS):
-                if file.suffix not in _PACKED:
+            for file in glob.iglob(f"{glob.escape(str(logs))}/{_AGENT_LOGS}"):  # noqa: PTH207  # `Path.glob` costs several times as much.
+                if not file.endswith(_COMPRESSED):
                     self._dropped[root] += self._new_lines(file, root).count(_DROPPED)
             return self._dropped[root]
 
-    def _new_lines(self, file: Path, root: Path) -> bytes:
-        """New complete lines of a log since the last read; nothing if it is gone.
+    def _new_lines(self, file: str, root: Path) -> bytes:
+        """Return the complete lines that were added to a log since the last read, or nothing if the log is gone.
 
         A log is identified by its folder and inode, which survive a rotation. If it is shorter than what was read, it is a new file that
         reuses the inode.
         """
+        folder = file.rpartition("/")[0]
         try:
-            with _target(file, root).open("rb") as opened:
+            stat = os.lstat(file)
+            if S_ISLNK(stat.st_mode):  # With Docker, the log is a link to an absolute path in the node's file system.
+                file = f"{root}/{Path(file).readlink()}"
+            elif stat.st_size == self._offsets.get((folder, stat.st_ino)):
+                return b""
+            with Path(file).open("rb") as opened:
                 stat = os.fstat(opened.fileno())
-                log = (file.parent, stat.st_ino)
-                start = self._read.get(log, 0)
+                log = (folder, stat.st_ino)
+                start = self._offsets.get(log, 0)
                 start = start if start <= stat.st_size else 0
                 opened.seek(start)
                 new = opened.read()
         except OSError:
             return b""
         lines = new[: new.rfind(b"\n") + 1]
-        self._read[log] = start + len(lines)
+        self._offsets[log] = start + len(lines)
         return lines
-
-
-def _target(file: Path, root: Path) -> Path:
-    """The log file. With Docker it is a symbolic link, whose target is relative to the node's file system."""
-    return root / file.readlink().relative_to("/") if file.is_symlink() else file

@@ -1,6 +1,6 @@
-"""Loops: shell scripts that faults run in nodes until they are ended.
+"""Runs loops, the background shell scripts that faults keep running in nodes until they are healed.
 
-They are children of the agent, outside the nodes' CPU caps. Any session can find a loop by its name, the last word of its command.
+A loop is a child of the agent, outside the nodes' CPU caps. Any session can find it by its name, the last argument of its shell.
 """
 
 import subprocess
@@ -9,58 +9,58 @@ from collections.abc import Sequence
 
 from .failure import Failed
 from .nodes import Node
-from .processes import LOOK_S, Process, end, in_sessions, shells
+from .processes import POLL_INTERVAL_S, Process, in_sessions, kill_all, shells
 
-ENDS_WITHIN_S = 8.0
-"""Chosen: a killed process outside its node's cap ends within milliseconds; a heal may take 10 s."""
+TIMEOUT_S = 8.0
+"""A killed process outside its node's cap exits within milliseconds, and healing a fault may take 10 s in all."""
 
 
 class Loops:
-    """The loops of this machine; this session reads the exit codes of those that it started."""
+    """Starts, finds and ends the loops on this machine, and reaps those that this session started."""
 
     def __init__(self) -> None:
         self._started: list[subprocess.Popen[bytes]] = []
 
     def start(self, name: str, nodes: Sequence[Node], script: str, group: str) -> None:
-        """Start the loop in these nodes, unless it runs already. With `group` it uses the CPU share of that control group in its node."""
+        """Start a loop in these nodes, unless it is already running. With `group`, that cgroup in each node is charged for its CPU."""
         if self.pids(name):
             return
         for node in nodes:
-            words = node.command(["sh", "-c", f"read -r _; {script}", name])
+            argv = node.command(["sh", "-c", f"read -r _; {script}", name])
             started = subprocess.Popen(
-                words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
+                argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
             )
             self._started.append(started)
             if group:
                 _charge(name, started.pid, node, group)
             if started.stdin:
-                started.stdin.close()  # its shell goes on
+                started.stdin.close()  # This lets the shell continue after `read`.
 
     def pids(self, name: str) -> list[int]:
-        """Return the running processes of a script."""
+        """Return the running processes of a loop."""
         self._started = [shell for shell in self._started if shell.poll() is None]
         return [process.pid for process in in_sessions(shells(name).values())]
 
     def end(self, name: str) -> list[int]:
-        """End it on all nodes; returns the pids that are left after `ENDS_WITHIN_S`."""
+        """End a loop on all nodes, and return the pids that are left after `TIMEOUT_S`."""
         sessions: set[int] = set()
 
-        def look() -> list[Process]:
+        def find() -> list[Process]:
             sessions.update(shells(name).values())
             return in_sessions(sessions)
 
-        return [process.pid for process in end(look, ENDS_WITHIN_S)]
+        return [process.pid for process in kill_all(find, TIMEOUT_S)]
 
 
 def _charge(name: str, pid: int, node: Node, group: str) -> None:
-    """Move a loop into its group while it waits for its input, so that all that it starts is there too.
+    """Move a loop into its cgroup while it waits for input, so that its children inherit the cgroup.
 
-    It must not wait by SIGSTOP: `nsenter` would stop too, for good, and never read the exit code of its shell.
+    The loop must not wait by SIGSTOP, because `nsenter` would then stop for good and never reap the shell.
     """
-    until_s = time.monotonic() + ENDS_WITHIN_S
+    until_s = time.monotonic() + TIMEOUT_S
     while not (waiting := [shell for shell, session in shells(name).items() if session == pid]):
         if time.monotonic() >= until_s:
             raise Failed(f"start {name}", "its shell does not start")
-        time.sleep(LOOK_S)
+        time.sleep(POLL_INTERVAL_S)
     for process in waiting:
         node.charge(process, group)

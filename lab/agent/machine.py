@@ -1,4 +1,4 @@
-"""Counters and settings of the whole machine."""
+"""Reads and changes counters and settings of the whole machine."""
 
 import contextlib
 import errno
@@ -14,17 +14,17 @@ from . import processes
 from .processes import PROC, TICKS_PER_S
 
 INOTIFY = PROC / "sys/fs/inotify/max_user_instances"
-SAME_START_S = 2.0
-"""Chosen: the kernel computes the time of its start again when the clock is corrected."""
+START_TOLERANCE_S = 2.0
+"""The kernel recomputes its boot time when the clock is corrected, so start times can shift a little."""
 RANGE = ipaddress.IPv4Network("198.18.0.0/15")
-"""RFC 2544's benchmarking range, which has all addresses of the lab."""
+"""All addresses of the lab are in RFC 2544's benchmarking range."""
 METRIC = 4096
-"""Of the blackhole route; any route of an existing bridge has a better one."""
+"""The blackhole route has this metric, so that the route of any existing bridge wins."""
 _NEW, _DELETE = 24, 25
-_REQUEST, _ACKNOWLEDGE, _CREATE = 0x1, 0x4, 0x600  # and only if there is none
-_MAIN_TABLE, _OF_ADMIN, _EVERYWHERE, _BLACKHOLE = 254, 4, 0, 6
+_REQUEST, _ACKNOWLEDGE, _CREATE = 0x1, 0x4, 0x600  # 0x600 is NLM_F_CREATE | NLM_F_EXCL.
+_MAIN_TABLE, _PROTO_STATIC, _SCOPE_UNIVERSE, _BLACKHOLE = 254, 4, 0, 6
 _DESTINATION, _PRIORITY = 1, 6
-"""Linux rtnetlink.h and netlink.h."""
+"""These numbers are from Linux's rtnetlink.h and netlink.h."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def cpu_seconds() -> MachineCpu:
 
 
 def inotify_instances(at_least: int = 0) -> int:
-    """The limit of inotify instances per user before this call, which raises it if it is lower than `at_least`."""
+    """Raise the limit of inotify instances per user to `at_least` if it is lower, and return the previous limit."""
     before = int(INOTIFY.read_text(encoding="ascii"))
     if before < at_least:
         INOTIFY.write_text(str(at_least), encoding="ascii")
@@ -52,24 +52,24 @@ def inotify_instances(at_least: int = 0) -> int:
 
 
 def restore_inotify(instances: int) -> None:
-    """Set the limit back."""
+    """Set the limit of inotify instances per user back to an earlier value."""
     INOTIFY.write_text(str(instances), encoding="ascii")
 
 
 def blackhole(cidr: str, *, present: bool) -> None:
-    """Add or remove a route that drops packets to these addresses. Idempotent.
+    """Add or remove a route that drops packets to these addresses. The call is idempotent.
 
     Raises:
-        OSError: the kernel refused it.
-        ValueError: they are not all in the lab's range.
+        OSError: the kernel refused the change.
+        ValueError: the addresses are not all in the lab's range.
     """
-    if sys.platform != "linux":  # every container has it; the lab itself may be elsewhere
+    if sys.platform != "linux":  # The agent always runs on Linux, but the lab imports this module on macOS too.
         raise OSError(errno.ENOSYS, "only Linux has such routes")
     network = ipaddress.IPv4Network(cidr)
     if not network.subnet_of(RANGE):
         raise ValueError(f"{cidr} is not in the lab's range {RANGE}")
-    origin = _OF_ADMIN if present else 0  # older versions of the lab gave it another one, and 0 matches any
-    route = struct.pack("=BBBBBBBBI", socket.AF_INET, network.prefixlen, 0, 0, _MAIN_TABLE, origin, _EVERYWHERE, _BLACKHOLE, 0)
+    protocol = _PROTO_STATIC if present else 0  # When deleting, 0 matches a route of any protocol.
+    route = struct.pack("=BBBBBBBBI", socket.AF_INET, network.prefixlen, 0, 0, _MAIN_TABLE, protocol, _SCOPE_UNIVERSE, _BLACKHOLE, 0)
     body = route + struct.pack("=HH4s", 8, _DESTINATION, network.network_address.packed) + struct.pack("=HHI", 8, _PRIORITY, METRIC)
     flags = _REQUEST | _ACKNOWLEDGE | (_CREATE if present else 0)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
@@ -80,24 +80,24 @@ def blackhole(cidr: str, *, present: bool) -> None:
 
 
 def has_blackhole(cidr: str) -> bool:
-    """Is there such a route?"""
+    """Return whether a blackhole route to these addresses exists."""
     first = ipaddress.IPv4Network(cidr).network_address.packed[::-1].hex().upper()
     routes = (line.split() for line in (PROC / "net/route").read_text(encoding="ascii").splitlines())
     return any(route[:2] == ["*", first] for route in routes)
 
 
 def set_niceness(pid: int, started_s: float, niceness: int) -> None:
-    """Set the priority of all threads of a process. Ignored if no process with this pid was started then: it has ended, or runs on another
+    """Set the priority of all threads of a process. Do nothing if the start time differs: the process has exited, or runs on another
     machine.
     """
-    if abs(started_s - processes.started_s(pid)) < SAME_START_S:
+    if abs(started_s - processes.started_s(pid)) < START_TOLERANCE_S:
         with contextlib.suppress(ProcessLookupError, FileNotFoundError):
             for thread in (PROC / str(pid) / "task").iterdir():
                 os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
 
 
 def tail(file: Path, size: int) -> bytes:
-    """The last `size` bytes of a file, or nothing if it was deleted in the meantime."""
+    """Return the last `size` bytes of a file, or nothing if the file was deleted in the meantime."""
     try:
         with file.open("rb") as opened:
             opened.seek(max(0, opened.seek(0, os.SEEK_END) - size))
@@ -107,8 +107,8 @@ def tail(file: Path, size: int) -> bytes:
 
 
 def write_atomically(file: Path, text: str) -> None:
-    """Replace a file at once, so that nobody reads a part of it; missing folders are created."""
+    """Replace a file so that no reader sees a part of it, and create missing folders."""
     file.parent.mkdir(parents=True, exist_ok=True)
-    draft = file.with_name(f".{file.name}.draft")
-    draft.write_text(text, encoding="utf-8")
-    draft.replace(file)
+    temporary = file.with_name(f".{file.name}.draft")
+    temporary.write_text(text, encoding="utf-8")
+    temporary.replace(file)

@@ -1,4 +1,4 @@
-"""The nodes: their first process, their control group, and programs that run in them but use no CPU of theirs."""
+"""Finds a kind node's init process and cgroup, and runs programs in the node without using its CPU."""
 
 import contextlib
 import errno
@@ -12,20 +12,19 @@ from functools import cache
 from pathlib import Path
 
 from .failure import Failed, Gone
-from .processes import GROUPS, PROC, used_s
+from .processes import CGROUPS, PROC, all_pids, used_s
 
 PODS = "kubelet.slice/kubelet-kubepods.slice"
 KUBELET = "kubelet.slice/kubelet.service"
 RUNTIME = "system.slice"
 """These are the cgroups of all pods, of the kubelet and of the container runtime, relative to a kind node's cgroup."""
 KILLED = 137
-"""Exit code after SIGKILL, which `timeout` sends when the time is up."""
+"""A program has this exit code after SIGKILL, which `timeout` sends when the time is up."""
 CONTAINERS = Path("/var/lib/lab-engine/containers")
-"""What the engine knows about each container, read-only (moby daemon/container/container.go, `config.v2.json`)."""
+"""The Docker daemon's state of each container is mounted here, read-only (moby daemon/container/container.go, `config.v2.json`)."""
 FULL_ID = re.compile(r"[0-9a-f]{64}")
 CLUSTER_LABEL = "io.x-k8s.kind.cluster"
-OURS = "cascade-lab"
-"""Beginning of the names of the lab's clusters."""
+CLUSTER_PREFIX = "cascade-lab"
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +37,6 @@ class CpuCounters:
         throttled_periods: counts the periods in which its cap throttled it.
         pods_used_s: counts the part of `used_s` that its pods used. It is None until the kubelet has created the pods' cgroup.
         services_used_s: counts the CPU seconds of kubelet and runtime. It is None on kind, where a node runs nothing else but pods.
-        uncapped_cores: gives the cores of an existing cluster's node that has no CPU cap, and so is never throttled.
     """
 
     used_s: float
@@ -46,7 +44,6 @@ class CpuCounters:
     throttled_periods: int
     pods_used_s: float | None = None
     services_used_s: float | None = None
-    uncapped_cores: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,10 +69,10 @@ class CpuSettings:
 
 @cache
 def require_lab_node(container: str, containers: Path = CONTAINERS) -> None:
-    """Check that a container is a node of the lab, by kind's label. One that the engine does not know passes: it has no processes to reach.
+    """Check kind's label to make sure that a container is a node of the lab. An unknown container passes, as it has no processes.
 
     Raises:
-        Failed: it is somebody else's, or this is not the full id of a container.
+        Failed: the container is not a node of the lab, or the id is not a full container id.
     """
     if not FULL_ID.fullmatch(container):
         raise Failed(f"reach the container {container!r}", "this is not a full id")
@@ -83,45 +80,45 @@ def require_lab_node(container: str, containers: Path = CONTAINERS) -> None:
         settings = json.loads((containers / container / "config.v2.json").read_text(encoding="utf-8"))
     except FileNotFoundError:
         return
-    if not str((settings["Config"]["Labels"] or {}).get(CLUSTER_LABEL, "")).startswith(OURS):
+    if not str((settings["Config"]["Labels"] or {}).get(CLUSTER_LABEL, "")).startswith(CLUSTER_PREFIX):
         raise Failed(f"reach the container {container[:12]}", "it is not a node of the lab")
 
 
 class Node:
-    """One node, found by the full id of its container; cgroup v1 and v2.
+    """Represents one node on cgroup v1 or v2, found by the full id of its container.
 
     Raises:
-        Gone: it is not running.
+        Gone: the node is not running.
     """
 
     _pods = PODS
 
-    def __init__(self, container: str, proc: Path = PROC, groups: Path = GROUPS) -> None:
+    def __init__(self, container: str, proc: Path = PROC, groups: Path = CGROUPS) -> None:
         self._container = container
-        self.pid = _first(container, proc)
-        self._groups = proc / str(self.pid) / "cgroup"
+        self.pid = _init_pid(container, proc)
+        self._cgroup_file = proc / str(self.pid) / "cgroup"
         self.root = proc / str(self.pid) / "root"
         self.files = self.root
-        """The files that its programs (`command`) see."""
-        own = dict(line.split(":", 2)[1:] for line in self._groups.read_text(encoding="utf-8").splitlines())
+        """Programs that `command` starts see this folder as their root."""
+        own = dict(line.split(":", 2)[1:] for line in self._cgroup_file.read_text(encoding="utf-8").splitlines())
         v1_path = next((path for names, path in own.items() if "cpu" in names.split(",")), None)
         self._v1 = v1_path is not None
-        path = _cut(v1_path if v1_path is not None else own.get("", "/"), container)
+        path = _container_cgroup(v1_path if v1_path is not None else own.get("", "/"), container)
         self._folder = (groups / "cpu" if self._v1 else groups) / path
         self._cpuset = groups / "cpuset" / path if self._v1 else self._folder
         self._usage = groups / "cpuacct" / path / "cpuacct.usage"
 
     def is_running(self) -> bool:
-        """Is its first process still the same?"""
+        """Return whether the node still has the same init process."""
         try:
-            return self._container in self._groups.read_text(encoding="utf-8")
+            return self._container in self._cgroup_file.read_text(encoding="utf-8")
         except OSError:
             return False
 
     def cpu(self) -> CpuCounters:
         pods_used_s = None
         with contextlib.suppress(Failed):
-            pods_used_s = self._accounted_s(self._pods)  # before the whole, which must not be smaller
+            pods_used_s = self._accounted_s(self._pods)  # Reading this first keeps it below the node's total.
         stat = dict(line.split() for line in _read(self._folder / "cpu.stat").splitlines())
         used_s = self._accounted_s() if self._v1 else int(stat["usage_usec"]) / 1e6
         periods, throttled = (int(stat.get(name, 0)) for name in ("nr_periods", "nr_throttled"))
@@ -170,64 +167,66 @@ class Node:
         return tuple(core for span in spans for core in range(int(span[0]), int(span[-1]) + 1))
 
     def cgroup_used_s(self, group: str) -> float:
-        """CPU seconds used by a control group within the node."""
-        if self._v1 and not (self._usage.parent / group).is_dir():  # with cpu and cpuacct apart, systemd makes groups in the first only
+        """Return the CPU seconds that a cgroup within the node has used."""
+        if self._v1 and not (self._usage.parent / group).is_dir():  # systemd skips a separately mounted cpuacct.
             pids = [pid for file in (self._folder / group).rglob("cgroup.procs") for pid in _read(file).split()]
             return sum(used_s(int(pid)) for pid in pids)
         return self._accounted_s(group)
 
     def _accounted_s(self, group: str = "") -> float:
-        """CPU seconds that the kernel has counted for a control group within the node, or for the node."""
+        """Return the CPU seconds that the kernel has counted for a cgroup within the node, or for the whole node."""
         if self._v1:
             return int(_read(self._usage.parent / group / "cpuacct.usage")) / 1e9
         return int(dict(line.split() for line in _read(self._folder / group / "cpu.stat").splitlines())["usage_usec"]) / 1e6
 
     def weight(self, group: str) -> float:
-        """CPU weight of a control group within the node, in systemd's CPUWeight units (default 100) on both cgroup versions."""
+        """Return the CPU weight of a cgroup within the node, in systemd's CPUWeight units (default 100) on both cgroup versions."""
         weight = int(_read(self._folder / group / ("cpu.shares" if self._v1 else "cpu.weight")))
         return weight * 100 / 1024 if self._v1 else float(weight)
 
     def pin(self, number: int | None) -> None:
-        """Run all its processes on one core, counted round the cores that containers may use; on all of them again for None."""
+        """Pin the node to one of the cores that containers may use, or unpin it for None. Numbers beyond the last core wrap around."""
         cores = self._effective_cpus(self._cpuset.parent)
         wanted = ",".join(map(str, cores)) if number is None else str(cores[number % len(cores)])
-        # On cgroup v1 each group has its own list, which must be within that of its parent at any time.
+        # On cgroup v1, each cgroup has its own cpuset, which must stay within its parent's at all times.
         for folder, _, _ in os.walk(self._cpuset, topdown=number is None) if self._v1 else ():
-            with contextlib.suppress(OSError):  # its container has ended
+            with contextlib.suppress(OSError):  # The container may have exited.
                 Path(folder, "cpuset.cpus").write_text(wanted, encoding="ascii")
         (self._cpuset / "cpuset.cpus").write_text(wanted, encoding="ascii")
 
     def charge(self, pid: int, group: str) -> None:
-        """Let a process use the CPU share of a control group within the node."""
-        folder = self._folder / group / "lab-load"  # on cgroup v2 a group with groups below it has no processes of its own
+        """Move a process into a cgroup within the node, so that it uses that cgroup's CPU share."""
+        folder = self._folder / group / "lab-load"  # On cgroup v2, only a leaf cgroup can have processes.
         folder.mkdir(exist_ok=True)
         (folder / "cgroup.procs").write_text(str(pid), encoding="ascii")
 
     def command(self, argv: Sequence[str]) -> list[str]:
-        """The command that runs `argv` with the node's files, network, processes and host name."""
+        """Return the command line that runs `argv` in the node's namespaces."""
         return ["nsenter", f"--target={self.pid}", "--mount", "--uts", "--ipc", "--net", "--pid", "--", *argv]
 
     def run(self, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
-        """Run a program in the node and wait until it ends; returns its exit code and combined output.
+        """Run a program in the node, and return its exit code and combined output.
 
         Raises:
-            Failed: it did not end in time; it was killed.
+            Failed: the program did not exit in time and was killed.
         """
         bounded = ["timeout", "-s", "KILL", f"{timeout_s:g}", *argv]
-        ran = subprocess.run(self.command(bounded), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-        if ran.returncode in (KILLED, -9):
+        result = subprocess.run(
+            self.command(bounded), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
+        )
+        if result.returncode in (KILLED, -9):
             raise Failed(f"run {' '.join(argv)[:300]}", f"timed out after {timeout_s:g} s")
-        return ran.returncode, ran.stdout.decode(errors="replace")
+        return result.returncode, result.stdout.decode(errors="replace")
 
 
-def thaw(container: str, freezer: Path = GROUPS / "freezer") -> int:
-    """Thaw every frozen control group below a container, on cgroup v1; returns their number.
+def thaw(container: str, freezer: Path = CGROUPS / "freezer") -> int:
+    """Thaw every frozen cgroup below a container on cgroup v1, and return how many there were.
 
     runc freezes a group while it changes its devices. If runc is killed at that moment, the group stays frozen, and neither its processes
     nor its container can be killed. Cgroup v2 does not have this problem.
     """
     thawed = 0
-    for folder, _, files in os.walk(freezer):  # unlike glob, it tolerates groups that vanish
+    for folder, _, files in os.walk(freezer):  # Unlike glob, this tolerates cgroups that vanish.
         if container not in folder or "freezer.state" not in files:
             continue
         state = Path(folder) / "freezer.state"
@@ -241,9 +240,9 @@ def thaw(container: str, freezer: Path = GROUPS / "freezer") -> int:
     return thawed
 
 
-def _first(container: str, proc: Path) -> int:
-    """The container's first process. Those of the pods in a node are the first of their own container, one level deeper."""
-    for name in sorted((name for name in os.listdir(proc) if name.isdigit()), key=int):  # noqa: PTH208  # a Path for each costs five times as much
+def _init_pid(container: str, proc: Path) -> int:
+    """Return the container's init process. The init processes of the node's pods are one pid namespace deeper."""
+    for name in map(str, sorted(all_pids(proc))):
         with contextlib.suppress(OSError):
             if container in (proc / name / "cgroup").read_text(encoding="utf-8"):
                 status = (proc / name / "status").read_text(encoding="utf-8", errors="replace")
@@ -253,8 +252,8 @@ def _first(container: str, proc: Path) -> int:
     raise Gone(f"find the node {container[:12]}", "it is not running")
 
 
-def _cut(path: str, container: str) -> str:
-    """`path` without its leading slash, up to and including the container's name."""
+def _container_cgroup(path: str, container: str) -> str:
+    """Return `path` without its leading slash, up to and including the container's own cgroup."""
     parts = path.strip("/").split("/")
     last = next((number for number, part in enumerate(parts) if container in part), len(parts) - 1)
     return "/".join(parts[: last + 1])

@@ -1,6 +1,6 @@
-"""The node that the agent's pod runs on, and the orders that differ there.
+"""Adapts the agent to a node of an existing cluster, which is the node that the agent's pod runs on.
 
-The node is somebody else's: only processes of the lab's pods get signals, scripts run in the agent's own container, and nothing is set.
+The agent never changes host settings there. Only processes of the lab's pods get signals, and scripts run in the agent's own container.
 """
 
 import contextlib
@@ -23,29 +23,29 @@ from .processes import PROC
 from .protocol import COMMANDS
 
 HOST = PROC / "1/root"
-"""The node's files; the pod shares the node's process table."""
+"""The node's file system is visible here, because the pod shares the node's pid namespace."""
 FILES = "var/lib/cascade-lab"
-"""What the lab's pods keep on a node (manifests/workload/app.yaml)."""
+"""The lab's pods store their files in this folder of a node (manifests/workload/app.yaml)."""
 SOCKETS = ("run/k3s/containerd/containerd.sock", "run/crio/crio.sock", "run/cri-dockerd.sock", "run/containerd/containerd.sock")
-"""Where runtimes usually listen; tried if the kubelet's settings name none."""
+"""Runtimes usually listen on one of these sockets. They are tried after any that the kubelet's settings name."""
 ENDPOINT = re.compile(r"""container-?runtime-?endpoint["']?[\s=:"']+(?:unix://)?(?:/var(?=/run/))?/([^\s"',]+)""", re.IGNORECASE)
-"""As an option of the kubelet, or in its file. /var/run is a link that only works on the node itself."""
+"""This matches the endpoint in the kubelet's options or config file. It skips /var/run, a link that only resolves on the node itself."""
 KUBELETS = ("kubelet", "k3s-agent", "k3s-server", "kubelite")
 SHIMS = "".join(f'{name}() {{ python3 -S -m agent.lab_pids {name} "$@"; }}; ' for name in ("pgrep", "pkill"))
-"""In the scripts of faults, these two see only the lab's pods."""
+"""These shell functions restrict `pgrep` and `pkill` in the scripts of faults to the lab's pods."""
 
 
 def lab_pods(host: Path = HOST) -> list[str]:
-    """The uids of the lab's pods on this node, as both cgroup drivers write them. The kubelet names each pod's logs NAMESPACE_NAME_UID."""
+    """Return the uids of the lab's pods on this node, spelled for both cgroup drivers. A pod's log folder is NAMESPACE_NAME_UID."""
     uids = [folder.name.rpartition("_")[2] for folder in (host / LOGS).glob("lab_*")]
     return [*uids, *(uid.replace("-", "_") for uid in uids)]
 
 
 class OwnNode(Node):
-    """The node, whose control groups are found by what runs in them; cgroup v1 and v2.
+    """Represents the agent's own node on cgroup v1 or v2. Its cgroups are found through the processes in them.
 
     Raises:
-        Failed: it has no control group of pods, no kubelet, or no runtime that listens.
+        Failed: the node has no cgroup of pods, no kubelet, or no listening runtime.
     """
 
     def __init__(self, host: Path = HOST, proc: Path = PROC) -> None:
@@ -62,10 +62,10 @@ class OwnNode(Node):
             raise Failed("look at this node", f"found no {'kubelet' if pods else 'control group of pods'}")
         self._pods = str(pods.relative_to(self._folder))
         self.socket, runtime = self._runtime()
-        self._cgroups = {PODS: self._pods, KUBELET: self._group_of(self._kubelet), RUNTIME: self._group_of(runtime)}
+        self._cgroups = {PODS: self._pods, KUBELET: self._cgroup_of(self._kubelet), RUNTIME: self._cgroup_of(runtime)}
 
     def is_running(self) -> bool:
-        """Is its kubelet still the same?"""
+        """Return whether the node still has the same kubelet process."""
         return (self._proc / str(self._kubelet)).exists()
 
     def cpu(self) -> CpuCounters:
@@ -73,9 +73,7 @@ class OwnNode(Node):
         services_used_s = None
         with contextlib.suppress(Failed):
             services_used_s = self._services_used_s()
-        cores = os.cpu_count() or 1
-        uncapped_cores = None if 0 < self._cap_cores() < cores else cores
-        return replace(super().cpu(), services_used_s=services_used_s, uncapped_cores=uncapped_cores)
+        return replace(super().cpu(), services_used_s=services_used_s)
 
     def _services_used_s(self) -> float | None:
         """Return the CPU seconds of the cgroups of kubelet and runtime, or None if one of them also contains the pods."""
@@ -89,19 +87,19 @@ class OwnNode(Node):
         return super().cgroup_used_s(self._cgroups[group])
 
     def charge(self, pid: int, group: str) -> None:
-        """Nothing to do: as a part of the agent's pod, a loop has the CPU share of the pods."""
+        """Do nothing: a loop belongs to the agent's pod, so it already uses the CPU share of the pods."""
 
     def command(self, argv: Sequence[str]) -> list[str]:
-        """The command that runs `argv` in the agent's container."""
-        return [f"{SHIMS}{word}" if before in ("-c", "-ec") else word for before, word in zip(["", *argv], argv, strict=False)]
+        """Return the command line that runs `argv` in the agent's container."""
+        return [f"{SHIMS}{arg}" if before in ("-c", "-ec") else arg for before, arg in zip(["", *argv], argv, strict=False)]
 
     def cpu_left(self) -> dict[str, float]:
-        """Its cores, and those that kubelet and runtime keep when the pods want all, by the weights of their control groups."""
+        """Return the node's cores, and the cores that kubelet and runtime keep by their cgroup weights when the pods want all."""
         pods, pods_share = Path(self._pods).parts, 1.0
         services = {Path(self._cgroups[name]).parts for name in (KUBELET, RUNTIME)}
         for depth in range(1, len(pods) + 1):
-            rivals = {parts[:depth] for parts in services if len(parts) >= depth and parts[: depth - 1] == pods[: depth - 1]}
-            pods_share *= self.weight("/".join(pods[:depth])) / sum(self.weight("/".join(parts)) for parts in rivals | {pods[:depth]})
+            siblings = {parts[:depth] for parts in services if len(parts) >= depth and parts[: depth - 1] == pods[: depth - 1]}
+            pods_share *= self.weight("/".join(pods[:depth])) / sum(self.weight("/".join(parts)) for parts in siblings | {pods[:depth]})
         cores = min(os.cpu_count() or 1, self._cap_cores() or math.inf)
         return {"cores": round(cores, 3), "kept_cores": round(cores * (1 - pods_share), 4)}
 
@@ -113,20 +111,20 @@ class OwnNode(Node):
             return 0.0
 
     def _runtime(self) -> tuple[str, int]:
-        """The runtime's socket, and the pid of the process that listens there."""
-        settings = " ".join(processes.words(self._kubelet, self._proc))
+        """Return the runtime's socket, and the pid of the process that listens on it."""
+        settings = " ".join(processes.cmdline(self._kubelet, self._proc))
         for file in re.findall(r"--config[= ]/(\S+)", settings):
             with contextlib.suppress(OSError):
                 settings += " " + (self.root / file).read_text(encoding="utf-8")
-        for place in (*ENDPOINT.findall(settings), *SOCKETS):
+        for path in (*ENDPOINT.findall(settings), *SOCKETS):
             with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
-                connection.connect(str(self.root / place))
+                connection.connect(str(self.root / path))
                 peer = connection.getsockopt(socket.SOL_SOCKET, getattr(socket, "SO_PEERCRED", 0), struct.calcsize("3i"))
-                return place, struct.unpack("3i", peer)[0]
+                return path, struct.unpack("3i", peer)[0]
         raise Failed("find the container runtime", "nothing listens where the kubelet's settings say, nor in the usual places")
 
-    def _group_of(self, pid: int) -> str:
-        """Looks in the groups, because the path in the process's own entry depends on who reads it."""
+    def _cgroup_of(self, pid: int) -> str:
+        """Search the cgroups for a process, because the path in /proc/PID/cgroup depends on the reader's cgroup namespace."""
         for folder, below, _ in os.walk(self._folder):
             below[:] = [name for name in below if "kubepods" not in name]
             with contextlib.suppress(OSError):
@@ -136,35 +134,32 @@ class OwnNode(Node):
 
 
 class OwnNodeHandlers(Handlers):
-    """The orders of one session. Whichever node an order names, it is about this one."""
+    """Executes the commands of one session on the agent's own node, whichever node a request names."""
 
     counters_folder = HOST / FILES / "tally"
     _own: OwnNode | None = None
 
     def cpu_left(self, node: str) -> dict[str, float]:
-        """See `OwnNode.cpu_left`."""
         return self._node(node).cpu_left()
 
-    def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:  # noqa: ARG002  # the node knows its own
-        """See `Handlers.runtime`."""
+    def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:  # noqa: ARG002  # The node knows its socket.
         return super().runtime(node, self._node(node).socket, timeout_s, container)
 
     def consul_agents(self) -> list[str]:
-        """The names of the Consul agents in the lab's pods."""
+        """Return the names of the Consul agents in the lab's pods."""
         return [name for process in processes.of_program(lab_pods(), "consul") if (name := processes.agent_name(process.pid))]
 
     def remove_files(self) -> None:
-        """Delete what the lab's pods have kept on this node. Idempotent."""
         shutil.rmtree(HOST / FILES, ignore_errors=True)
 
     def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # The base class defines the signature.
         if not COMMANDS[name].on_existing:
             raise Failed(f"{name.replace('_', ' ')} on a node", "this command is not allowed on the nodes of an existing cluster")
 
-    def _cgroup_markers(self, nodes: Sequence[str]) -> Sequence[str]:  # noqa: ARG002  # signature of the base class
+    def _cgroup_markers(self, nodes: Sequence[str]) -> Sequence[str]:  # noqa: ARG002  # The base class defines the signature.
         return lab_pods()
 
-    def _node(self, container: str) -> OwnNode:  # noqa: ARG002  # signature of the base class
+    def _node(self, container: str) -> OwnNode:  # noqa: ARG002  # The base class defines the signature.
         if self._own is None or not self._own.is_running():
             self._own = OwnNode()
         return self._own

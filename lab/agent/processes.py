@@ -1,4 +1,4 @@
-"""The processes of this machine: those of nodes, Consul's agents, and the lab's own.
+"""Finds and signals the processes of this machine: those of nodes, Consul's agents, and the lab's own.
 
 Nodes are containers here, so all their processes are in this machine's process table, and reading it needs no CPU of the nodes.
 """
@@ -16,26 +16,23 @@ from pathlib import Path
 from .failure import Failed
 
 PROC = Path("/proc")
-GROUPS = Path("/sys/fs/cgroup")
+CGROUPS = Path("/sys/fs/cgroup")
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
-LOOK_S = 0.05
-"""Chosen: one scan takes 0.1 s of CPU with 500 processes."""
-NEW_S = 10.0
-"""How long a new process is checked again. Chosen: on a starved node a container's first process is `runc` for seconds before it becomes
-the agent. Longer costs more file reads."""
-POD = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
-"""A pod's control group; systemd replaces `-` in the pod's uid by `_`."""
-LOOP = "lab-"
-"""Beginning of the names of loops."""
+POLL_INTERVAL_S = 0.05
+RECHECK_FOR_S = 10.0
+"""A new process is rechecked for this long, because on a starved node a container runs `runc` for seconds before it becomes Consul."""
+POD_CGROUP = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
+"""This matches the uid in a pod's cgroup, where systemd replaces `-` by `_`."""
+LOOP_PREFIX = "lab-"
 ENDED = ("Z", "X")
-"""States of a process that has ended (proc(5), stat). A zombie stays until its parent reads its exit code."""
+"""A process in one of these states (proc(5)) has exited. A zombie stays until its parent reaps it."""
 _PARENT, _SESSION, _USER, _SYSTEM, _STARTED = 1, 3, 11, 12, 19
-"""Places in `stat`, counted from the state."""
+"""These are indexes into /proc/PID/stat, counted from the state."""
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A running process: its pid here, its state, and the uid of its pod, if any."""
+    """Describes a running process: its pid on this machine, its state, and the uid of its pod, if any."""
 
     pid: int
     state: str
@@ -43,173 +40,177 @@ class Process:
 
 
 def of_program(containers: Collection[str], program: str, proc: Path = PROC) -> list[Process]:
-    """Processes of `program` in these containers (ids), in any pod."""
-    return list(_found(containers, proc, lambda process: _text(process / "comm") == program))
+    """Return the running processes of `program` whose cgroup contains one of these ids."""
+    return list(_in_containers(named(program, proc), containers, proc))
 
 
 def named(program: str, proc: Path = PROC) -> list[int]:
-    """Pids of all processes of `program`, the oldest first."""
-    return sorted(int(process.name) for process in _all(proc) if _text(process / "comm") == program)
+    """Return the pids of all processes of `program`, lowest first."""
+    return sorted(pid for pid in all_pids(proc) if _read(proc, pid, "comm") == program)
 
 
-def words(pid: int, proc: Path = PROC) -> list[str]:
-    """The command line of a process."""
-    return _words(proc / str(pid))
+def all_pids(proc: Path = PROC) -> list[int]:
+    """Return the pids of all processes, in no particular order."""
+    return [int(name) for name in os.listdir(proc) if name.isdigit()]  # noqa: PTH208  # A Path for each entry costs five times as much.
+
+
+def cmdline(pid: int, proc: Path = PROC) -> list[str]:
+    """Return the arguments of a process, or one empty string if it has exited."""
+    return _read(proc, pid, "cmdline").rstrip("\0").split("\0")
 
 
 def agent_name(pid: int, proc: Path = PROC) -> str | None:
-    """The name of a Consul agent. As in Consul, the last `-node=` counts."""
-    return next((word.split("=", 1)[1] for word in reversed(words(pid, proc)) if word.lstrip("-").startswith("node=")), None)
+    """Return the name of a Consul agent. As in Consul, the last `-node=` option wins."""
+    return next((arg.split("=", 1)[1] for arg in reversed(cmdline(pid, proc)) if arg.lstrip("-").startswith("node=")), None)
 
 
 def shells(name: str, proc: Path = PROC) -> dict[int, int]:
-    """The shells of the loop `name` (lab/agent/loops.py), and the session of each. What they start is in the same one.
+    """Map the pid of each shell of a background script (`loops.py`) to its session id, which its children share.
 
     Raises:
-        Failed: this is not the name of a loop: `sh -c SCRIPT NAME` is how many programs start a shell.
+        Failed: the name lacks the lab's prefix. Many other programs start a shell as `sh -c SCRIPT NAME` too.
     """
-    if not name.startswith(LOOP):
-        raise Failed(f"look for the loop {name!r}", f"names of loops begin with {LOOP}")
-    pids = {int(process.name) for process in _all(proc) if _words(process)[3:] == [name] and _words(process)[1:2] == ["-c"]}
-    return {pid: int(fields[_SESSION]) for pid in pids if (fields := _fields(proc / str(pid)))}
+    if not name.startswith(LOOP_PREFIX):
+        raise Failed(f"look for the loop {name!r}", f"names of loops begin with {LOOP_PREFIX}")
+    pids = (pid for pid in all_pids(proc) if (argv := cmdline(pid, proc))[3:] == [name] and argv[1] == "-c")
+    return {pid: int(fields[_SESSION]) for pid in pids if (fields := _stat(pid, proc))}
 
 
 def in_sessions(sessions: Collection[int], proc: Path = PROC) -> list[Process]:
-    """The running processes in these sessions, also those whose parents have ended."""
-    stats = ((int(process.name), _fields(process)) for process in _all(proc)) if sessions else ()
+    """Return the running processes in these sessions, including orphans."""
+    stats = ((pid, _stat(pid, proc)) for pid in all_pids(proc)) if sessions else ()
     return [Process(pid, fields[0]) for pid, fields in stats if fields and int(fields[_SESSION]) in sessions and fields[0] not in ENDED]
 
 
 def pods(containers: Collection[str], proc: Path = PROC) -> set[str]:
-    """Uids of the pods with a running process in these containers, including pods that Kubernetes has deleted."""
-    return {process.pod for process in _found(containers, proc, lambda _: True)} - {""}
+    """Return the uids of the pods with a running process in these containers, including pods that Kubernetes has deleted."""
+    return {process.pod for process in _in_containers(all_pids(proc), containers, proc)} - {""}
 
 
 def send_signal(processes: Iterable[Process], number: int) -> None:
-    """Send a signal to each process; ended ones are ignored."""
+    """Send a signal to each process that still exists."""
     for process in processes:
         with contextlib.suppress(ProcessLookupError):
             os.kill(process.pid, number)
 
 
-def end(look: Callable[[], list[Process]], within_s: float) -> list[Process]:
-    """SIGKILL all processes that `look` finds, until it finds none or the time is up; returns those that are left.
+def kill_all(find: Callable[[], list[Process]], within_s: float) -> list[Process]:
+    """Send SIGKILL to what `find` returns until it finds nothing or the time is up, and return the survivors.
 
-    A killed process needs CPU to end, so each is moved out of its node's cap.
+    A killed process needs CPU to exit, so each is moved out of its node's cap.
     """
     until_s = time.monotonic() + within_s
-    while pids := look():
-        send_signal(pids, signal.SIGKILL)
-        for process in pids:
-            _free(process.pid)
+    while found := find():
+        send_signal(found, signal.SIGKILL)
+        for process in found:
+            _move_to_root_cgroup(process.pid)
         if time.monotonic() >= until_s:
             break
-        time.sleep(LOOK_S)
-    return pids
+        time.sleep(POLL_INTERVAL_S)
+    return found
 
 
-def process_tree(pid: int, proc: Path = PROC) -> dict[int, str]:
-    """A process and all its running descendants, with their command lines."""
+def process_tree(root: int, proc: Path = PROC) -> dict[int, str]:
+    """Return the command lines of a process and all its descendants, by pid."""
+    has_child_lists = (proc / f"{root}/task/{root}/children").exists()  # Without CONFIG_PROC_CHILDREN, all processes must be read.
     children: dict[int, list[int]] = {}
-    for process in _all(proc):
-        if fields := _fields(process):
-            children.setdefault(int(fields[_PARENT]), []).append(int(process.name))
-    commands: dict[int, str] = {}
-    waiting = [pid]
-    while waiting:
-        parent = waiting.pop()
-        commands[parent] = " ".join(_words(proc / str(parent)))
-        waiting += children.get(parent, [])
-    return commands
+    for pid in () if has_child_lists else all_pids(proc):
+        if fields := _stat(pid, proc):
+            children.setdefault(int(fields[_PARENT]), []).append(pid)
+    tree: dict[int, str] = {}
+    pending = [root]
+    while pending:
+        parent = pending.pop()
+        tree[parent] = " ".join(cmdline(parent, proc))
+        pending += _children(parent, proc) if has_child_lists else children.get(parent, [])
+    return tree
 
 
 def used_s(pid: int, proc: Path = PROC) -> float:
-    """CPU seconds that a process has used, without its children; 0 if it has ended."""
-    fields = _fields(proc / str(pid))
+    """Return the CPU seconds that a process has used, without its children, or 0 if it has exited."""
+    fields = _stat(pid, proc)
     return (int(fields[_USER]) + int(fields[_SYSTEM])) / TICKS_PER_S if fields else 0.0
 
 
 def started_s(pid: int, proc: Path = PROC) -> float:
-    """When a process was started, in seconds since 1970; 0 if it has ended."""
-    fields = _fields(proc / str(pid))
-    booted_s = next(int(line.split()[1]) for line in _text(proc / "stat").splitlines() if line.startswith("btime"))
+    """Return the Unix time at which a process started, or 0 if it has exited."""
+    fields = _stat(pid, proc)
+    lines = (proc / "stat").read_text(encoding="ascii").splitlines()
+    booted_s = next(int(line.split()[1]) for line in lines if line.startswith("btime"))
     return booted_s + int(fields[_STARTED]) / TICKS_PER_S if fields else 0.0
 
 
 class ConsulAgents:
-    """Names of the Consul agents whose processes run here.
+    """Finds the Consul agents that run on this machine. It is thread-safe.
 
-    Each process is examined once; later scans only read the command lines of the agents. Thread-safe.
+    Other processes are examined only while they are new, so later scans read little more than the agents' command lines.
     """
 
     def __init__(self, proc: Path = PROC, now_s: Callable[[], float] = time.monotonic) -> None:
         self._proc = proc
         self._now_s = now_s
-        self._agents: set[str] = set()
-        self._strangers: dict[str, float] = {}
+        self._agents: set[int] = set()
+        self._others_since_s: dict[int, float] = {}
         self._lock = threading.Lock()
 
     def running(self) -> set[str]:
-        """The `-node=` names of the running `consul` processes. Zombies are ignored."""
+        """Return the `-node=` names of the running `consul` processes, without zombies."""
         with self._lock:
-            pids = {name for name in os.listdir(self._proc) if name.isdigit()}  # noqa: PTH208  # a Path for each of a thousand costs five times as much
-            self._strangers = {pid: since_s for pid, since_s in self._strangers.items() if pid in pids}
-            old_s = self._now_s() - NEW_S
-            names = {pid: self._name(pid) for pid in pids - {pid for pid, since_s in self._strangers.items() if since_s < old_s}}
+            pids = set(all_pids(self._proc))
+            self._others_since_s = {pid: since_s for pid, since_s in self._others_since_s.items() if pid in pids}
+            old_s = self._now_s() - RECHECK_FOR_S
+            names = {pid: self._name(pid) for pid in pids - {pid for pid, since_s in self._others_since_s.items() if since_s < old_s}}
             self._agents = {pid for pid, name in names.items() if name}
             return {name for name in names.values() if name}
 
-    def _name(self, pid: str) -> str | None:
-        if pid not in self._agents and _text(self._proc / pid / "comm") != "consul":
-            self._strangers.setdefault(pid, self._now_s())
+    def _name(self, pid: int) -> str | None:
+        if pid not in self._agents and _read(self._proc, pid, "comm") != "consul":
+            self._others_since_s.setdefault(pid, self._now_s())
             return None
-        self._strangers.pop(pid, None)
-        return agent_name(int(pid), self._proc)
+        self._others_since_s.pop(pid, None)
+        return agent_name(pid, self._proc)
 
 
-def _free(pid: int, groups: Path = GROUPS) -> None:
-    """Move a process out of its container's CPU cap; harmless if it has ended."""
+def _move_to_root_cgroup(pid: int, groups: Path = CGROUPS) -> None:
     root = groups / "cpu" if (groups / "cpu").is_dir() else groups
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(OSError):  # The process may have exited.
         (root / "cgroup.procs").write_text(str(pid), encoding="ascii")
 
 
-def _found(containers: Collection[str], proc: Path, wanted: Callable[[Path], bool]) -> Iterator[Process]:
-    for process in _all(proc):
-        groups = _text(process / "cgroup")
-        if not any(container in groups for container in containers) or not wanted(process):
-            continue
-        if (fields := _fields(process)) and fields[0] not in ENDED:
-            pod = POD.search(groups)
-            yield Process(int(process.name), fields[0], pod[1].replace("_", "-") if pod else "")
+def _in_containers(pids: Iterable[int], containers: Collection[str], proc: Path) -> Iterator[Process]:
+    for pid in pids:
+        cgroups = _read(proc, pid, "cgroup")
+        if any(container in cgroups for container in containers) and (fields := _stat(pid, proc)) and fields[0] not in ENDED:
+            pod = POD_CGROUP.search(cgroups)
+            yield Process(pid, fields[0], pod[1].replace("_", "-") if pod else "")
 
 
-def _all(proc: Path) -> Iterator[Path]:
-    return (proc / name for name in os.listdir(proc) if name.isdigit())  # noqa: PTH208  # as above
-
-
-def _fields(process: Path) -> list[str]:
-    """The fields of `stat` from the state on, or nothing if it has ended; the program's name before them can have spaces."""
-    return _text(process / "stat").rpartition(")")[2].split()
-
-
-def _words(process: Path) -> list[str]:
-    return _text(process / "cmdline").rstrip("\0").split("\0")
-
-
-def _text(file: Path) -> str:
-    """The text of a small file; "" if its process has ended."""
+def _children(pid: int, proc: Path) -> list[int]:
     try:
-        return _read(file).strip("\n")
+        threads = all_pids(proc / f"{pid}/task")
+    except OSError:  # The process has exited.
+        return []
+    return [int(child) for thread in threads for child in _read(proc, pid, f"task/{thread}/children").split()]
+
+
+def _stat(pid: int, proc: Path) -> list[str]:
+    """Return the fields of `stat` from the state on, or nothing if the process has exited. The name before them may contain spaces."""
+    return _read(proc, pid, "stat").rpartition(")")[2].split()
+
+
+def _read(proc: Path, pid: int, name: str) -> str:
+    """Return the text of a file of a process, which is empty if the process has exited.
+
+    A scan reads a thousand files, and `Path` and file objects would cost several times as much CPU as these system calls.
+    """
+    content = b""
+    try:
+        descriptor = os.open(f"{proc}/{pid}/{name}", os.O_RDONLY)
+        try:
+            while chunk := os.read(descriptor, 8192):
+                content += chunk
+        finally:
+            os.close(descriptor)
     except OSError:
         return ""
-
-
-def _read(file: Path) -> str:
-    """The text of a file, read without a buffer, because that takes less CPU.
-
-    Raises:
-        OSError: its process has ended.
-    """
-    with file.open("rb", buffering=0) as opened:
-        return opened.read().decode(errors="replace")
+    return content.decode(errors="replace").strip("\n")

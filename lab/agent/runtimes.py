@@ -1,9 +1,9 @@
-"""Asks a node's container runtime for its version over its socket, as the kubelet does.
+"""Times a call to a node's container runtime over its socket, the way that the kubelet calls it.
 
 Starting a client in the node (`ctr version`) takes 0.4-0.8 s and 80 ms of the node's CPU, and adds load to nodes that are already starved.
 This way costs one connection and 0.2 ms.
 
-Implements just enough of gRPC (HTTP/2, RFC 9113, RFC 7541) for one unary call with an empty message.
+This module implements just enough of gRPC (HTTP/2, RFC 9113, RFC 7541) for one unary call.
 """
 
 import socket
@@ -16,28 +16,28 @@ from .failure import Failed
 
 _VERSION: Final = b"/runtime.v1.RuntimeService/Version"
 _STATUS: Final = b"/runtime.v1.RuntimeService/ContainerStatus"
-"""Kubernetes' CRI, `runtime.v1`; supported by containerd 1.6 and later, and by cri-dockerd."""
+"""containerd 1.6 and later and cri-dockerd support these methods of Kubernetes' CRI."""
 
 _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _DATA, _HEADERS, _SETTINGS, _GOAWAY = 0, 1, 4, 7
 _END_STREAM, _END_HEADERS = 1, 4
 _PREFIX_BYTES: Final = 5
-"""gRPC's prefix of each message: a flag for compression, and the length."""
+"""gRPC prefixes each message with a compression flag and the length."""
 
 
-def check(place: Path, timeout_s: float, container: str = "") -> float:
-    """Ask the runtime at this socket for its version, or for the state of a container, by its id; returns how long it took, in seconds.
+def check(path: Path, timeout_s: float, container: str = "") -> float:
+    """Ask the runtime for its version, or for the status of a container by id, and return how many seconds the call took.
 
     Raises:
-        Failed: no answer within `timeout_s`, or an error.
+        Failed: the runtime returned an error, or did not reply within `timeout_s`.
     """
     began_s = time.monotonic()
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connected:
-            connected.settimeout(timeout_s)
-            connected.connect(str(place))
-            connected.sendall(request(container))
-            _await_answer(connected, began_s + timeout_s)
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+            connection.settimeout(timeout_s)
+            connection.connect(str(path))
+            connection.sendall(request(container))
+            _await_reply(connection, began_s + timeout_s)
     except TimeoutError as error:
         raise Failed("ask the runtime", f"timed out after {timeout_s:g} s") from error
     except OSError as error:
@@ -45,11 +45,11 @@ def check(place: Path, timeout_s: float, container: str = "") -> float:
     return time.monotonic() - began_s
 
 
-def _await_answer(connected: socket.socket, until_s: float) -> None:
+def _await_reply(connection: socket.socket, until_s: float) -> None:
     received = b""
     while (left_s := until_s - time.monotonic()) > 0:
-        connected.settimeout(left_s)
-        more = connected.recv(65536)
+        connection.settimeout(left_s)
+        more = connection.recv(65536)
         if not more:
             raise ConnectionResetError("the runtime closed the connection")
         received += more
@@ -59,18 +59,16 @@ def _await_answer(connected: socket.socket, until_s: float) -> None:
 
 
 def request(container: str = "") -> bytes:
-    """The bytes of the complete call: preface, settings, headers and a message, which is empty or has the container's id as its first
-    field.
-    """
-    method, body = (_STATUS, b"\x0a" + _text(container.encode())) if container else (_VERSION, b"")
+    """Encode the complete call: preface, settings, headers, and a message that is empty or holds the container's id."""
+    method, body = (_STATUS, b"\x0a" + _length_prefixed(container.encode())) if container else (_VERSION, b"")
     headers = b"".join(
         (
             b"\x83",  # :method POST, entry 3 of HPACK's table
             b"\x86",  # :scheme http, entry 6
-            b"\x04" + _text(method),  # :path, the name of entry 4
-            b"\x01" + _text(b"localhost"),  # :authority, the name of entry 1
-            b"\x0f\x10" + _text(b"application/grpc"),  # content-type, the name of entry 31
-            b"\x00" + _text(b"te") + _text(b"trailers"),
+            b"\x04" + _length_prefixed(method),  # :path, the name of entry 4
+            b"\x01" + _length_prefixed(b"localhost"),  # :authority, the name of entry 1
+            b"\x0f\x10" + _length_prefixed(b"application/grpc"),  # content-type, the name of entry 31
+            b"\x00" + _length_prefixed(b"te") + _length_prefixed(b"trailers"),
         )
     )
     message = _frame(_DATA, _END_STREAM, 1, b"\0" + len(body).to_bytes(_PREFIX_BYTES - 1, "big") + body)
@@ -78,7 +76,7 @@ def request(container: str = "") -> bytes:
 
 
 def answered(received: bytes) -> bool:
-    """True if `received` has a complete message; False if more must follow.
+    """Return whether `received` contains a complete reply.
 
     Raises:
         ConnectionError: the runtime rejected the call: the stream ended without a message, or it closes the connection.
@@ -101,6 +99,6 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
 
 
-def _text(raw: bytes) -> bytes:
-    """A string of fewer than 127 bytes, not Huffman-coded."""
+def _length_prefixed(raw: bytes) -> bytes:
+    """Encode a string of fewer than 127 bytes, without Huffman coding."""
     return bytes([len(raw)]) + raw

@@ -1,63 +1,66 @@
-"""One session: carries out the orders of one process of the lab, and undoes its faults when that process is gone."""
+"""Executes the commands of one lab process, and undoes its faults when that process is gone."""
 
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from .commands import Handlers
 from .failure import Failed
 from .protocol import COMMAND_KEY, COMMANDS
 
-AT_ONCE = 64
-"""Chosen: each probe waits for one answer at a time; those of hanging runtimes take 10 s."""
-LOOK_EVERY_S = 1.0
+WORKERS = 64
+"""Each probe waits for one reply at a time, but a hanging runtime takes 10 s to time out."""
+DEADLINE_CHECK_INTERVAL_S = 1.0
 
 
 class Session:
-    """Carries out orders side by side, and undoes faults at their deadline.
+    """Executes commands concurrently, and undoes faults at their deadline.
 
     Args:
-        orders: what it can do.
-        answer: gets each answer, with the `id` of its order; called by one thread at a time.
+        handlers: execute the commands.
+        reply: receives each reply, with the `id` of its request. Only one thread calls it at a time.
     """
 
-    def __init__(self, orders: Handlers, answer: Callable[[dict[str, Any]], object]) -> None:
-        self._orders = orders
-        self._answer = answer
-        self._writing = threading.Lock()
-        self._over = threading.Event()
-        self._pool = ThreadPoolExecutor(AT_ONCE)
-        self._acting: list[Future[None]] = []
-        orders.undo.adopt(any_owner=False)
+    def __init__(self, handlers: Handlers, reply: Callable[[dict[str, Any]], object]) -> None:
+        self._handlers = handlers
+        self._reply = reply
+        self._write_lock = threading.Lock()
+        self._ended = threading.Event()
+        self._pool = ThreadPoolExecutor(WORKERS)
+        self._in_flight: list[threading.Event] = []
+        handlers.undo.adopt(any_owner=False)
         threading.Thread(target=self._undo_overdue, daemon=True).start()
 
-    def take(self, order: dict[str, Any]) -> None:
-        """Begin to carry out an order."""
-        declared = COMMANDS.get(order[COMMAND_KEY])
-        carried_out = self._pool.submit(self._dispatch, order)
+    def submit(self, request: dict[str, Any]) -> None:
+        """Start to execute a command in the background."""
+        declared, executed = COMMANDS.get(request[COMMAND_KEY]), threading.Event()
+        self._pool.submit(self._execute, request.pop("id"), request, executed)
         if not (declared and declared.skip_on_exit):
-            self._acting = [*(action for action in self._acting if not action.done()), carried_out]
+            self._in_flight = [*(event for event in self._in_flight if not event.is_set()), executed]
 
     def end(self) -> None:
-        """Undo what is still open."""
-        wait(self._acting)  # a fault that is still being injected can only be undone after that
-        self._over.set()
-        self._orders.claimed.release()  # whoever comes next heals, too
-        self._orders.undo.run_all()
+        """Undo all open faults of this session."""
+        for executed in self._in_flight:  # A fault can only be undone after its injection has finished.
+            executed.wait()
+        self._ended.set()
+        self._handlers.claimed.release()  # The next client may start now, because it also heals before it runs.
+        self._handlers.undo.run_all()
         self._pool.shutdown()
 
-    def _dispatch(self, order: dict[str, Any]) -> None:
-        answer: dict[str, Any] = {"id": order.pop("id")}
+    def _execute(self, request_id: int, request: dict[str, Any], executed: threading.Event) -> None:
+        reply: dict[str, Any] = {"id": request_id}
         try:
-            answer["answer"] = self._orders.dispatch(order)
+            reply["answer"] = self._handlers.dispatch(request)
         except Failed as error:
-            answer["failed"] = [error.tried, error.cause]
-        except Exception as error:  # noqa: BLE001  # the lab must hear of it
-            answer["failed"] = [f"carry out {order['order']}", f"{type(error).__name__}: {error}"]
-        with self._writing:
-            self._answer(answer)
+            reply["failed"] = [error.tried, error.cause]
+        except Exception as error:  # noqa: BLE001  # The client must get a reply in any case.
+            reply["failed"] = [f"execute {request[COMMAND_KEY]}", f"{type(error).__name__}: {error}"]
+        finally:
+            executed.set()  # Undoing must not wait for a reply on a slow link.
+        with self._write_lock:
+            self._reply(reply)
 
     def _undo_overdue(self) -> None:
-        while not self._over.wait(LOOK_EVERY_S):
-            self._orders.undo.start_overdue()
+        while not self._ended.wait(DEADLINE_CHECK_INTERVAL_S):
+            self._handlers.undo.start_overdue()

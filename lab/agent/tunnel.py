@@ -1,4 +1,4 @@
-"""Many TCP connections over one stream. As a program, this file is the end on the nodes' machine; `lab.adapters.forwarder` is the other."""
+"""Multiplexes TCP connections over one stream. Run as a program, this is the remote end; `lab.adapters.forwarder` is the local end."""
 
 import asyncio
 import contextlib
@@ -10,17 +10,17 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 
 HEADER = struct.Struct("!IHI")
-"""Number of the connection, port, and length of what follows. A port opens the connection; neither port nor length closes it."""
+"""A header holds the connection's number, a port and the payload length. A port opens the connection; an empty header closes it."""
 CHUNK_BYTES = 65_536
 LOOPBACK = "127.0.0.1"
 
 
 class Tunnel:
-    """One end of the stream.
+    """Implements one end of the tunnel.
 
     Args:
         send: writes to the other end.
-        ports: those that the other end may connect to, and the host and port that each leads to.
+        ports: maps each port that the other end may request to the host and port that it leads to.
     """
 
     def __init__(self, send: Callable[[bytes], object], ports: Mapping[int, tuple[str, int]] | None = None) -> None:
@@ -30,15 +30,15 @@ class Tunnel:
         self._inboxes: dict[int, asyncio.Queue[bytes]] = {}
 
     async def accept(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Carry a client's connection to this port at the other end."""
+        """Forward a client's connection to this port at the other end."""
         number = next(self._numbers)
         self._inboxes[number] = asyncio.Queue()
         self._send(HEADER.pack(number, port, 0))
-        await self._carry(number, reader, writer)
+        await self._pump(number, reader, writer)
         self._close(number)
 
     async def receive(self, stream: asyncio.StreamReader) -> None:
-        """Handle what the other end sends, until it is gone."""
+        """Handle frames from the other end until it disconnects."""
         connections: set[asyncio.Task[None]] = set()
         with contextlib.suppress(asyncio.IncompleteReadError):
             while True:
@@ -53,15 +53,15 @@ class Tunnel:
 
     async def _connect(self, number: int, port: int) -> None:
         if port in self._ports:
-            host, there = self._ports[port]
+            host, target_port = self._ports[port]
             with contextlib.suppress(OSError):
-                await self._carry(number, *await asyncio.open_connection(_address(host), there))
+                await self._pump(number, *await asyncio.open_connection(_address(host), target_port))
         self._close(number)
 
-    async def _carry(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _pump(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         async def deliver(inbox: asyncio.Queue[bytes]) -> None:
             while chunk := await inbox.get():
-                writer.write(chunk)  # never waits: a frozen Kafka must not hold up the other connections
+                writer.write(chunk)  # This never blocks, so a frozen Kafka cannot delay other connections.
             writer.close()
 
         delivering = asyncio.create_task(deliver(self._inboxes[number]))
@@ -77,14 +77,14 @@ class Tunnel:
 
 @cache
 def _address(host: str) -> str:
-    """Looked up once, so that no measured time has a look-up in it."""
+    """Resolve a host name once, so that no measured latency includes a DNS lookup."""
     return socket.gethostbyname(host)
 
 
-async def _serve(words: Sequence[str]) -> None:
-    """Each word is a port on 127.0.0.1, or PORT:HOST:PORT for one that leads elsewhere."""
-    ways = (word.split(":") if ":" in word else (word, LOOPBACK, word) for word in words)
-    ports = {int(port): (host, int(there)) for port, host, there in ways}
+async def _serve(args: Sequence[str]) -> None:
+    """Serve the tunnel. Each argument is a port on 127.0.0.1, or PORT:HOST:PORT for one that leads elsewhere."""
+    routes = (word.split(":") if ":" in word else (word, LOOPBACK, word) for word in args)
+    ports = {int(port): (host, int(target_port)) for port, host, target_port in routes}
     loop, stream = asyncio.get_running_loop(), asyncio.StreamReader()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(stream), sys.stdin)
     output, _ = await loop.connect_write_pipe(asyncio.Protocol, sys.stdout)

@@ -1,7 +1,7 @@
-"""How to undo each fault, on disk before the fault is injected.
+"""Stores the commands that undo each fault on disk, before the fault is injected.
 
-A session holds a lock on its files. A file without a lock belongs to a session that died. The next session of the same process takes it over,
-or one that is told to undo everything; a session that only looks leaves it alone.
+A session locks its undo files, so an unlocked file belongs to a dead session. The next session of the same client process adopts it, and
+so does any session that receives `undo_all`. Other sessions, such as that of `lab status`, leave it alone.
 """
 
 import contextlib
@@ -22,119 +22,119 @@ from .protocol import COMMAND_KEY, Request
 
 FOLDER = Path(os.environ.get("LAB_AGENT_FOLDER", "/var/lib/lab-agent"))
 RETRY_FOR_S = 120.0
-"""Chosen: a starved node answers within seconds. After that, `lab heal` tries again."""
+"""A starved node answers within seconds. After this time, `lab heal` has to try again."""
 RETRY_INTERVAL_S = 0.5
-AT_ONCE = 64
-"""Chosen: more than the faults of any experiment."""
+WORKERS = 64
+"""No experiment has this many faults."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _Registered:
     file: IO[str]
-    """Locked, so that other sessions leave it alone."""
+    """The file stays open and locked, so that other sessions leave it alone."""
     commands: Sequence[Request]
-    by_s: float
+    deadline_s: float
 
 
 class Undo:
-    """The faults that this session can undo. They are undone in parallel, so that a node that does not answer holds up no other.
+    """Holds the faults that this session can undo. They are undone in parallel, so that an unresponsive node delays no other.
 
     Args:
-        dispatch: carries out one order; raises if that fails.
-        owner: name of the process that gives the orders; its next session takes over if this one dies.
-        folder: where the files are.
+        dispatch: executes one command, and raises if it fails.
+        owner: identifies the client process, whose next session adopts the faults if this session dies.
+        folder: contains the undo files.
     """
 
     def __init__(self, dispatch: Callable[[Request], object], owner: str = "", folder: Path = FOLDER) -> None:
         self._dispatch = dispatch
         self._owner = owner
         self._folder = folder
-        self._held: dict[str, _Held] = {}
+        self._registered: dict[str, _Registered] = {}
         self._undoing: dict[str, Future[bool]] = {}
         self._lock = threading.Lock()
-        self._pool = ThreadPoolExecutor(AT_ONCE)
+        self._pool = ThreadPoolExecutor(WORKERS)
 
     def register(self, name: str, commands: Sequence[Request], after_s: float) -> None:
-        """Write down the orders that undo the fault `name`, and carry them out after so many seconds.
+        """Store the commands that undo the fault `name`, and schedule them to run after `after_s` seconds.
 
         Raises:
-            OSError: they are not on disk, so the fault must not be injected.
+            OSError: the commands are not on disk, so the fault must not be injected.
         """
-        by_s = time.monotonic() + after_s
+        deadline_s = time.monotonic() + after_s
         self._folder.mkdir(parents=True, exist_ok=True)
-        place = self._place(name)
-        draft = place.with_suffix(".draft")
-        file = draft.open("w+", encoding="utf-8")
+        path = self._path(name)
+        temporary = path.with_suffix(".draft")
+        file = temporary.open("w+", encoding="utf-8")
         fcntl.flock(file, fcntl.LOCK_EX)
-        json.dump({"name": name, "orders": list(commands), "by_s": by_s, "owner": self._owner}, file)
+        json.dump({"name": name, "orders": list(commands), "by_s": deadline_s, "owner": self._owner}, file)
         file.flush()
         os.fsync(file.fileno())
-        draft.replace(place)
+        temporary.replace(path)
         folder = os.open(self._folder, os.O_RDONLY)
         os.fsync(folder)
         os.close(folder)
         with self._lock:
-            self._held[name] = _Held(file, commands, by_s)
+            self._registered[name] = _Registered(file, commands, deadline_s)
 
     def clear(self, name: str) -> None:
-        """Forget a fault that is healed. Idempotent."""
+        """Delete the undo commands of a healed fault, if there are any."""
         with self._lock:
-            self._place(name).unlink(missing_ok=True)
-            if held := self._held.pop(name, None):
-                held.file.close()
+            self._path(name).unlink(missing_ok=True)
+            if registered := self._registered.pop(name, None):
+                registered.file.close()
 
     def adopt(self, *, any_owner: bool) -> None:
-        """Take over the faults of dead sessions: those of this owner, or of all."""
-        for place in self._folder.glob("*.json"):
-            with contextlib.suppress(OSError, ValueError, KeyError), self._lock, contextlib.ExitStack() as unless_taken:
-                file = unless_taken.enter_context(place.open("r+", encoding="utf-8"))
+        """Adopt the faults of this owner's dead sessions, or those of all dead sessions."""
+        for path in self._folder.glob("*.json"):
+            with contextlib.suppress(OSError, ValueError, KeyError), self._lock, contextlib.ExitStack() as cleanup:
+                file = cleanup.enter_context(path.open("r+", encoding="utf-8"))
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 record = json.load(file)
-                is_released = os.fstat(file.fileno()).st_nlink == 0  # by its session, just now
-                if not is_released and (any_owner or record["owner"] == self._owner):
-                    self._held[record["name"]] = _Held(file, record["orders"], record["by_s"])
-                    unless_taken.pop_all()
+                is_cleared = os.fstat(file.fileno()).st_nlink == 0  # Its session has just deleted the file.
+                if not is_cleared and (any_owner or record["owner"] == self._owner):
+                    self._registered[record["name"]] = _Registered(file, record["orders"], record["by_s"])
+                    cleanup.pop_all()
 
     def run_all(self) -> list[str]:
-        """Undo every fault of this session; returns the names of those that could not be undone."""
-        undoing = {name: self._begin(name) for name in list(self._held)}
+        """Undo every fault of this session, and return the names of those that could not be undone."""
+        undoing = {name: self._start(name) for name in list(self._registered)}
         return [name for name, undone in undoing.items() if not undone.result()]
 
     def start_overdue(self) -> None:
-        """Begin to undo the faults whose time is up."""
-        for name, held in list(self._held.items()):
-            if held.by_s <= time.monotonic():
-                self._begin(name)
+        """Start to undo the faults whose deadline has passed."""
+        for name, registered in list(self._registered.items()):
+            if registered.deadline_s <= time.monotonic():
+                self._start(name)
 
-    def _begin(self, name: str) -> Future[bool]:
+    def _start(self, name: str) -> Future[bool]:
         with self._lock:
             undoing = self._undoing.get(name)
             if undoing is None or undoing.done():
-                undoing = self._undoing[name] = self._pool.submit(self._undone, name)
+                undoing = self._undoing[name] = self._pool.submit(self._undo, name)
             return undoing
 
-    def _undone(self, name: str) -> bool:
+    def _undo(self, name: str) -> bool:
         until_s = time.monotonic() + RETRY_FOR_S
-        held = self._held.get(name)
-        waiting = list(held.commands) if held else []
-        while waiting and name in self._held:  # else the lab has healed it in the meantime
+        registered = self._registered.get(name)
+        pending = list(registered.commands) if registered else []
+        while pending and name in self._registered:  # The lab may heal the fault in the meantime.
             try:
                 with contextlib.suppress(Gone):
-                    _need(waiting[0], self._dispatch(waiting[0]))
-            except Exception:  # noqa: BLE001  # a starved node can answer anything; try again
+                    _check_exit_code(pending[0], self._dispatch(pending[0]))
+            except Exception:  # noqa: BLE001  # A starved node can fail in any way, so every error is retried.
                 if time.monotonic() >= until_s:
                     return False
                 time.sleep(RETRY_INTERVAL_S)
             else:
-                waiting.pop(0)
+                pending.pop(0)
         self.clear(name)
         return True
 
-    def _place(self, name: str) -> Path:
+    def _path(self, name: str) -> Path:
         return self._folder / f"{quote(name, safe='')}.json"
 
 
-def _need(command: Request, answer: Any) -> None:
-    """Raise if the program that was run has failed: its exit code is an answer, not an error."""
-    if command[COMMAND_KEY] == "run" and answer[0]:
-        raise Failed(f"run {command['argv']}", f"exit {answer[0]}: {answer[1]}")
+def _check_exit_code(command: Request, reply: Any) -> None:
+    """Raise if a `run` command reports a non-zero exit code, which it returns as a normal reply."""
+    if command[COMMAND_KEY] == "run" and reply[0]:
+        raise Failed(f"run {command['argv']}", f"exit {reply[0]}: {reply[1]}")

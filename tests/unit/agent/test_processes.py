@@ -11,7 +11,7 @@ import pytest
 from lab.adapters import local_processes
 from lab.adapters.clock import SystemClock
 from lab.agent.loops import Loops
-from lab.agent.processes import ConsulAgents, Process, end, in_sessions, of_program, pods, process_tree, shells, used_s
+from lab.agent.processes import ConsulAgents, Process, in_sessions, kill_all, of_program, pods, process_tree, shells, used_s
 
 ONE, OTHER = "1f" * 32, "2e" * 32
 NOBODY = 2**22 + 1
@@ -74,7 +74,7 @@ def test_a_new_process_is_checked_again_for_a_while(tmp_path):
 def test_the_family_has_the_children_and_their_words():
     with subprocess.Popen([sys.executable, "-c", "print(); input()", "a-child"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         child.stdout.readline()  # before that the child may still have the command line of this process
-        found, elsewhere = process_tree(os.getpid()), local_processes.process_tree(os.getpid())
+        found, elsewhere = process_tree(os.getpid()), local_processes.family(os.getpid())
         child.communicate(b"\n")
     assert found[child.pid].endswith("a-child")
     assert elsewhere[child.pid][0] == found[child.pid]
@@ -98,9 +98,9 @@ def test_processes_that_start_during_the_end_are_killed_too():
             started.append(subprocess.Popen(["sleep", "60"]))
         return [Process(one.pid, "S") for one in started if one.poll() is None]
 
-    assert end(look, within_s=5.0) == []
+    assert kill_all(look, within_s=5.0) == []
     assert [one.wait(5) for one in started] == [-signal.SIGKILL] * 2
-    assert end(lambda: [Process(NOBODY, "D")], within_s=0.0) == [Process(NOBODY, "D")]
+    assert kill_all(lambda: [Process(NOBODY, "D")], within_s=0.0) == [Process(NOBODY, "D")]
 
 
 class Here:
