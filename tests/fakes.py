@@ -19,7 +19,7 @@ from lab.agent.protocol import COMMAND_KEY
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
-from lab.probes.ask import SimpleProbe
+from lab.probes.polling import SimpleProbe
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from lab.adapters import shell
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.kube import NAMESPACE
 from lab.adapters.kubeconfig import Context
-from lab.adapters.rpc_client import RpcClient, late
+from lab.adapters.rpc_client import RpcClient, timeout_error
 
 COORDINATOR = "deployment/coordinator"
 HEARTBEAT_INTERVAL_S = 2.0
@@ -58,10 +58,10 @@ class Coordinator:
             Unavailable: a command failed or timed out. The other commands were still sent.
         """
         client = self._client()
-        answers = {node: client.begin({"to": node, **command}) for node, command in commands.items()}
+        answers = {node: client.submit({"to": node, **command}) for node, command in commands.items()}
         wait(answers.values(), within_s)
         if timed_out := [node for node, answer in answers.items() if answer.cancel()]:
-            raise late(commands[timed_out[0]]["order"], within_s, timed_out[0])
+            raise timeout_error(commands[timed_out[0]]["order"], within_s, timed_out[0])
         return [answer.result() for answer in answers.values()]
 
     def close(self) -> None:
@@ -74,7 +74,7 @@ class Coordinator:
 
     def _client(self) -> RpcClient:
         with self._lock:
-            if self._session is None or self._session[1].over:
+            if self._session is None or self._session[1].closed:
                 log = self._context.state / "kubectl.log"
                 relay = greeted(self._context, COORDINATOR, ["python3", "-S", "-m", "agent.coordinator", "relay"], log)
                 self._session = relay, RpcClient(relay.send)
@@ -85,6 +85,6 @@ class Coordinator:
 def _read_responses(relay: ChildProcess, client: RpcClient, log: Path) -> None:
     with relay.output, contextlib.suppress(OSError, ValueError):
         while select([relay.output], [], [], RESPONSE_TIMEOUT_S)[0] and (received := os.read(relay.output.fileno(), 1 << 20)):
-            client.hear(received)
+            client.feed(received)
     client.end((shell.tail(log).splitlines() or ["no answer"])[-1] if log.exists() else "")
     relay.end(HEARTBEAT_INTERVAL_S)

@@ -2,29 +2,35 @@
 
 import contextlib
 import os
+import sys
 from collections.abc import Callable, Sequence
 
 import psutil
+
+from lab.agent import processes
 
 _GONE_OR_HIDDEN = (psutil.Error, OSError)
 """These errors mean that a process has exited or belongs to another user."""
 
 
 def family(pid: int) -> dict[int, tuple[str, float]]:
-    """Return the command line and CPU seconds of a process and of each descendant, by pid."""
-    children: dict[int, list[psutil.Process]] = {}
-    for process in psutil.process_iter(["ppid"]):
-        children.setdefault(process.info["ppid"], []).append(process)
+    """Return the command line and CPU seconds of a process and all its descendants, by pid."""
+    if sys.platform == "linux":  # psutil would read every process of the machine, including those of all nodes.
+        return {member: (argv, processes.used_s(member)) for member, argv in processes.process_tree(pid).items() if argv}
     members: dict[int, tuple[str, float]] = {}
-    with contextlib.suppress(*_GONE_OR_HIDDEN):
-        waiting = [psutil.Process(pid)]
-        while waiting:
-            process = waiting.pop()
-            waiting += children.get(process.pid, [])
-            with contextlib.suppress(*_GONE_OR_HIDDEN):
-                used = process.cpu_times()
-                members[process.pid] = (" ".join(process.cmdline()), used.user + used.system)
+    for process in _with_descendants(pid):
+        with contextlib.suppress(*_GONE_OR_HIDDEN):
+            used = process.cpu_times()
+            members[process.pid] = (" ".join(process.cmdline()), used.user + used.system)
     return members
+
+
+def _with_descendants(pid: int) -> list[psutil.Process]:
+    try:
+        process = psutil.Process(pid)
+        return [process, *process.children(recursive=True)]
+    except _GONE_OR_HIDDEN:
+        return []
 
 
 def matching(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
@@ -35,9 +41,9 @@ def matching(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]
 
 def kill(pid: int) -> None:
     """Kill a process and all its descendants."""
-    for member in family(pid):
+    for member in _with_descendants(pid):
         with contextlib.suppress(*_GONE_OR_HIDDEN):
-            psutil.Process(member).kill()
+            member.kill()
 
 
 def started_s() -> float:

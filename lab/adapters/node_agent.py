@@ -19,7 +19,7 @@ from uuid import uuid4
 from docker.utils.socket import frames_iter
 
 from lab.adapters.docker import Docker
-from lab.adapters.rpc_client import RpcClient, late
+from lab.adapters.rpc_client import RpcClient, timeout_error
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S
 from lab.core.errors import Unavailable
 
@@ -65,7 +65,7 @@ class NodeAgent:
 
     def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
         with self._lock:
-            if self._session is None or self._session.client.over:
+            if self._session is None or self._session.client.closed:
                 self._session = _Session(self._docker)
             session = self._session
         return session.call({COMMAND_KEY: command, **params}, within_s)
@@ -88,7 +88,7 @@ class _Session:
         threading.Thread(target=self._listen, name="node agent", daemon=True).start()
 
     def call(self, request: dict[str, Any], within_s: float) -> Any:
-        reply = self.client.begin(request)
+        reply = self.client.submit(request)
         try:
             return reply.result(within_s)
         except TimeoutError as error:
@@ -96,10 +96,10 @@ class _Session:
             checker = threading.Thread(target=self._check_alive, name="check the node agent", daemon=True)
             checker.start()
             checker.join(ALIVE_CHECK_TIMEOUT_S)
-            raise late(request[COMMAND_KEY], within_s) from error
+            raise timeout_error(request[COMMAND_KEY], within_s) from error
 
     def close(self) -> None:
-        self.client.over = True
+        self.client.closed = True
         with contextlib.suppress(OSError):  # The agent may have exited already.
             self._socket.shutdown(socket.SHUT_RDWR)  # `close` has no effect while another thread reads.
 
@@ -109,14 +109,14 @@ class _Session:
 
     def _check_alive(self) -> None:
         with contextlib.suppress(Unavailable):
-            self.client.over = self.client.over or not self._docker.converses(self._program)
+            self.client.closed = self.client.closed or not self._docker.converses(self._program)
 
     def _listen(self) -> None:
         stderr = b""
         try:
             for stream, received in frames_iter(self._socket, tty=False):  # type: ignore[no-untyped-call]
                 if stream == 1:
-                    self.client.hear(received)
+                    self.client.feed(received)
                 else:
                     stderr = (stderr + received)[-500:]
         except (OSError, ValueError) as error:

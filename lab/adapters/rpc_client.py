@@ -16,7 +16,7 @@ class RpcClient:
         send: writes one line.
 
     Attributes:
-        over: is true once the stream has ended.
+        closed: is true once the stream has ended.
     """
 
     def __init__(self, send: Callable[[bytes], object]) -> None:
@@ -24,22 +24,22 @@ class RpcClient:
         self._numbers = itertools.count()
         self._waiting: dict[int, Future[Any]] = {}
         self._rest = b""
-        self.over = False
+        self.closed = False
 
-    def begin(self, request: Mapping[str, Any]) -> Future[Any]:
+    def submit(self, request: Mapping[str, Any]) -> Future[Any]:
         """Send a request, and return its future reply, which fails with `Unavailable` if the command fails. Cancel it to stop waiting."""
         number = next(self._numbers)
         reply = self._waiting[number] = Future()
         reply.add_done_callback(lambda _: self._waiting.pop(number, None))
         try:
-            if self.over:
+            if self.closed:
                 raise ConnectionResetError("it was stopped")
             self._send(json.dumps({"id": number, **request}).encode() + b"\n")
         except OSError as error:
             self.end(str(error))
         return reply
 
-    def hear(self, received: bytes) -> None:
+    def feed(self, received: bytes) -> None:
         """Process bytes that the agent has written.
 
         Raises:
@@ -56,7 +56,7 @@ class RpcClient:
 
     def end(self, why: str) -> None:
         """Mark the stream as ended, and fail all pending requests."""
-        self.over = True
+        self.closed = True
         for reply in filter(None, map(self._take, list(self._waiting))):
             reply.set_exception(Unavailable("reach the node agent", f"it has ended: {why}", "lab heal"))
 
@@ -65,6 +65,6 @@ class RpcClient:
         return reply if reply and reply.set_running_or_notify_cancel() else None
 
 
-def late(command: str, within_s: float, node: str = "a node") -> Unavailable:
+def timeout_error(command: str, within_s: float, node: str = "a node") -> Unavailable:
     """Return the error for a command that got no reply in time."""
     return Unavailable(f"{command.replace('_', ' ')} on {node}", f"the node agent did not answer within {within_s:g} s", "lab status")

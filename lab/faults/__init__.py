@@ -1,1 +1,1 @@
-"""Faults: damage that can be undone. And remedies, which are applied during a run. One file each."""
+"""A fault is damage that can be undone, and a remedy is a fix that is applied during a run. Each has its own file."""

@@ -5,12 +5,12 @@ from typing import Literal
 from pydantic import Field, model_validator
 
 from lab.core.cluster import Cluster
-from lab.core.nodes import Loop
+from lab.core.nodes import BackgroundScript
 from lab.faults.fault import Fault, Period
 
 CHURNING = "lab-churn-pods"
 KUBECTL = "kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace lab"
-"""kubectl in the control-plane node."""
+"""This command works in the control-plane node."""
 
 
 class ChurnPods(Fault):
@@ -23,7 +23,7 @@ class ChurnPods(Fault):
     only_on_kind = "it acts as the cluster's administrator"
     pods_low: int = Field(ge=0, le=110, description="number of pods after scaling down")
     pods_high: int = Field(ge=1, le=110, description="number of pods after scaling up, and after the heal; must be workload.pods")
-    half_period_s: Period = Field(15, description="seconds between scaling up and down; chosen: pods start within 10 s")
+    half_period_s: Period = Field(15, description="seconds between scaling up and down; pods start within 10 s")
 
     @model_validator(mode="after")
     def _goes_down(self) -> "ChurnPods":
@@ -37,22 +37,22 @@ class ChurnPods(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         halves = [f"{_scale(pods)}; sleep {self.half_period_s:g}" for pods in (self.pods_low, self.pods_high)]
-        cluster.nodes.start(Loop(CHURNING, [cluster.control], f"while :; do {'; '.join(halves)}; done"))
+        cluster.nodes.start(BackgroundScript(CHURNING, [cluster.control], f"while :; do {'; '.join(halves)}; done"))
 
     def heal(self, cluster: Cluster) -> None:
         cluster.nodes.end(CHURNING)
         cluster.nodes.shell(cluster.control, _scale(self.pods_high))
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(CHURNING) or _wanted(cluster) != self.pods_high
+        return cluster.nodes.runs(CHURNING) or _replicas(cluster) != self.pods_high
 
-    def witness(self, cluster: Cluster) -> bool:
-        return _wanted(cluster) < self.pods_high
+    def has_effect(self, cluster: Cluster) -> bool:
+        return _replicas(cluster) < self.pods_high
 
 
 def _scale(pods: int) -> str:
     return f"{KUBECTL} scale deployment/app --replicas={pods}"
 
 
-def _wanted(cluster: Cluster) -> int:
+def _replicas(cluster: Cluster) -> int:
     return int(cluster.nodes.shell(cluster.control, f"{KUBECTL} get deployment/app --output=jsonpath='{{.spec.replicas}}'"))

@@ -1,7 +1,7 @@
-"""What all faults and remedies have: an entry in an experiment, and the way to inject, see and heal it."""
+"""Defines the base classes of faults and remedies: their settings in an experiment, and how they are injected, checked and healed."""
 
 from abc import ABC, abstractmethod
-from typing import Annotated, ClassVar
+from typing import Annotated, Any, ClassVar
 
 from pydantic import Field, model_validator
 
@@ -10,23 +10,23 @@ from lab.core.durations import Duration, Seconds
 from lab.core.strict import Strict
 
 Period = Annotated[Duration, Field(ge=1, le=600)]
-"""Chosen: finding the processes takes up to a second."""
+"""A period is at least a second, because finding the processes can take that long."""
 
 
 class Action(Strict, ABC):
-    """A fault or remedy.
+    """Base class of faults and remedies.
 
-    `inject` and `heal` are safe to repeat, `heal` also when nothing was injected: another process may do it.
+    `inject` and `heal` must be idempotent. `heal` must also work when nothing was injected, because another process may call it.
     """
 
     target: ClassVar[str]
-    """What it affects, in one word."""
+    """This names the affected component in one word."""
     title: ClassVar[str]
-    """How charts call the time in which it is active."""
+    """Charts show this label for the time in which the action is active."""
     agents_lost: ClassVar[str] = ""
-    """How it takes agents from the gossip pool, as a clause; empty if it does not. After it the pool's recovery is measured."""
+    """This clause says how the action removes agents from the gossip pool, if it does. The pool's recovery is then measured."""
     only_on_kind: ClassVar[str] = ""
-    """Why it is refused on a cluster that the lab did not make, as a clause; empty if it works there."""
+    """This clause says why the action is refused on an existing cluster. It is empty if the action works there."""
 
     inject_at_s: Seconds = 0
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s, and for a fault within the outage phase")
@@ -40,50 +40,56 @@ class Action(Strict, ABC):
     @property
     @abstractmethod
     def name(self) -> str:
-        """Its name in experiments."""
+        """Return the name that experiment files use."""
 
     @property
     @abstractmethod
     def blast_radius(self) -> str:
-        """The most that it can affect with its settings; recorded before it is injected."""
+        """Describe the most that the action can affect with its settings. This is recorded before it is injected."""
 
     @abstractmethod
     def inject(self, cluster: Cluster) -> None:
-        """Start it."""
+        """Start the action."""
 
     @abstractmethod
     def heal(self, cluster: Cluster) -> None:
-        """End it."""
+        """End the action."""
 
     @abstractmethod
     def is_active(self, cluster: Cluster) -> bool:
-        """Ask the cluster itself, not a memory of what was done."""
+        """Return whether the action is in place. Ask the cluster itself, rather than remembering what was done."""
 
     @abstractmethod
-    def witness(self, cluster: Cluster) -> bool:
-        """Does it have a visible effect, such as a broker that does not answer? Without one, the verdict is unknown."""
+    def has_effect(self, cluster: Cluster) -> bool:
+        """Return whether the effect is visible from outside, such as a silent broker. If it never is, the verdict is unknown."""
+
+    def __init_subclass__(cls, **kwargs: Any) -> None:
+        """Accept `witness` as another name for `has_effect`, because users' own faults define and call it."""
+        super().__init_subclass__(**kwargs)
+        names = ("has_effect", "witness")
+        method = next(vars(base)[name] for base in cls.__mro__ for name in names if name in vars(base))
+        for name in names:
+            setattr(cls, name, method)
 
 
 class Fault(Action):
-    """Damage that the node agent can undo by itself.
+    """A fault is damage that the node agent can undo by itself.
 
-    `heal` only gives orders to `cluster.nodes` and uses no answer: the agent writes them down before the fault is injected.
+    `heal` may only send commands through `cluster.nodes`, and must not use their replies: the agent stores them before the injection.
     """
 
     fault: str
 
     @property
     def name(self) -> str:
-        """See `Action.name`."""
         return self.fault
 
 
 class Remedy(Action):
-    """What helps the system, in any phase. Healing it means to end it."""
+    """A remedy helps the system, in any phase. Healing a remedy ends it."""
 
     remedy: str
 
     @property
     def name(self) -> str:
-        """See `Action.name`."""
         return self.remedy

@@ -6,7 +6,7 @@ from typing import Literal
 from pydantic import Field
 
 from lab.core.cluster import Cluster
-from lab.core.nodes import Loop
+from lab.core.nodes import BackgroundScript
 from lab.faults.fault import Fault, Period
 from lab.faults.pause_broker import BROKER, WITNESS_TIMEOUT_S
 
@@ -19,9 +19,9 @@ class FlapBroker(Fault):
     fault: Literal["flap-broker"]
     target = "broker"
     title = "Kafka flapping"
-    away_s: Period = Field(15, description="seconds frozen; chosen: longer than the 5 s of silence that count as an outage")
+    away_s: Period = Field(15, description="seconds frozen; the default is longer than the 5 s of silence that count as an outage")
     back_s: Period = Field(
-        5, description="seconds running in between; chosen: enough for a burst from every logger, but not for its complete backlog"
+        5, description="seconds running in between; the default is enough for a burst from every logger, but not for its complete backlog"
     )
 
     @property
@@ -30,7 +30,7 @@ class FlapBroker(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         script = f"while :; do pkill -STOP -x {BROKER}; sleep {self.away_s:g}; pkill -CONT -x {BROKER}; sleep {self.back_s:g}; done"
-        cluster.nodes.start(Loop(FLAPPING, [cluster.core], script))
+        cluster.nodes.start(BackgroundScript(FLAPPING, [cluster.core], script))
 
     def heal(self, cluster: Cluster) -> None:
         cluster.nodes.end(FLAPPING)
@@ -39,5 +39,5 @@ class FlapBroker(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.runs(FLAPPING) or cluster.nodes.stopped([cluster.core], BROKER)
 
-    def witness(self, cluster: Cluster) -> bool:
+    def has_effect(self, cluster: Cluster) -> bool:
         return not cluster.broker_answers(WITNESS_TIMEOUT_S)

@@ -18,8 +18,8 @@ class KillAgents(Fault):
     target = "agents"
     title = "Agents killed"
     agents_lost = "Consul agents were killed"
-    share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to kill each time; chosen: half")
-    every_s: Period = Field(20, description="seconds between two kills; chosen: by then the kubelets have restarted most agents")
+    share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to kill each time")
+    every_s: Period = Field(20, description="seconds between two kills; after the default, the kubelets have restarted most agents")
 
     @property
     def blast_radius(self) -> str:
@@ -35,5 +35,5 @@ class KillAgents(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.runs(KILLING)
 
-    def witness(self, cluster: Cluster) -> bool:
-        return waves.hit(cluster, KILLING) > 0
+    def has_effect(self, cluster: Cluster) -> bool:
+        return waves.signals_sent(cluster, KILLING) > 0

@@ -8,10 +8,10 @@ from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 
 CHAIN = "LAB-CUT"
-"""The lab's iptables chain in the core node that drops packets to the broker."""
+"""This iptables chain in the core node drops packets to the broker."""
 PORTS = (9092, 19092)
-"""The broker's listeners (manifests/core/kafka-config.yaml), for the loggers and for the host. The lab's probe shares the fate of the
-loggers."""
+"""The broker listens on these ports for the loggers and for the host (manifests/core/kafka-config.yaml). Both are cut, so that the lab's
+probe sees what the loggers see."""
 HEAL = f"""
 iptables -w -S {CHAIN} >/dev/null 2>&1 || exit 0
 while iptables -w -D FORWARD -j {CHAIN} 2>/dev/null; do :; done
@@ -45,7 +45,7 @@ class PartitionBroker(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.run(cluster.core, ["iptables", "-w", "-S", CHAIN]).code == 0
 
-    def witness(self, cluster: Cluster) -> bool:
-        """Were packets dropped?"""
+    def has_effect(self, cluster: Cluster) -> bool:
+        """Return whether any packets were dropped."""
         rules = cluster.nodes.shell(cluster.core, f"iptables -w -L {CHAIN} -v -x -n").splitlines()
         return any(int(rule.split()[0]) for rule in rules if " DROP " in rule)

@@ -1,6 +1,6 @@
 """Freeze Consul agents for a while, as on a node without CPU: they are alive but silent, then busy with everything they were sent.
 
-Source of the pattern: the blocked members of Dadgar, Phillips, Currey, "Lifeguard: Local Health Awareness for More Accurate Failure
+The pattern follows the blocked members in Dadgar, Phillips, Currey, "Lifeguard: Local Health Awareness for More Accurate Failure
 Detection" (2018).
 """
 
@@ -26,9 +26,9 @@ class PauseAgents(Fault):
     share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to freeze at a time, chosen at random each time")
     away_s: Period = Field(
         12,
-        description="seconds frozen; chosen: longer than a pool of 200 waits before it declares a member dead, 4 x log10(200) x 1 s = 9.2 s",
+        description="seconds frozen; the default exceeds the 9.2 s (4 x log10(200) x 1 s) after which a pool of 200 declares a member dead",
     )
-    back_s: Period = Field(4, description="seconds running in between; chosen: enough to refute the suspicion, but not to calm down")
+    back_s: Period = Field(4, description="seconds running in between; the default is enough to refute the suspicion, but not to settle")
 
     @property
     def blast_radius(self) -> str:
@@ -45,5 +45,5 @@ class PauseAgents(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.runs(PAUSING) or cluster.nodes.stopped(cluster.app_nodes, waves.AGENT)
 
-    def witness(self, cluster: Cluster) -> bool:
-        return waves.hit(cluster, PAUSING) > 0
+    def has_effect(self, cluster: Cluster) -> bool:
+        return waves.signals_sent(cluster, PAUSING) > 0

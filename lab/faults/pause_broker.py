@@ -7,9 +7,9 @@ from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 
 BROKER = "java"
-"""Kafka's program, and the only Java program on the core node."""
+"""Kafka is the only Java program on the core node."""
 WITNESS_TIMEOUT_S = 2.0
-"""Chosen: a running broker answers a metadata request within 10 ms. A check of a frozen broker takes this long."""
+"""`has_effect` waits this long for the broker. A running broker answers a metadata request within 10 ms."""
 
 
 class PauseBroker(Fault):
@@ -32,5 +32,5 @@ class PauseBroker(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.stopped([cluster.core], BROKER)
 
-    def witness(self, cluster: Cluster) -> bool:
+    def has_effect(self, cluster: Cluster) -> bool:
         return not cluster.broker_answers(WITNESS_TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""The incident's fix, applied during a run. Healing stops it where it is: replaced agents stay, and the next run starts with new ones."""
+"""Apply the incident's fix during a run. Healing stops the rollout: replaced agents stay, and the next run starts with new ones."""
 
 from typing import Literal
 
@@ -24,7 +24,7 @@ class RedeployAgents(Remedy):
         0.25,
         gt=0,
         le=1,
-        description="share of the pods that may be down at the same time; chosen: Kubernetes' default for a rolling update",
+        description="share of the pods that may be down at the same time; the default is that of Kubernetes for a rolling update",
     )
     mark: str = Field("1", pattern=r"^[a-z0-9-]{1,20}$", description="name of this redeployment; must be unique within a run")
 
@@ -41,5 +41,5 @@ class RedeployAgents(Remedy):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.redeployment().is_under_way()
 
-    def witness(self, cluster: Cluster) -> bool:
+    def has_effect(self, cluster: Cluster) -> bool:
         return cluster.redeployment().replaced() > 0

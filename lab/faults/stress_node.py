@@ -5,12 +5,12 @@ from typing import Literal
 from pydantic import Field
 
 from lab.core.cluster import Cluster
-from lab.core.nodes import PODS, Loop
+from lab.core.nodes import PODS, BackgroundScript
 from lab.faults.fault import Fault
 
 BURNING = "lab-stress-node"
-BURNT_S = 0.2
-"""CPU seconds that prove the effect. Chosen: a node with 0.1 core uses them in two seconds; starting the program takes a tenth."""
+EFFECT_CPU_S = 0.2
+"""This much CPU time proves the effect. A node with 0.1 core uses it in two seconds, and starting the script takes a tenth of it."""
 
 
 class StressNode(Fault):
@@ -20,7 +20,7 @@ class StressNode(Fault):
     target = "nodes"
     title = "Nodes under CPU load"
     nodes: int = Field(1, ge=1, le=50, description="number of app nodes, the first ones by name")
-    workers: int = Field(2, ge=1, le=64, description="busy processes per node; chosen: more than any node's cap allows")
+    workers: int = Field(2, ge=1, le=64, description="busy processes per node; the default is more than any node's cap allows")
 
     @property
     def blast_radius(self) -> str:
@@ -28,7 +28,7 @@ class StressNode(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         script = " ".join([*["sh -c 'while :; do :; done' &"] * self.workers, "wait"])
-        cluster.nodes.start(Loop(BURNING, cluster.app_nodes[: self.nodes], script, PODS))  # with the CPU weight of the pods
+        cluster.nodes.start(BackgroundScript(BURNING, cluster.app_nodes[: self.nodes], script, PODS))
 
     def heal(self, cluster: Cluster) -> None:
         cluster.nodes.end(BURNING)
@@ -36,5 +36,5 @@ class StressNode(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.runs(BURNING)
 
-    def witness(self, cluster: Cluster) -> bool:
-        return cluster.nodes.used_s(BURNING) > BURNT_S
+    def has_effect(self, cluster: Cluster) -> bool:
+        return cluster.nodes.used_s(BURNING) > EFFECT_CPU_S

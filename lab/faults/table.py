@@ -1,4 +1,4 @@
-"""Every fault and remedy. A new one is a file in this folder, and its class here."""
+"""Lists every fault and remedy. To add one, create a file in this folder and add its class here."""
 
 from typing import Any, get_args
 
@@ -23,4 +23,3 @@ def _by_name(union: Any, field: str) -> dict[str, Any]:
 FAULTS: dict[str, type[Fault]] = _by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _by_name(AnyRemedy, "remedy")
 ACTS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
-"""By name."""

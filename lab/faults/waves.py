@@ -1,36 +1,35 @@
-"""Signals to a random share of the workload's Consul agents, repeatedly, and the number of agents that got one."""
+"""Sends waves of signals to a random share of the workload's Consul agents, and counts the signals."""
 
 from lab.core.cluster import Cluster
-from lab.core.nodes import Loop
+from lab.core.nodes import BackgroundScript
 
 AGENT = "consul"
-"""Program name of an agent."""
 
 
 def start(cluster: Cluster, name: str, share: float, signal: str, between: str) -> None:
-    """Start a loop on each app node. Idempotent.
+    """Start the script that sends the waves on each app node, unless it is already running.
 
     Args:
-        cluster: has the nodes.
-        name: of the loop.
-        share: of each node's agents.
-        signal: its name, such as KILL.
-        between: shell script that runs between two waves.
+        cluster: provides the nodes.
+        name: identifies the background script.
+        share: sets the share of each node's agents that a wave hits.
+        signal: names the signal, such as KILL.
+        between: is a shell script that runs between two waves.
     """
     if not cluster.nodes.runs(name):
         for node in cluster.app_nodes:
-            cluster.nodes.write(node, _count(name), "0\n")
-    script = f"total=0; while :; do {wave(share, signal, _count(name))}; {between}; done"
-    cluster.nodes.start(Loop(name, cluster.app_nodes, script))
+            cluster.nodes.write(node, _count_file(name), "0\n")
+    script = f"total=0; while :; do {wave(share, signal, _count_file(name))}; {between}; done"
+    cluster.nodes.start(BackgroundScript(name, cluster.app_nodes, script))
 
 
-def hit(cluster: Cluster, name: str) -> int:
-    """Number of signals sent so far."""
-    return sum(int(cluster.nodes.read(node, _count(name))) for node in cluster.app_nodes)
+def signals_sent(cluster: Cluster, name: str) -> int:
+    """Return the number of signals sent so far."""
+    return sum(int(cluster.nodes.read(node, _count_file(name))) for node in cluster.app_nodes)
 
 
 def wave(share: float, signal: str, count: str) -> str:
-    """Shell script that signals a random share of a node's agents and adds their number to `total` and the file `count`.
+    """Return a shell script that signals a random share of a node's agents, and adds their number to `total` and the file `count`.
 
     The file is replaced atomically, so that readers never see it empty.
     """
@@ -39,6 +38,6 @@ def wave(share: float, signal: str, count: str) -> str:
     return f'{some}; [ -z "$some" ] || {{ kill -{signal} $some; {counted}; }}'
 
 
-def _count(name: str) -> str:
-    """File in each app node; in memory, so it ends with the node."""
+def _count_file(name: str) -> str:
+    """Return the path of the counter in each app node. It is on tmpfs, so it ends with the node."""
     return f"/run/{name}.count"

@@ -1,1 +1,1 @@
-"""Read-only questions, each with its own time-out."""
+"""Probes take read-only measurements, each with its own time-out."""

@@ -8,8 +8,8 @@ from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
 from lab.platform.shipped import Shipped
 from lab.platform.tally import Tally
-from lab.probes.ask import FIRST_READING, reason
 from lab.probes.pods import PodWatch
+from lab.probes.polling import FIRST_READING, reason
 from lab.probes.tallies import ReadTallies, unknown
 
 ReadShipped = Callable[[], Mapping[str, Shipped]]

@@ -1,4 +1,4 @@
-"""Link 9: make a real deploy every few seconds, and record at which step it failed."""
+"""Measures link 9: makes a real deploy every few seconds, and records the step at which it fails."""
 
 import contextlib
 import itertools
@@ -17,21 +17,21 @@ from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
 from lab.core.protocols import Reading
-from lab.probes.ask import Paced, reason
+from lab.probes.polling import Poller, reason
 from lab.probes.vault import NO_CREDENTIALS
 
 STEPS = ("token", "register", "serve", "deregister", "revoke")
-"""In order: get a token from Vault, register an instance in Consul, wait for its first answer through the load balancer, then undo both."""
+"""A deploy gets a Vault token, registers an instance in Consul, waits for its first response through the balancer, and undoes both."""
 SERVICE = "canary"
 FAILED = "failed at"
-"""Start of the reason of a failed deploy; the step follows."""
+"""The reason of a failed deploy begins with this text, followed by the step."""
 POLL_S = 0.25
-"""Chosen: the balancer's template waits for at least 1 s of quiet, and each check costs the balancer 0.1 ms."""
+"""The balancer's template waits for at least 1 s of quiet, and each check costs the balancer 0.1 ms."""
 
 
 @dataclass(frozen=True, slots=True)
 class IssuedToken:
-    """A token, and the Vault instance that issued it."""
+    """Holds a token and the Vault instance that issued it."""
 
     vault: Vault
     token: SecretStr
@@ -39,16 +39,14 @@ class IssuedToken:
 
 @dataclass(slots=True)
 class DeployProbe:
-    """Starts one deploy after the other, whether or not the earlier ones have ended.
+    """Starts a deploy at every interval, whether or not earlier ones have finished. All clients need time-outs of a few seconds.
 
     Args:
-        vaults: instances, asked in turn until one issues a token; their time-out is a few seconds.
-        deployer: credentials for the deploys; None if the lab has none.
-        catalog: its time-out is a few seconds.
-        balancer: its time-out is a few seconds.
-        address: of the program that answers for every canary, as the balancer reaches it.
-        interval_s: chosen: six deploys in the shortest steady phase.
-        timeout_s: a deploy fails if its instance is not served this long after its start. Chosen: five times what a deploy takes at rest.
+        vaults: are tried in turn until one issues a token.
+        deployer: holds the credentials for the deploys, if the lab has any.
+        address: is where the balancer reaches the program that answers for every canary.
+        interval_s: allows six deploys in the shortest steady phase.
+        timeout_s: fails a deploy whose instance is not served by then. It is five times what a deploy takes on an idle platform.
     """
 
     vaults: Sequence[Vault]
@@ -60,43 +58,43 @@ class DeployProbe:
     interval_s: float = 4.0
     timeout_s: float = 15.0
     name: str = "deploys"
-    _paced: Paced = field(init=False)
+    _poller: Poller = field(init=False)
     _names: Iterator[str] = field(init=False)
     _failed: Counter[str] = field(default_factory=Counter)
     _lock: threading.Lock = field(default_factory=threading.Lock)
-    _left: queue.SimpleQueue[str] = field(default_factory=queue.SimpleQueue)
+    _orphans: queue.SimpleQueue[str] = field(default_factory=queue.SimpleQueue)
 
     def __post_init__(self) -> None:
-        self._paced = Paced(4, self.interval_s * 0.8)
+        self._poller = Poller(4, self.interval_s * 0.8)
         # The time makes the name unique, also among earlier runs.
-        begun = self.clock.utc().strftime("%H%M%S%f")
-        self._names = (f"{SERVICE}-{begun}-{number}" for number in itertools.count(1))
+        started = self.clock.utc().strftime("%H%M%S%f")
+        self._names = (f"{SERVICE}-{started}-{number}" for number in itertools.count(1))
 
     def sample(self) -> Sequence[Reading]:
-        """`deploy_ms` until the first answer, without a value if a step failed; `deploys_failed` since the start, by step."""
+        """Return `deploy_ms` up to the first response (missing if a step failed), and the total `deploys_failed` for each step."""
         deployer, instance = self.deployer, next(self._names)
         if deployer is None:
             return [Reading("deploy_ms", SERVICE, None, NO_CREDENTIALS)]
-        return self._paced.ask(lambda: self._deploy(instance, deployer), self.name)
+        return self._poller.poll(lambda: self._deploy(instance, deployer), self.name)
 
     def _deploy(self, instance: str, deployer: Deployer) -> Sequence[Reading]:
-        begun_s = self.clock.now_s()
+        start_s = self.clock.now_s()
         step = "token"
-        held: IssuedToken | None = None
+        issued: IssuedToken | None = None
         try:
-            held = self._token(deployer)
+            issued = self._token(deployer)
             step = "register"
             self.catalog.register(instance, SERVICE, self.address)
             step = "serve"
-            self._await_served(instance, begun_s + self.timeout_s)
-            took_ms = round((self.clock.now_s() - begun_s) * 1000, 1)
+            self._await_served(instance, start_s + self.timeout_s)
+            took_ms = round((self.clock.now_s() - start_s) * 1000, 1)
             step = "deregister"
-            self._take_down(instance)
+            self._deregister(instance)
             step = "revoke"
-            held.vault.revoke(held.token)
+            issued.vault.revoke(issued.token)
         except LabError as error:
             failed = self._counts(step)
-            self._clear(step, instance, held)
+            self._clean_up(step, instance, issued)
             return [Reading("deploy_ms", SERVICE, None, f"{FAILED} {step}: {reason(error)}"), *failed]
         return [Reading("deploy_ms", SERVICE, took_ms), *self._counts(None)]
 
@@ -113,7 +111,7 @@ class DeployProbe:
                 return IssuedToken(vault, vault.login(deployer))
         return IssuedToken(last, last.login(deployer))
 
-    def _await_served(self, instance: str, give_up_s: float) -> None:
+    def _await_served(self, instance: str, deadline_s: float) -> None:
         last = "the balancer does not know this instance"
         while True:
             try:
@@ -121,30 +119,30 @@ class DeployProbe:
                     return
             except Unavailable as error:
                 last = reason(error)
-            if self.clock.now_s() >= give_up_s:
+            if self.clock.now_s() >= deadline_s:
                 raise Unavailable(f"reach {instance} through the balancer", f"timed out after {self.timeout_s:g} s: {last}")
             self.clock.sleep(POLL_S)
 
-    def _take_down(self, instance: str) -> None:
+    def _deregister(self, instance: str) -> None:
         """Deregister the instance, and those that earlier deploys could not deregister."""
-        standing = [instance]
+        pending = [instance]
         with contextlib.suppress(queue.Empty):
             while True:
-                standing.append(self._left.get_nowait())
-        while standing:
+                pending.append(self._orphans.get_nowait())
+        while pending:
             try:
-                self.catalog.deregister(standing[0])
+                self.catalog.deregister(pending[0])
             except LabError:
-                for name in standing:
-                    self._left.put(name)
+                for name in pending:
+                    self._orphans.put(name)
                 raise
-            standing.pop(0)
+            pending.pop(0)
 
-    def _clear(self, step: str, instance: str, held: IssuedToken | None) -> None:
-        """Clean up after a failed deploy. An instance that cannot be deregistered is left to the next deploy; a token expires within a minute."""
+    def _clean_up(self, step: str, instance: str, issued: IssuedToken | None) -> None:
+        """Clean up after a failed deploy. The next deploy retries a failed deregistration, and a token expires within a minute."""
         with contextlib.suppress(LabError):
             if step in ("register", "serve"):
-                self._take_down(instance)
+                self._deregister(instance)
         with contextlib.suppress(LabError):
-            if held is not None and step != "revoke":
-                held.vault.revoke(held.token)
+            if issued is not None and step != "revoke":
+                issued.vault.revoke(issued.token)

@@ -1,4 +1,4 @@
-"""Link 5: the gossip pool as one Consul server sees it, compared with the agents that really run."""
+"""Measures link 5: compares the gossip pool as one Consul server sees it with the agents that really run."""
 
 import threading
 from collections.abc import Callable, Mapping
@@ -7,7 +7,7 @@ from lab.adapters.consul import Consul
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Emit, Probe, Reading
-from lab.probes.ask import FIRST_READING, Paced, Rate, SimpleProbe, missing, reason
+from lab.probes.polling import FIRST_READING, Poller, Rate, SimpleProbe, missing, reason
 
 _SERIES = (
     "members_alive",
@@ -20,50 +20,50 @@ _SERIES = (
     "gossip_phantoms",
 )
 _STATES = {"alive": "alive", "failed": "failed", "left": "left", "leaving": "left"}
-LOOK_EVERY_S = 1.0
-"""Chosen: members change within seconds, and listing 300 costs 2 ms of CPU."""
+POLL_INTERVAL_S = 1.0
+"""Members change within seconds, and listing 300 of them costs 2 ms of CPU."""
 
 
 class MemberWatch:
-    """`Watch` that asks one server for its members and emits the changes.
+    """Polls one server for its members and emits the changes.
 
     Args:
         client: must keep its connection, so that all answers come from one server.
-        living: names of the agents whose processes run on this host. Each change says whether the member's process runs: one that
-            is marked as failed while it runs is a false positive, and one that comes back without a process is a phantom.
+        running_agents: returns the names of the agents whose processes run. A member that is marked as failed while it runs is a false
+            positive, and one that rejoins without a process is a phantom.
 
     Attributes:
-        states: of each member: alive, failed or left. Replaced and never changed, as another thread reads it.
-        back: members that have come back after they had failed or left.
-        joins: how often a member joined or came back.
-        returned: how often a member came back.
-        problem: why the last question failed; None if it succeeded.
+        states: maps each member to alive, failed or left. It is replaced, never mutated, because another thread reads it.
+        rejoined: holds the members that have rejoined after they had failed or left.
+        joins: counts how often a member joined or rejoined.
+        returned: counts how often a member rejoined.
+        problem: says why the last request failed, or is None if it succeeded.
     """
 
     name = "members"
 
-    def __init__(self, client: Consul, living: Callable[[], set[str]]) -> None:
+    def __init__(self, client: Consul, running_agents: Callable[[], set[str]]) -> None:
         self._client = client
         self._gone: set[str] = set()
-        self.living = living
+        self.running_agents = running_agents
         self.states: dict[str, str] | None = None
-        self.back: frozenset[str] = frozenset()
+        self.rejoined: frozenset[str] = frozenset()
         self.joins = self.returned = 0
         self.problem: str | None = "not read yet"
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
-        """Ask until `stop`. Returns in time even if a question hangs."""
+        """Poll until `stop` is set, and return in time even if a request hangs."""
         worker = threading.Thread(target=self._poll, args=(emit, stop), name="watch-members", daemon=True)
         worker.start()
         stop.wait()
         worker.join(1.5)
 
     def _poll(self, emit: Emit, stop: threading.Event) -> None:
-        while not stop.wait(LOOK_EVERY_S):
-            self.look(emit, stop)
+        while not stop.wait(POLL_INTERVAL_S):
+            self.refresh(emit, stop)
 
-    def look(self, emit: Emit, stop: threading.Event) -> None:
-        """Ask once."""
+    def refresh(self, emit: Emit, stop: threading.Event) -> None:
+        """Fetch the members once, and emit the changes."""
         try:
             states = {name: _STATES[state] for name, state in self._client.members().items() if state in _STATES}
         except Unavailable as error:
@@ -75,20 +75,20 @@ class MemberWatch:
         if before is None or stop.is_set():
             return
         changed = {name: state for name, state in states.items() if before.get(name) != state}
-        came = {name for name, state in changed.items() if state == "alive"}
-        self.joins += len(came)
-        self.returned += len(came & self._gone)
-        self.back |= came & self._gone
-        self._gone |= changed.keys() - came
-        living = self.living() if changed else set()
+        joined_now = {name for name, state in changed.items() if state == "alive"}
+        self.joins += len(joined_now)
+        self.returned += len(joined_now & self._gone)
+        self.rejoined |= joined_now & self._gone
+        self._gone |= changed.keys() - joined_now
+        running = self.running_agents() if changed else set()
         for name, state in sorted(changed.items()):
-            emit("member_change", {"member": name, "state": state, "living": name in living})
+            emit("member_change", {"member": name, "state": state, "living": name in running})
 
 
 def member_counts(watch: MemberWatch, clock: Clock) -> Probe:
-    """`members_*`, `joins_per_s`, and the errors of the pool (`lab.core.series`).
+    """Return a probe of `members_*`, `joins_per_s` and the pool's errors (`lab.core.series`).
 
-    Interval chosen: false positives last seconds to minutes, and a scan of the process table costs 1 to 2 ms of CPU.
+    The interval is 2 s because false positives last seconds to minutes, and a scan of the process table costs 1 to 2 ms of CPU.
     """
     joined = Rate(clock)
 
@@ -97,39 +97,40 @@ def member_counts(watch: MemberWatch, clock: Clock) -> Probe:
             return missing(_SERIES, "pool", watch.problem)
         states = watch.states or {}
         alive, failed, left = ({name for name in states if states[name] == state} for state in ("alive", "failed", "left"))
-        rate, living = joined.of(watch.joins), watch.living()
+        rate, running = joined.of(watch.joins), watch.running_agents()
         return [
             Reading("members_alive", "pool", len(alive)),
             Reading("members_failed", "pool", len(failed)),
             Reading("members_left", "pool", len(left)),
             Reading("joins_per_s", "pool", rate, FIRST_READING if rate is None else None),
-            Reading("gossip_false_positives", "pool", len(failed & living)),
-            Reading("gossip_missing", "pool", len(living - alive)),
+            Reading("gossip_false_positives", "pool", len(failed & running)),
+            Reading("gossip_missing", "pool", len(running - alive)),
             Reading("members_returned", "pool", watch.returned),
-            Reading("gossip_phantoms", "pool", len((watch.back & alive) - living)),
+            Reading("gossip_phantoms", "pool", len((watch.rejoined & alive) - running)),
         ]
 
     return SimpleProbe("gossip", interval_s=2.0, timeout_s=2.0, sample=sample)
 
 
 def health_scores(server: Consul, agent: Consul) -> Probe:
-    """Gossip health score of a server and of a random pod's agent (0 is healthy, 7 is worst), and the server's intent queue.
+    """Return a probe of the gossip health score (0 is healthy, 7 is worst) of a server and a random agent, and the server's intent
+    queue.
 
-    `agent` must open a new connection each time, to reach another agent. Interval chosen: memberlist moves its score once a second at most,
-    and the answer is 20 kB to read. Time-out as that of the clients.
+    `agent` must open a new connection each time, to reach another agent. The interval is 5 s because memberlist changes its score at
+    most once a second, and each response has 20 kB.
     """
-    servers, agents = Paced(1, wait_s=1.0), Paced(2, wait_s=1.0)
+    servers, agents = Poller(1, wait_s=1.0), Poller(2, wait_s=1.0)
     score = {"memberlist_health_score": "health_score"}
 
     def sample() -> list[Reading]:
-        of_server = servers.ask(lambda: _stats(server, "server", {"serf_queue_intent": "intent_queue", **score}), "server-stats")
-        return of_server + agents.ask(lambda: _stats(agent, "agent", score), "agent-stats")
+        of_server = servers.poll(lambda: _stats(server, "server", {"serf_queue_intent": "intent_queue", **score}), "server-stats")
+        return of_server + agents.poll(lambda: _stats(agent, "agent", score), "agent-stats")
 
     return SimpleProbe("gossip_stats", interval_s=5.0, timeout_s=10.0, sample=sample)
 
 
 def _stats(client: Consul, target: str, keys: Mapping[str, str]) -> list[Reading]:
-    """The agent's counters; `keys` has the agent's name for each series."""
+    """Read an agent's counters. `keys` maps each series to Consul's name for it."""
     try:
         stats = client.gossip_stats()
     except Unavailable as error:

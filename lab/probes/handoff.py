@@ -1,21 +1,21 @@
-"""Link 5: gossip messages that agents dropped because their queue was full.
+"""Measures link 5: gossip messages that agents dropped because their queue was full.
 
-Old and new gossip libraries differ here. Before August 2018 the hand-off queue was a FIFO list of 1,024 messages, and any further message was
-lost. Since then messages about living members are handled first, the newest first. Without dropped messages this makes little difference.
-Source: hashicorp/memberlist net.go (`HandoffQueueDepth`), pull request 159.
+Old and new gossip libraries differ here. Before August 2018 the hand-off queue was a FIFO list of 1,024 messages, and any further
+message was lost. Since then, messages about live members are handled first, newest first. Without dropped messages this makes little
+difference. The source is hashicorp/memberlist net.go (`HandoffQueueDepth`), pull request 159.
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
 
 from lab.core.protocols import Probe, Reading
-from lab.probes.ask import SimpleProbe, measured
+from lab.probes.polling import SimpleProbe, measured
 
 
 def dropped_messages(nodes: Sequence[str], dropped: Callable[[str], int]) -> Probe:
-    """Messages dropped by the agents of each node since its pods started.
+    """Return a probe of the messages that the agents of each node have dropped since its pods started.
 
-    `dropped` counts them in a node's logs, so the last lines of a deleted pod are missed. Interval chosen: more often costs more file reads.
+    `dropped` counts them in a node's logs, so it misses the last lines of a deleted pod. A shorter interval would cost more file reads.
     """
 
     def sample() -> list[Reading]:

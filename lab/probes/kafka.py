@@ -7,7 +7,7 @@ from lab.adapters.kafka import Broker
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
-from lab.probes.ask import Paced, Rate, reason, timed
+from lab.probes.polling import Poller, Rate, reason, timed
 
 TOPIC = "logs"
 
@@ -29,16 +29,16 @@ class KafkaProbe:
     interval_s: float = 1.0
     timeout_s: float = 1.8
     name: str = "kafka"
-    _paced: Paced = field(init=False)
+    _poller: Poller = field(init=False)
     _shipped: Rate = field(init=False)
 
     def __post_init__(self) -> None:
-        self._paced = Paced(1, self.interval_s * 0.8)
+        self._poller = Poller(1, self.interval_s * 0.8)
         self._shipped = Rate(self.clock, self.interval_s / 2)
 
     def sample(self) -> Sequence[Reading]:
         """`kafka_answer_ms`, `kafka_end_offset`, `shipped_lines_per_s`."""
-        return self._paced.ask(self._ask, self.name)
+        return self._poller.poll(self._ask, self.name)
 
     def _ask(self) -> Sequence[Reading]:
         begun_s = self.clock.now_s()

@@ -1,4 +1,4 @@
-"""Record those events of Kubernetes that help to explain a run: warnings, and everything about nodes."""
+"""Records the Kubernetes events that help to explain a run: warnings, and everything about nodes."""
 
 from collections.abc import Iterable
 
@@ -7,12 +7,12 @@ from lab.core.clock import Clock
 from lab.core.protocols import Emit
 from lab.probes.reflector import Reflector
 
-_REPEAT_S = 30.0
-"""The same reason for the same object is recorded once in this time. Chosen: a failing probe repeats every few seconds."""
-_PER_S = 10.0
-"""Most events recorded per second, on average; others are dropped. Chosen: keeps a storm of warnings from filling the history."""
+_DEDUPLICATE_S = 30.0
+"""The same reason for the same object is recorded once in this time, because a failing probe repeats every few seconds."""
+_EVENTS_PER_S = 10.0
+"""Events beyond this average rate are dropped, so that a storm of warnings cannot fill the history."""
 _BURST = 50.0
-"""Most events recorded at once after a pause. Chosen: enough for the pods of one node and their evictions."""
+"""The rate limit allows bursts of this size, which covers the pods of one node and their evictions."""
 _REMEMBERED_MAX = 5000
 _MESSAGE_MAX = 300
 
@@ -38,22 +38,22 @@ class EventWatch(Reflector):
         if change == "DELETED" or (item.get("type") != "Warning" and involved.get("kind") != "Node"):
             return
         subject = f"{involved.get('kind') or ''}/{involved.get('name') or ''}"
-        reason, message = (str(item.get(name) or "") for name in ("reason", "message"))  # either may be null
+        reason, message = (str(item.get(name) or "") for name in ("reason", "message"))  # Either may be null.
         if self._is_new((reason, subject)) and self._take_token():
             emit("kube_event", {"reason": reason, "object": subject, "message": message[:_MESSAGE_MAX]})
 
     def _is_new(self, key: tuple[str, str]) -> bool:
         now_s = self._clock.now_s()
-        if now_s - self._emitted_s.get(key, -_REPEAT_S) < _REPEAT_S:
+        if now_s - self._emitted_s.get(key, -_DEDUPLICATE_S) < _DEDUPLICATE_S:
             return False
         if len(self._emitted_s) >= _REMEMBERED_MAX:
-            self._emitted_s = {old: at_s for old, at_s in self._emitted_s.items() if now_s - at_s < _REPEAT_S}
+            self._emitted_s = {old: at_s for old, at_s in self._emitted_s.items() if now_s - at_s < _DEDUPLICATE_S}
         self._emitted_s[key] = now_s
         return True
 
     def _take_token(self) -> bool:
         now_s = self._clock.now_s()
-        self._tokens = min(_BURST, self._tokens + (now_s - self._counted_s) * _PER_S)
+        self._tokens = min(_BURST, self._tokens + (now_s - self._counted_s) * _EVENTS_PER_S)
         self._counted_s = now_s
         if self._tokens < 1:
             return False

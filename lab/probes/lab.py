@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
-from lab.probes.ask import FIRST_READING, reason
+from lab.probes.polling import FIRST_READING, reason
 
 Family = Callable[[], Mapping[int, tuple[str, float]]]
 """This function returns the lab's processes: it maps each pid to the command line and the CPU seconds used, excluding children."""

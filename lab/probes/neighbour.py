@@ -1,7 +1,7 @@
-"""Measure a neighbour, a small cluster beside the first one, with the same probes and watches as the first.
+"""Measures a neighbour, which is a small extra cluster, with the same probes and watches as the main cluster.
 
-Its series and events have a prefix, such as `neighbour_members_alive` and `neighbour_node`, or `neighbour2_node` for a second one. So no checker confuses the two clusters, and the same
-checkers judge the neighbour after the prefix is removed (`lab.checkers.neighbour`).
+A neighbour's series and events have a prefix, as in `neighbour_members_alive`, or `neighbour2_node` for a second one. So no checker
+confuses the clusters, and the same checkers judge the neighbour once the prefix is removed (`lab.checkers.neighbour`).
 """
 
 import threading
@@ -14,82 +14,83 @@ from lab.core.cluster import Cluster
 from lab.core.protocols import Emit, Probe, Reading, Watch
 from lab.experiments.neighbour import Neighbour, is_neighbour, mark
 from lab.probes import consul
-from lab.probes.ask import SimpleProbe
 from lab.probes.gossip import MemberWatch, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health
+from lab.probes.polling import SimpleProbe
 
-Living = Callable[[], set[str]]
+RunningAgents = Callable[[], set[str]]
 
 
-def by_pool(living: Living, wanted: Neighbour) -> tuple[Living, Living]:
-    """The running agents of the first cluster's gossip pool, and those of the neighbour's. Both are all agents if the clusters share a pool."""
+def by_pool(running_agents: RunningAgents, wanted: Neighbour) -> tuple[RunningAgents, RunningAgents]:
+    """Return functions that list the running agents in the main gossip pool and in the neighbour's. A shared pool has all agents."""
     if not wanted.pods or wanted.shares_the_pool:
-        return living, living
-    return lambda: {name for name in living() if not is_neighbour(name)}, lambda: {name for name in living() if is_neighbour(name)}
+        return running_agents, running_agents
+    return lambda: {name for name in running_agents() if not is_neighbour(name)}, lambda: {
+        name for name in running_agents() if is_neighbour(name)
+    }
 
 
 class NeighbourWatch:
-    """`Watch` whose events are a neighbour's.
+    """Wraps a `Watch` and marks its events as a neighbour's.
 
     Args:
         watch: follows the neighbour.
-        mark: begins the kinds of its events.
+        prefix: is put before the kind of each event.
     """
 
-    def __init__(self, watch: Watch, mark: str) -> None:
+    def __init__(self, watch: Watch, prefix: str) -> None:
         self._watch = watch
-        self._mark = mark
-        self.name = mark + watch.name
+        self._prefix = prefix
+        self.name = prefix + watch.name
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
-        """Run the watch, with the neighbour's names for its events."""
-        self._watch.run(lambda kind, fields: emit(self._mark + kind, fields), stop)
+        self._watch.run(lambda kind, fields: emit(self._prefix + kind, fields), stop)
 
 
 class NeighbourContext:
-    """What the probes of one neighbour share. Create it once per run, after the neighbour is up.
+    """Holds what the probes of one neighbour share. Create it once per run, after the neighbour is up.
 
     Args:
-        number: 1 for the first neighbour.
-        cluster: the neighbour.
-        kube: its API.
-        agents_port: port of its pods' Consul agents.
-        living: names of the running agents in its pool (`by_pool`).
+        number: is 1 for the first neighbour.
+        cluster: is the neighbour cluster.
+        kube: is a client of its API server.
+        agents_port: leads to the Consul agents of its pods.
+        running_agents: returns the names of the running agents in its pool (`by_pool`).
     """
 
-    def __init__(self, number: int, cluster: Cluster, kube: Kube, agents_port: int, living: Living) -> None:
-        self.mark = mark(number)
+    def __init__(self, number: int, cluster: Cluster, kube: Kube, agents_port: int, running_agents: RunningAgents) -> None:
+        self.prefix = mark(number)
         self.cluster = cluster
         self.agents_port = agents_port
-        # Keeps asking the same agent of the neighbour, as the programs on its node do.
-        self.members = MemberWatch(Consul(agents_port, timeout_s=5.0), living)
+        # The watch keeps asking the same agent of the neighbour, as the programs on that agent's node do.
+        self.members = MemberWatch(Consul(agents_port, timeout_s=5.0), running_agents)
         self.ready = NodeWatch(kube.nodes_source())
         self.leases = [LeaseWatch(source) for source in kube.leases_sources()]
 
 
-def neighbour_watches(handles: NeighbourContext) -> list[Watch]:
+def neighbour_watches(context: NeighbourContext) -> list[Watch]:
     """Watch a neighbour's nodes, their leases, and the gossip pool as one of its agents sees it."""
-    watches: list[Watch] = [handles.ready, *handles.leases, handles.members]
-    return [NeighbourWatch(watch, handles.mark) for watch in watches]
+    watches: list[Watch] = [context.ready, *context.leases, context.members]
+    return [NeighbourWatch(watch, context.prefix) for watch in watches]
 
 
-def neighbour_probes(handles: NeighbourContext) -> list[Probe]:
-    """Probes of links 2, 3, 5 and 6 at a neighbour: the health of its nodes, its agents' view of the pool, and their latency."""
-    cluster, clock = handles.cluster, handles.cluster.clock
-    agents = Consul(handles.agents_port, timeout_s=10.0, keep=False)
-    asked: list[Probe] = [
-        node_health(handles.ready, handles.leases, clock),
+def neighbour_probes(context: NeighbourContext) -> list[Probe]:
+    """Return the probes of links 2, 3, 5 and 6 for a neighbour: node health, its agents' view of the pool, and their latency."""
+    cluster, clock = context.cluster, context.cluster.clock
+    agents = Consul(context.agents_port, timeout_s=10.0, keep=False)
+    probes: list[Probe] = [
+        node_health(context.ready, context.leases, clock),
         CpuProbe(cluster.app_nodes, cluster.nodes.cpu, clock),
-        member_counts(handles.members, clock),
-        agent_views(agents, handles.members.living),
+        member_counts(context.members, clock),
+        agent_views(agents, context.members.running_agents),
         consul.agent_reads(agents, clock),
     ]
-    return [_marked(probe, handles.mark) for probe in asked]
+    return [_prefixed(probe, context.prefix) for probe in probes]
 
 
-def _marked(probe: Probe, prefix: str) -> Probe:
-    """The probe with a prefix for its name and its series."""
+def _prefixed(probe: Probe, prefix: str) -> Probe:
+    """Add a prefix to a probe's name and series."""
 
     def sample() -> list[Reading]:
         return [replace(reading, series=prefix + reading.series) for reading in probe.sample()]

@@ -1,4 +1,4 @@
-"""Links 2 and 3: CPU use and throttling of the nodes, latency of their runtimes, age of their leases, and their Ready condition."""
+"""Measures links 2 and 3: the nodes' CPU use and throttling, runtime latency, lease age and Ready condition."""
 
 import itertools
 import math
@@ -11,38 +11,43 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.nodes import CpuCounters
 from lab.core.protocols import Emit, Probe, Reading
-from lab.probes.ask import FIRST_READING, SimpleProbe, measured, paced, reason
+from lab.probes.polling import FIRST_READING, SimpleProbe, measured, polling_probe, reason
 from lab.probes.reflector import Reflector
 
 
 @dataclass(slots=True)
 class CpuProbe:
-    """Cores used by each node and by its system services, and the share of scheduling periods in which it was throttled.
+    """Measures the cores used by each node and by its system services, and the share of periods in which the node was throttled.
 
-    Read from control groups, because the engine's counters cost a hundred times the CPU.
+    The counters come from cgroups, because Docker's statistics cost a hundred times as much CPU.
 
     Args:
-        nodes: names.
         read: reads the counters of a node.
-        interval_s: chosen: 20 periods of 100 ms, so the share has steps of 5 %.
-        timeout_s: only reads files.
+        read_batch: reads many nodes with one command, which is cheaper. `read` is used for nodes that it leaves out.
+        interval_s: covers 20 periods of 100 ms, so the share has steps of 5 %.
     """
 
     nodes: Sequence[str]
     read: Callable[[str], CpuCounters]
     clock: Clock
+    read_batch: Callable[[Sequence[str]], dict[str, CpuCounters]] | None = None
     interval_s: float = 2.0
     timeout_s: float = 5.0
     name: str = "node_cpu"
     _last: dict[str, tuple[float, CpuCounters]] = field(default_factory=dict)
 
     def sample(self) -> Sequence[Reading]:
-        """`node_cpu_cores`, `system_services_cpu_cores`, `node_throttled_ratio` of each node."""
-        return [reading for node in self.nodes for reading in self._of(node)]
-
-    def _of(self, node: str) -> list[Reading]:
+        """Return `node_cpu_cores`, `system_services_cpu_cores` and `node_throttled_ratio` of each node."""
+        now_s, batch = self.clock.now_s(), {}
         try:
-            now = self.clock.now_s(), self.read(node)
+            batch = self.read_batch(self.nodes) if self.read_batch else {}
+        except Unavailable:
+            self.read_batch = None  # One silent agent would delay every later batch, so nodes are read one by one from now on.
+        return [reading for node in self.nodes for reading in self._of(node, now_s, batch.get(node))]
+
+    def _of(self, node: str, now_s: float, counters: CpuCounters | None) -> list[Reading]:
+        try:
+            now = (now_s, counters) if counters else (self.clock.now_s(), self.read(node))
         except Unavailable as error:
             self._last.pop(node, None)
             return _no_cpu(node, reason(error))
@@ -62,23 +67,30 @@ def _cpu(node: str, last: tuple[float, CpuCounters], now: tuple[float, CpuCounte
     periods = now[1].periods - last[1].periods
     if elapsed_s <= 0 or used_s < 0 or periods < 0:
         return _no_cpu(node, "its counters were reset")
-    stopped = now[1].throttled_periods - last[1].throttled_periods
+    throttled = now[1].throttled_periods - last[1].throttled_periods
     return [
         Reading("node_cpu_cores", node, round(used_s / elapsed_s, 4)),
-        _services(node, used_s, elapsed_s, last[1].pods_used_s, now[1].pods_used_s),
-        Reading("node_throttled_ratio", node, round(stopped / periods, 4) if periods else 0.0),
+        _services(node, elapsed_s, last[1], now[1]),
+        Reading("node_throttled_ratio", node, round(throttled / periods, 4) if periods else 0.0),
     ]
 
 
-def _services(node: str, used_s: float, elapsed_s: float, last_s: float | None, now_s: float | None) -> Reading:
-    """What the node used and its pods did not."""
-    if last_s is None or now_s is None or now_s < last_s:
-        return Reading("system_services_cpu_cores", node, None, "the CPU use of its pods is not known")
-    return Reading("system_services_cpu_cores", node, round(max(0.0, used_s - (now_s - last_s)) / elapsed_s, 4))
+def _services(node: str, elapsed_s: float, last: CpuCounters, now: CpuCounters) -> Reading:
+    """Return the CPU use of kubelet and runtime: from their own cgroups if the agent reports them, else as the node's less its pods'."""
+    series = "system_services_cpu_cores"
+    if (last.services_used_s, now.services_used_s) != (None, None):
+        if last.services_used_s is None or now.services_used_s is None or now.services_used_s < last.services_used_s:
+            return Reading(series, node, None, "the CPU use of its kubelet and runtime is not known")
+        used_s = now.services_used_s - last.services_used_s
+    elif last.pods_used_s is None or now.pods_used_s is None or now.pods_used_s < last.pods_used_s:
+        return Reading(series, node, None, "the CPU use of its pods is not known")
+    else:
+        used_s = max(0.0, (now.used_s - last.used_s) - (now.pods_used_s - last.pods_used_s))
+    return Reading(series, node, round(used_s / elapsed_s, 4))
 
 
 class NodeWatch(Reflector):
-    """Ready condition of each node; emits the first state and every change."""
+    """Watches each node's Ready condition, and emits its first state and every change."""
 
     name = "nodes"
 
@@ -87,11 +99,10 @@ class NodeWatch(Reflector):
         self._ready: dict[str, str] = {}
 
     def ready(self) -> dict[str, str]:
-        """Node name to "True", "False" or "Unknown"."""
+        """Return each node's Ready status: "True", "False" or "Unknown"."""
         return dict(self._ready)
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        """Take over a fresh list."""
         listed = list(objects)
         for gone in self._ready.keys() - {item["metadata"]["name"] for item in listed}:
             del self._ready[gone]
@@ -99,7 +110,6 @@ class NodeWatch(Reflector):
             self.apply("MODIFIED", item, emit)
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:
-        """Take over one node."""
         name = item["metadata"]["name"]
         if change == "DELETED":
             self._ready.pop(name, None)
@@ -114,7 +124,7 @@ class NodeWatch(Reflector):
 
 
 class LeaseWatch(Reflector):
-    """When each kubelet last renewed its lease."""
+    """Watches when each kubelet last renewed its lease."""
 
     name = "leases"
 
@@ -123,17 +133,15 @@ class LeaseWatch(Reflector):
         self._renewed: dict[str, datetime] = {}
 
     def renewed(self) -> dict[str, datetime]:
-        """Node name to the time of its last renewal."""
+        """Return the time of each node's last lease renewal."""
         return dict(self._renewed)
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        """Take over a fresh list."""
         self._renewed = {}
         for item in objects:
             self.apply("ADDED", item, emit)
 
-    def apply(self, change: str, item: Object, emit: Emit) -> None:  # noqa: ARG002  a lease is sampled, not emitted
-        """Take over one lease."""
+    def apply(self, change: str, item: Object, emit: Emit) -> None:  # noqa: ARG002  # Leases are sampled, not emitted.
         renewed = item["spec"].get("renewTime")
         if change == "DELETED" or renewed is None:
             self._renewed.pop(item["metadata"]["name"], None)
@@ -142,7 +150,7 @@ class LeaseWatch(Reflector):
 
 
 def node_health(nodes: NodeWatch, leases: Sequence[LeaseWatch], clock: Clock) -> Probe:
-    """The number of nodes that are not Ready, and the age of each lease by the nodes' `clock`. Interval chosen: leases are renewed every 2 s."""
+    """Return a probe of the number of NotReady nodes and the age of each lease, by the nodes' `clock`. Leases are renewed every 2 s."""
 
     def sample() -> list[Reading]:
         now, nodes_problem = clock.utc(), nodes.problem
@@ -158,15 +166,15 @@ def node_health(nodes: NodeWatch, leases: Sequence[LeaseWatch], clock: Clock) ->
 
 
 def runtime_latency(nodes: Sequence[str], answer_s: Callable[[str, float], float]) -> Probe:
-    """Latency of each node's container runtime, one node after the other; `answer_s` measures it, given a node and a time-out.
+    """Time each node's container runtime in rotation. `answer_s` makes one call, given a node and a time-out.
 
-    The question needs very little CPU, so whatever exceeds a few milliseconds is time spent waiting for the CPU. A round of 4 s chosen: a
-    starving node is measured three times in its grace period. Time-out chosen: after it a kubelet considers its runtime broken.
+    The call needs very little CPU, so anything above a few milliseconds is time spent waiting for CPU. A round takes 4 s, so that a
+    starving node is measured three times in its grace period. After the 10 s time-out, a kubelet considers its runtime broken.
     """
-    turns, interval_s, timeout_s = itertools.cycle(nodes), 4.0 / len(nodes), 10.0
+    rotation, interval_s, timeout_s = itertools.cycle(nodes), 4.0 / len(nodes), 10.0
 
-    def ask() -> list[Reading]:
-        node = next(turns)
+    def measure() -> list[Reading]:
+        node = next(rotation)
         return [measured("cri_latency_ms", node, lambda: answer_s(node, timeout_s) * 1000)]
 
-    return paced("cri", ask, interval_s=interval_s, timeout_s=timeout_s, most=math.ceil(timeout_s / interval_s))
+    return polling_probe("cri", measure, interval_s=interval_s, timeout_s=timeout_s, max_in_flight=math.ceil(timeout_s / interval_s))

@@ -1,11 +1,11 @@
-"""Link 4: the workload's pods by state, their evictions, and the changes of each pod, from one watch."""
+"""Measures link 4 from one watch: the workload's pods by state, their evictions, and the changes of each pod."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
 from lab.adapters.kube import KubeCollection, Object
 from lab.core.protocols import Emit, Probe, Reading
-from lab.probes.ask import SimpleProbe, missing
+from lab.probes.polling import SimpleProbe, missing
 from lab.probes.reflector import Reflector
 
 _SERIES = ("pods_running", "pods_pending", "pods_terminating", "evictions_total")
@@ -13,19 +13,18 @@ _SERIES = ("pods_running", "pods_pending", "pods_terminating", "evictions_total"
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """What matters of a pod.
+    """Holds the fields of a pod that the probes need. A text field is empty if the pod does not have it yet.
 
     Args:
-        name: of the pod.
-        node: where it was placed; empty before.
-        phase: Pending, Running, Succeeded, Failed.
-        ready: all containers run and are ready, and its node is not known to be lost.
-        terminating: its deletion was asked for.
-        disruption: reason of its DisruptionTarget condition, such as DeletionByTaintManager; empty without one.
-        failure: reason of a failed phase.
-        container: id of its first container, without the runtime's name; empty before there is one.
-        made: when it was made, in ISO 8601.
-        gone_by: when it should have ended, in ISO 8601; empty while nobody has asked for that.
+        node: names the node that it was scheduled to.
+        phase: is Pending, Running, Succeeded or Failed.
+        ready: is true if all containers are ready, and the node is not known to be lost.
+        terminating: is true once its deletion was requested.
+        disruption: gives the reason of its DisruptionTarget condition, such as DeletionByTaintManager.
+        failure: gives the reason of the Failed phase.
+        container: gives the id of its first container, without the runtime's prefix.
+        created_at: gives its creationTimestamp.
+        delete_by: gives its deletionTimestamp, which is the end of its grace period.
     """
 
     name: str
@@ -36,31 +35,31 @@ class Pod:
     disruption: str
     failure: str
     container: str = ""
-    made: str = ""
-    gone_by: str = ""
+    created_at: str = ""
+    delete_by: str = ""
 
 
-def pod_of(item: Object) -> Pod:
-    """The pod that an API object describes."""
+def parse_pod(item: Object) -> Pod:
+    """Convert an API object to a `Pod`."""
     status = item.get("status", {})
-    true = {entry["type"]: entry.get("reason", "") for entry in status.get("conditions", ()) if entry["status"] == "True"}
+    conditions = {entry["type"]: entry.get("reason", "") for entry in status.get("conditions", ()) if entry["status"] == "True"}
     phase = status.get("phase", "Pending")
     return Pod(
         name=item["metadata"]["name"],
         node=item["spec"].get("nodeName", ""),
         phase=phase,
-        ready=phase == "Running" and "Ready" in true,
+        ready=phase == "Running" and "Ready" in conditions,
         terminating="deletionTimestamp" in item["metadata"],
-        disruption=(true["DisruptionTarget"] or "DisruptionTarget") if "DisruptionTarget" in true else "",
+        disruption=(conditions["DisruptionTarget"] or "DisruptionTarget") if "DisruptionTarget" in conditions else "",
         failure=status.get("reason", "") if phase == "Failed" else "",
         container=next((entry.get("containerID", "").rpartition("//")[2] for entry in status.get("containerStatuses", ())), ""),
-        made=item["metadata"].get("creationTimestamp", ""),
-        gone_by=item["metadata"].get("deletionTimestamp", ""),
+        created_at=item["metadata"].get("creationTimestamp", ""),
+        delete_by=item["metadata"].get("deletionTimestamp", ""),
     )
 
 
 def changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
-    """The changes between two states of a pod, as (change, reason), in the order in which they happened."""
+    """Return the changes between two states of a pod as (change, reason), in the order in which they happened."""
     happened = [("created", "")] if old is None else []
     if new.ready and not (old and old.ready):
         happened.append(("running", ""))
@@ -72,7 +71,7 @@ def changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
 
 
 class PodWatch(Reflector):
-    """The pods by uid, and the number of evictions since the watch started. One thread writes; readers get copies."""
+    """Tracks the pods by uid, and counts evictions since the watch started. One thread writes, and readers get copies."""
 
     name = "pods"
 
@@ -83,37 +82,37 @@ class PodWatch(Reflector):
         self._listed = False
 
     def pods(self) -> list[Pod]:
-        """All pods in the API, including terminating ones."""
+        """Return all pods in the API, including terminating ones."""
         return list(self._pods.values())
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        """Take over a fresh list. Evictions in the first list are not counted, because they happened before the run."""
+        """Apply a fresh list. Evictions in the first list are not counted, because they happened before the run."""
         listed = {item["metadata"]["uid"]: item for item in objects}
         for uid in self._pods.keys() - listed.keys():
-            self._forget(uid, emit)
+            self._remove(uid, emit)
         for item in listed.values():
             if self._listed:
-                self._see(item, emit)
+                self._update(item, emit)
             else:
-                pod = self._pods[item["metadata"]["uid"]] = pod_of(item)
+                pod = self._pods[item["metadata"]["uid"]] = parse_pod(item)
                 _emit_change(emit, pod, "running" if pod.ready else "created", "at start")
         self._listed = True
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:
-        """Take over one change. The last state of a deleted pod may say why it was deleted."""
-        self._see(item, emit)
+        """Apply one change. The last state of a deleted pod may say why it was deleted."""
+        self._update(item, emit)
         if change == "DELETED":
-            self._forget(item["metadata"]["uid"], emit)
+            self._remove(item["metadata"]["uid"], emit)
 
-    def _see(self, item: Object, emit: Emit) -> None:
-        uid, pod = item["metadata"]["uid"], pod_of(item)
+    def _update(self, item: Object, emit: Emit) -> None:
+        uid, pod = item["metadata"]["uid"], parse_pod(item)
         happened = changes(self._pods.get(uid), pod)
         self._pods[uid] = pod
         self.evictions += any(change == "evicting" or (change, reason) == ("failed", "Evicted") for change, reason in happened)
         for change, reason in happened:
             _emit_change(emit, pod, change, reason)
 
-    def _forget(self, uid: str, emit: Emit) -> None:
+    def _remove(self, uid: str, emit: Emit) -> None:
         pod = self._pods.pop(uid, None)
         if pod is not None:
             _emit_change(emit, pod, "deleted", pod.disruption or pod.failure)
@@ -124,17 +123,17 @@ def _emit_change(emit: Emit, pod: Pod, change: str, reason: str) -> None:
 
 
 def pod_counts(watch: PodWatch) -> Probe:
-    """Pods by state, and evictions because of a taint or by a kubelet. Interval chosen: evictions come in waves, seconds apart."""
+    """Return a probe that counts pods by state, and evictions by a taint or a kubelet. Evictions come in waves, seconds apart."""
 
     def sample() -> list[Reading]:
         if watch.problem:
             return missing(_SERIES, "lab", watch.problem)
         pods = watch.pods()
-        staying = [pod for pod in pods if not pod.terminating]
+        active = [pod for pod in pods if not pod.terminating]
         counts = (
-            sum(pod.ready for pod in staying),
-            sum(pod.phase == "Pending" for pod in staying),
-            len(pods) - len(staying),
+            sum(pod.ready for pod in active),
+            sum(pod.phase == "Pending" for pod in active),
+            len(pods) - len(active),
             watch.evictions,
         )
         return [Reading(series, "lab", count) for series, count in zip(_SERIES, counts, strict=True)]

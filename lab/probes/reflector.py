@@ -1,4 +1,4 @@
-"""Follow a collection of the Kubernetes API: list it, watch it from there, and reconnect when the watch ends or fails.
+"""Follows a Kubernetes collection like client-go's reflector: it lists, watches from there, and reconnects when the watch ends.
 
 A subclass keeps what it needs of the objects, and emits the events for the history.
 """
@@ -12,18 +12,18 @@ from lab.core.errors import Unavailable
 from lab.core.protocols import Emit
 
 _RETRY_S = 1.0
-"""Pause after a failure of the API server. Chosen: retrying faster would add to its load."""
-_AGAIN_S = 0.2
-"""Pause after the server ended a watch, to avoid a tight loop. Nothing is missed, because the next watch resumes there."""
-_LEAVE_S = 1.5
-"""How long `run` waits for its reader after `stop`. A watch must return within 2 s."""
+"""The reader pauses this long after an API server failure, because faster retries would add to the server's load."""
+_REWATCH_S = 0.2
+"""The reader pauses this long after the server ends a watch, to avoid a tight loop. The next watch resumes without a gap."""
+_JOIN_TIMEOUT_S = 1.5
+"""`run` waits this long for its reader after `stop`, because a watch must return within 2 s."""
 
 
 class Reflector(ABC):
-    """`Watch` of one collection.
+    """Implements `Watch` for one collection.
 
     Attributes:
-        problem: why it may be out of date; None while the watch runs.
+        problem: says why the cache may be out of date, or is None while the watch runs.
     """
 
     name: str
@@ -36,19 +36,19 @@ class Reflector(ABC):
 
     @abstractmethod
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        """Take over a fresh list. Objects that are not in it no longer exist."""
+        """Apply a fresh list. Objects that are not in it no longer exist."""
 
     @abstractmethod
     def apply(self, change: str, item: Object, emit: Emit) -> None:
-        """Take over one change: ADDED, MODIFIED or DELETED."""
+        """Apply one change: ADDED, MODIFIED or DELETED."""
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
-        """Follow until `stop`. Returns in time even if the API server does not answer.
+        """Follow the collection until `stop` is set, and return in time even if the API server does not answer.
 
         Raises:
             Unavailable: the reader thread has crashed.
         """
-        reader = threading.Thread(target=self._follow_always, args=(emit, stop), name=f"watch-{self.name}", daemon=True)
+        reader = threading.Thread(target=self._run_reader, args=(emit, stop), name=f"watch-{self.name}", daemon=True)
         reader.start()
         while not stop.wait(0.5):
             if not reader.is_alive():
@@ -57,17 +57,17 @@ class Reflector(ABC):
         with self._lock:
             if self._stream is not None:
                 self._stream.close()
-        reader.join(_LEAVE_S)
+        reader.join(_JOIN_TIMEOUT_S)
 
-    def _follow_always(self, emit: Emit, stop: threading.Event) -> None:
+    def _run_reader(self, emit: Emit, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                self._follow(emit, stop)
+                self._list_and_watch(emit, stop)
             except Unavailable as error:
                 self.problem = error.cause or str(error)
                 stop.wait(_RETRY_S)
 
-    def _follow(self, emit: Emit, stop: threading.Event) -> None:
+    def _list_and_watch(self, emit: Emit, stop: threading.Event) -> None:
         objects, version = self._source.list()
         if stop.is_set():
             return
@@ -85,4 +85,4 @@ class Reflector(ABC):
                 version = item["metadata"]["resourceVersion"]
                 if change != "BOOKMARK":
                     self.apply(change, item, emit)
-            stop.wait(_AGAIN_S)
+            stop.wait(_REWATCH_S)

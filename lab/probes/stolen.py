@@ -1,4 +1,4 @@
-"""Measure stolen CPU time: the hypervisor gave it to other machines, or a quota was used up."""
+"""Measures CPU steal time, which the hypervisor gave to other machines or withheld because a quota was used up."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -6,17 +6,16 @@ from dataclasses import dataclass, field
 from lab.core.errors import Unavailable
 from lab.core.nodes import MachineCpu
 from lab.core.protocols import Reading
-from lab.probes.ask import FIRST_READING, reason
+from lab.probes.polling import FIRST_READING, reason
 
 
 @dataclass(slots=True)
 class StolenProbe:
-    """`host_stolen_ratio`: stolen share of all CPU time since the last reading; 0 on a physical machine.
+    """Measures `host_stolen_ratio`, the stolen share of all CPU time since the last reading. It is 0 on a physical machine.
 
     Args:
-        read: CPU seconds of the machine since it booted.
-        interval_s: chosen: CPU time has steps of 10 ms, so over 5 s on 2 cores the error is 0.1 %.
-        timeout_s: only reads a file.
+        read: returns the machine's CPU counters.
+        interval_s: keeps the error at 0.1 % on 2 cores, because CPU time has steps of 10 ms.
     """
 
     read: Callable[[], MachineCpu]
@@ -26,7 +25,7 @@ class StolenProbe:
     _last: MachineCpu | None = field(default=None)
 
     def sample(self) -> Sequence[Reading]:
-        """One reading; the first has no value."""
+        """Return one reading, which has no value on the first call."""
         try:
             now = self.read()
         except Unavailable as error:

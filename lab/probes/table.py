@@ -109,7 +109,7 @@ def standard_probes(handles: ProbeContext) -> list[Probe]:
         balancer_answers(balancer.Balancer(timeout_s=10.0), clock),
         balancer_config(front, catalog, clock),
         DeployProbe(vaults, handles.deployer, catalog, front, handles.canary, clock),
-        CpuProbe(handles.all_nodes, nodes.cpu, clock),
+        CpuProbe(handles.all_nodes, nodes.cpu, clock, nodes.cpu_batch),
         runtime_latency(handles.app_nodes, partial(_runtime_s, handles)),
         *_runtime_probes(handles),
         *([dropped_messages(handles.app_nodes, nodes.dropped_messages)] if handles.runtime.logs_to_files else []),

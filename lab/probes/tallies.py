@@ -7,8 +7,8 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
 from lab.platform.tally import Tally
-from lab.probes.ask import FIRST_READING, reason
 from lab.probes.pods import Pod, PodWatch
+from lab.probes.polling import FIRST_READING, reason
 
 ReadTallies = Callable[[Iterable[str]], Mapping[str, Tally]]
 """Returns the tallies of the named pods, without pods that have none yet."""

@@ -102,7 +102,7 @@ class FaultInjector:
                 "lab doctor; then run again",
             )
         self._record(opened, "injected")
-        if self._wait_for(fault.witness, min(EFFECT_TIMEOUT_S, heal_by_s - self._cluster.clock.now_s())) is None:
+        if self._wait_for(fault.has_effect, min(EFFECT_TIMEOUT_S, heal_by_s - self._cluster.clock.now_s())) is None:
             self._record(opened, "witnessed")
 
     def _register_undo(self, number: int, entry: Entry, fault: Fault) -> None:

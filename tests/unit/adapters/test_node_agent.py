@@ -103,7 +103,7 @@ def test_a_killed_agent_whose_line_stays_open_is_replaced_after_the_first_late_a
     with pytest.raises(Unavailable, match="did not answer"):
         agent("hang", within_s=0.1)
     until_s = time.monotonic() + 5
-    while not agent._session.client.over and time.monotonic() < until_s:
+    while not agent._session.client.closed and time.monotonic() < until_s:
         SystemClock().sleep(0.01)
     assert agent("echo", n=1)["n"] == 1
     assert agent._docker.sessions == 2

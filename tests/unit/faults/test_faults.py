@@ -100,7 +100,7 @@ def test_it_acts_and_ends_however_often_it_is_asked(cluster: Any, name: str) -> 
     assert not chosen.is_active(cluster)
     chosen.inject(cluster)
     chosen.inject(cluster)
-    assert (chosen.is_active(cluster), chosen.witness(cluster)) == (True, True)
+    assert (chosen.is_active(cluster), chosen.has_effect(cluster)) == (True, True)
     chosen.heal(cluster)
     chosen.heal(cluster)
     assert not chosen.is_active(cluster)
@@ -162,14 +162,14 @@ def test_what_was_killed_or_frozen_earlier_is_no_effect(cluster: Any, agent: She
     chosen.heal(cluster)
     agent.start_loop = lambda **_: None  # type: ignore[method-assign]  # nothing was hit yet
     chosen.inject(cluster)
-    assert not chosen.witness(cluster)
+    assert not chosen.has_effect(cluster)
 
 
 def test_a_frozen_broker_that_still_answers_is_no_witness(cluster: Any) -> None:
     cluster.deaf = True
     chosen = fault("pause-broker")
     chosen.inject(cluster)
-    assert not chosen.witness(cluster)
+    assert not chosen.has_effect(cluster)
 
 
 def test_a_reader_never_finds_the_count_of_agents_half_written(cluster: Any, agent: Shell, tmp_path: Path) -> None:

@@ -1,6 +1,6 @@
 import pytest
 
-from lab.probes.ask import Paced
+from lab.probes.polling import Poller
 from tests.fakes import FakeClock
 
 
@@ -10,6 +10,6 @@ def clock():
 
 
 @pytest.fixture(autouse=True)
-def unpaced(monkeypatch):
-    """A sample has its own answer, however busy the machine is."""
-    monkeypatch.setattr(Paced, "ask", lambda self, question, name: list(question()))
+def synchronous_polling(monkeypatch):
+    """Make each sample wait for its own result, however busy the machine is."""
+    monkeypatch.setattr(Poller, "poll", lambda self, measure, name: list(measure()))

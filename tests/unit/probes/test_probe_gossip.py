@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 from probe_fakes import Events, answers, ignore, sampled
 
-from lab.probes.ask import FIRST_READING
 from lab.probes.gossip import MemberWatch, health_scores, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.handoff import dropped_messages
+from lab.probes.polling import FIRST_READING
 from tests.fakes import silent
 
 
@@ -19,7 +19,7 @@ def test_changes_are_recorded_with_whether_the_process_runs_and_joins_are_counte
     watch, events = MemberWatch(SimpleNamespace(members=answers(before, after, silent)), lambda: {"a", "e"}), Events()
     probe = member_counts(watch, clock)
     for expected in ([2, 1, 2, FIRST_READING], [3, 1, 1, 1], ["timed out"] * 4):
-        watch.look(events, threading.Event())
+        watch.refresh(events, threading.Event())
         sample = sampled(probe)
         assert [sample[f"{series} pool"] for series in ("members_alive", "members_failed", "members_left", "joins_per_s")] == expected
         clock.sleep(2)
@@ -40,7 +40,7 @@ def test_changes_are_recorded_with_whether_the_process_runs_and_joins_are_counte
 def test_false_positives_missing_agents_returns_and_phantoms(clock, states, living, errors):
     watch = MemberWatch(SimpleNamespace(members=answers(*({"a": state} for state in states.split()))), lambda: set(living))
     for _ in states.split():
-        watch.look(ignore, threading.Event())
+        watch.refresh(ignore, threading.Event())
     sample = sampled(member_counts(watch, clock))
     assert (
         tuple(sample[f"{name} pool"] for name in ("gossip_false_positives", "gossip_missing", "members_returned", "gossip_phantoms"))

@@ -7,10 +7,10 @@ from probe_fakes import Events, answers, listed, over_time, pod, sampled
 
 from lab.core.nodes import CpuCounters, MachineCpu
 from lab.probes import runtime
-from lab.probes.ask import FIRST_READING
 from lab.probes.lab import LabCpu
 from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, runtime_latency
 from lab.probes.pods import PodWatch
+from lab.probes.polling import FIRST_READING
 from lab.probes.stolen import StolenProbe
 from lab.workload.locust import argv, watchers_argv
 from tests.fakes import silent
@@ -34,6 +34,22 @@ def test_cpu_of_a_node_and_of_its_services_and_its_throttling_are_rates(clock):
         sample = sampled(probe)
         assert [sample[f"{series} n1"] for series in ("node_cpu_cores", "system_services_cpu_cores", "node_throttled_ratio")] == expected
         clock.sleep(2)
+
+
+def test_services_come_from_their_own_cgroups_when_the_agent_reports_them(clock):
+    """The node used 2 cores and its pods 1; interrupts and other daemons account for most of the rest."""
+    read = answers(CpuCounters(10, 0, 0, 4, 1.0), CpuCounters(14, 0, 0, 6, 1.5), CpuCounters(18, 0, 0, 8))
+    probe = CpuProbe(["n1"], lambda _: read(), clock)
+    found = [clock.sleep(2) or sampled(probe)["system_services_cpu_cores n1"] for _ in range(3)]
+    assert found == [FIRST_READING, 0.25, "the CPU use of its kubelet and runtime is not known"]
+
+
+def test_nodes_are_read_singly_only_if_the_batch_omits_them_or_has_failed(clock):
+    single = []
+    batches = answers({"n1": CpuCounters(clock.now, 0, 0)}, silent)
+    probe = CpuProbe(["n1", "n2"], lambda node: single.append(node) or CpuCounters(clock.now, 0, 0), clock, lambda _: batches())
+    cores = [sampled(probe)["node_cpu_cores n1"]] + [clock.sleep(2) or sampled(probe)["node_cpu_cores n1"] for _ in range(2)]
+    assert (cores, single) == ([FIRST_READING, 1, 1], ["n2", "n1", "n2", "n1", "n2"])
 
 
 def node(name, ready="True"):

@@ -8,8 +8,8 @@ import pytest
 from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.neighbour import Neighbour
-from lab.probes.ask import FIRST_READING
 from lab.probes.neighbour import NeighbourContext, NeighbourWatch, by_pool, neighbour_probes, neighbour_watches
+from lab.probes.polling import FIRST_READING
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from tests.fakes import FakeCluster, silent
 

@@ -41,7 +41,7 @@ def test_a_watch_resumes_from_its_last_version_lists_again_after_a_failure_and_s
 
 
 def test_members_are_asked_for_until_the_run_stops(monkeypatch):
-    monkeypatch.setattr("lab.probes.gossip.LOOK_EVERY_S", 0)
+    monkeypatch.setattr("lab.probes.gossip.POLL_INTERVAL_S", 0)
     stop = threading.Event()
     watch = MemberWatch(SimpleNamespace(members=answers({}, silent, {"a": "alive"})), set)
     watch.run(lambda *_: stop.set(), stop)

@@ -9,7 +9,7 @@ import pytest
 from lab.core.protocols import Reading
 from lab.history.history import HistoryWriter
 from lab.history.recorder import Recorder
-from lab.probes.ask import SimpleProbe
+from lab.probes.polling import SimpleProbe
 from lab.runner.sampling import Sampling
 from tests.fakes import FakeClock, eventually
 
