@@ -1,6 +1,6 @@
-"""A cluster that the lab did not make: kind with another name, default timers and no ports, a registry with a password, and nodes of kwok.
+"""Creates a stand-in for an existing cluster: kind with default timers and no host ports, a registry with a password, and kwok nodes.
 
-The lab gets its kubeconfig and nothing else. All addresses are in the lab's range, which this machine routes nowhere else.
+The lab gets only its kubeconfig. All addresses are in the lab's range, which this machine routes nowhere else.
 """
 
 import base64
@@ -9,6 +9,7 @@ import json
 import os
 import signal
 import socket
+import sys
 from pathlib import Path
 
 from lab.adapters import shell
@@ -31,17 +32,18 @@ LOGIN = {"auths": {HOST: {"auth": base64.b64encode(b"team:sesame").decode()}}}
 PASSWORDS = "team:$2b$04$abcdefghijklmnopqrstuuinwY/tkBVrn3xrxQI/TgnMHhkvl85RW\n"
 KWOK = "sigs.k8s.io/kwok@v0.8.0"
 PODS_WEIGHT = 6.24
-"""As on 16 cores with cgroup v2."""
+"""The pods have this CPU weight on a node with 16 cores and cgroup v2."""
 CORES = {CORE: 0.6, **dict.fromkeys(APPS, 0.3)}
 
 
 class Foreign:
-    """Its files are in `folder`."""
+    """Manages the cluster, and keeps its files in `folder`."""
 
     def __init__(self, folder: Path):
         self.folder = folder
         self.kubeconfig = folder / "kubeconfig"
         self.login = folder / "docker" / "config.json"
+        self.plugin_folder = folder / "login-plugin"
 
     def kubectl(self, *words, stdin=None):
         if stdin is not None:
@@ -52,7 +54,7 @@ class Foreign:
     def create(self):
         engine.ensure(FakeProgress())
         install_registry(FakeProgress())
-        host.prepare(cluster.open_main().nodes.transport)  # lab down undoes it
+        host.prepare(cluster.open_main().nodes.transport)  # `lab down` undoes this.
         docker("network", "create", "--subnet", SUBNET, "--gateway", GATEWAY, NAME)
         (self.folder / "kind.json").write_text(json.dumps(_config()))
         create = [cluster.program(), "create", "cluster", "--config", str(self.folder / "kind.json"), "--kubeconfig", str(self.kubeconfig)]
@@ -75,21 +77,21 @@ class Foreign:
         shell.attempt(["docker", "rm", "--force", "--volumes", *NODES], timeout_s=120)
         shell.attempt(["docker", "network", "rm", NAME], timeout_s=60)
 
-    def sell(self):
-        """Give the nodes the CPU and the weights that a cloud sells."""
+    def limit_cpu(self):
+        """Give the nodes the CPU limits and weights of cloud instances."""
         for node, cores in CORES.items():
             docker("update", f"--cpus={cores}", node)
         for node in APPS:
             for group, weight in cpu_weights(PODS_WEIGHT).items():
                 docker("exec", node, "systemctl", "set-property", "--runtime", group.split("/")[-1], f"CPUWeight={weight}")
 
-    def set_aside(self):
+    def reserve_nodes(self):
         self.kubectl("label", "node", CORE, "lab.role=core")
         self.kubectl("label", "node", *APPS, "lab.role=app")
         self.kubectl("taint", "node", CORE, *APPS, "lab.role:NoSchedule")
 
     def add_fake_nodes(self, numbers):
-        """Nodes of kwok, which take no pods."""
+        """Add kwok nodes, which run no pods."""
         about = {"annotations": {"kwok.x-k8s.io/node": "fake"}, "labels": {"type": "kwok"}}
         spec = {"taints": [{"key": "kwok.x-k8s.io/node", "effect": "NoSchedule"}]}
         nodes = [{"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"fake-{n}", **about}, "spec": spec} for n in numbers]
@@ -97,25 +99,38 @@ class Foreign:
         wait_for(lambda: all(" Ready " in line for line in self.kubectl("get", "nodes", "--no-headers").splitlines()), 180)
 
     def objects(self):
-        """Everything in the cluster but events and kwok's nodes, without what its controllers keep changing."""
+        """Return all objects except events and kwok nodes, without the fields that controllers keep changing."""
         kinds = [kind for kind in self.kubectl("api-resources", "--verbs=list,watch", "--output=name").split() if "events" not in kind]
         found = {}
         for item in json.loads(self.kubectl("get", ",".join(kinds), "--all-namespaces", "--output=json"))["items"]:
             about = item["metadata"]
-            about.get("annotations", {}).pop("node.alpha.kubernetes.io/ttl", None)  # follows the number of nodes
+            about.get("annotations", {}).pop("node.alpha.kubernetes.io/ttl", None)  # This annotation depends on the number of nodes.
             fields = (about["uid"], about.get("labels"), about.get("annotations"), item.get("data"), item.get("rules"))
             found[item["kind"], about.get("namespace"), about["name"]] = (*fields, item["kind"] != "Lease" and item.get("spec"))
         return {name: fields for name, fields in found.items() if not name[2].startswith("fake-")}
 
     def as_user(self, name, server=None):
-        """A kubeconfig of a user without rights; its context is `name`."""
+        """Return a kubeconfig with the context `name`, whose user has no permissions and logs in with expiring_login.py."""
         self.kubectl("create", "serviceaccount", name)
         config = json.loads(self.kubectl("config", "view", "--raw", "--output=json"))
-        config["users"] = [{"name": name, "user": {"token": self.kubectl("create", "token", name, "--duration=4h").strip()}}]
+        self.plugin_folder.mkdir(mode=0o700)
+        (self.plugin_folder / "token").write_text(self.kubectl("create", "token", name).strip())
+        (self.plugin_folder / "sa.key").write_text(docker("exec", CONTROL, "cat", "/etc/kubernetes/pki/sa.key") + "\n")
+        (self.plugin_folder / "issued").touch()
+        plugin = {"command": sys.executable, "args": ["-I", str(LOGIN_PLUGIN), str(self.plugin_folder)], "interactiveMode": "Never"}
+        config["users"] = [{"name": name, "user": {"exec": {"apiVersion": "client.authentication.k8s.io/v1", **plugin}}}]
         config["contexts"] = [{"name": name, "context": {"cluster": CONTEXT, "user": name}}]
         config["clusters"][0]["cluster"] |= {"server": server} if server else {}
         (file := self.folder / f"{name}.kubeconfig").write_text(json.dumps({**config, "current-context": name}))
         return file
+
+    def take_issued_tokens(self):
+        """Return the tokens that the login plugin has issued since the last call, as one list per kubectl process."""
+        file, by_pid = self.plugin_folder / "issued", {}
+        for pid, token in map(str.split, file.read_text().splitlines()):
+            by_pid.setdefault(pid, []).append(token)
+        file.write_text("")
+        return list(by_pid.values())
 
     def _connect(self):
         addresses = {node: docker("inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", node) for node in NODES}
@@ -126,7 +141,7 @@ class Foreign:
             docker("exec", node, "sh", "-ec", script, network.conflist(ranges[node]))
 
     def _serve_images(self):
-        """One registry on loopback for Docker, and one with the same files on the cluster's network for the nodes."""
+        """Start one registry on loopback for Docker, and one with the same storage on the cluster's network for the nodes."""
         self.login.parent.mkdir(exist_ok=True)
         self.login.write_text(json.dumps(LOGIN))
         (self.folder / "passwords").write_text(PASSWORDS)
@@ -146,10 +161,11 @@ class Foreign:
         (self.folder / f"{name}.pid").write_text(str(shell.spawn(list(map(str, argv)), log=self.folder / f"{name}.log")))
 
 
+LOGIN_PLUGIN = Path(__file__).with_name("expiring_login.py")
 COREDNS = Path(__file__).parents[2] / "manifests" / "coredns-patch.yaml"
 KWOK_OPTIONS = (
     "--manage-nodes-with-annotation-selector=kwok.x-k8s.io/node=fake",
-    "--node-lease-duration-seconds=120",  # a renewal every 30 s, which two cores can take a thousand of
+    "--node-lease-duration-seconds=120",  # Two cores can handle a thousand nodes that renew their leases every 30 s.
     "--node-ip=198.19.179.1",
     "--cidr=198.19.180.1/24",
 )
@@ -176,7 +192,7 @@ def _config():
 
 
 def kwok():
-    """The command, with the rules of kwok's own for nodes that are Ready at once. Compiling it takes two minutes."""
+    """Return the kwok command, with its stages that make nodes Ready at once. The first call compiles it, which takes two minutes."""
     program, go = golang.binary("kwok"), str(golang.go())
     env = {**golang.environment(), "GOBIN": str(program.parent)}
     if not program.exists():

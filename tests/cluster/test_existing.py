@@ -1,4 +1,4 @@
-"""The lab on a cluster that it did not make (foreign.py), reached by its kubeconfig alone. The tests run in the order they stand in."""
+"""Tests the lab on an existing cluster (foreign.py) that it reaches only through a kubeconfig. The tests depend on their sequence."""
 
 import json
 import logging
@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from lab.adapters import shell
-from lab.adapters.kubeconfig import resolve
+from lab.adapters.kubeconfig import kubectl, resolve
 from lab.clusters.existing.manifests import FOLDER
 from lab.core import paths
 from tests.cluster.command import LAB, SMALL, build_the_tutorials_logger, docker, lab, verdict, wait_for
@@ -26,26 +26,26 @@ from tests.cluster.machine import machine
 pytestmark = pytest.mark.cluster
 
 USER = "system:serviceaccount:default:sam"
-CALM = [
+SHORT_RUN = [
     f"--set={change}" for change in ("workload.pods=6", "steady_s=20", "outage_s=10", "flood_s=0", "recovery_s=20", "metastable_after_s=10")
 ]
 HEALED_WITHIN_S = 15
 
 
-class Counting(socketserver.ThreadingTCPServer):
-    """Stands between a user and the API server, and counts the bytes that the server sends."""
+class CountingRelay(socketserver.ThreadingTCPServer):
+    """Relays connections to the API server, and counts the bytes that the server sends."""
 
     daemon_threads = True
     request_queue_size = 128
     sent_bytes = 0
 
     def __init__(self, server):
-        self.there = urlsplit(server).hostname, urlsplit(server).port
+        self.upstream = urlsplit(server).hostname, urlsplit(server).port
         super().__init__(("127.0.0.1", 0), None)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def finish_request(self, request, _):
-        with socket.create_connection(self.there) as server:
+        with socket.create_connection(self.upstream) as server:
             for end in (request, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             threading.Thread(target=self._copy, args=(request, server, 0), daemon=True).start()
@@ -64,7 +64,7 @@ class Counting(socketserver.ThreadingTCPServer):
 @pytest.fixture(scope="module")
 def foreign(before, tmp_path_factory):
     if os.geteuid() != 0:
-        pytest.skip("the registry's package takes root")
+        pytest.skip("installing the registry needs root")
     lab("down")
     assert lab("images", "ensure", timeout_s=3600).code == 0
     cluster = Foreign(tmp_path_factory.mktemp("foreign"))
@@ -85,20 +85,20 @@ def admin(foreign):
 
 @pytest.fixture(scope="module")
 def counting(foreign):
-    with Counting(foreign.kubectl("config", "view", "--output=jsonpath={.clusters[0].cluster.server}")) as between:
+    with CountingRelay(foreign.kubectl("config", "view", "--output=jsonpath={.clusters[0].cluster.server}")) as between:
         yield between
         between.shutdown()
 
 
 @pytest.fixture(scope="module")
 def sam(foreign, counting):
-    """Somebody who gets only the rights that the lab asks for."""
+    """Return the options for a user who gets only the RBAC permissions that the lab requests, and whose tokens expire within seconds."""
     return ["--kubeconfig", str(foreign.as_user("sam", f"https://127.0.0.1:{counting.server_address[1]}")), "--context", "sam"]
 
 
 @pytest.fixture(scope="module")
 def seen():
-    """What earlier tests have seen."""
+    """Share values between the tests."""
     return {}
 
 
@@ -115,7 +115,7 @@ def status(options):
 
 
 def processes(node):
-    """State and command line of each process in a node, as its own tools tell them."""
+    """Return the state and command line of each process in a node, according to ps."""
     return docker("exec", node, "ps", "-eww", "-o", "state=,args=").splitlines()
 
 
@@ -124,7 +124,7 @@ def is_healed():
     return [line[0] for line in core if "kafka.Kafka" in line] in (["S"], ["R"]) and not any("loadtests/" in line for line in core)
 
 
-def test_the_images_go_to_a_registry_that_wants_a_login(foreign, monkeypatch):
+def test_images_are_pushed_to_a_registry_that_requires_a_login(foreign, monkeypatch):
     answer = lab("images", "push", REGISTRY)
     assert (answer.code, "docker login" in answer.text) == (2, True), answer.text
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
@@ -137,14 +137,14 @@ def test_a_context_must_be_named_and_exist(foreign, admin):
     assert CONTEXT in refused(foreign, "run", "cascade", *admin[:3], "production", "--yes")
 
 
-def test_nodes_must_be_set_aside_and_a_small_part_of_their_zone(foreign, admin):
+def test_nodes_must_be_reserved_and_a_small_part_of_their_zone(foreign, admin):
     assert "label --overwrite node NODE lab.role=core" in refused(foreign, "up", *admin, "--yes")
-    foreign.set_aside()
+    foreign.reserve_nodes()
     assert "the lab has 4 of 5 nodes" in refused(foreign, "up", *admin, "--yes")
     foreign.add_fake_nodes(range(3))
 
 
-def test_a_user_without_rights_hears_which(foreign, sam):
+def test_missing_rbac_permissions_are_listed(foreign, sam):
     text = refused(foreign, "up", *sam, "--yes")
     assert f"{USER} may not list, watch nodes" in text
     assert "pods/exec in lab" in text
@@ -178,13 +178,15 @@ def test_nothing_happens_without_consent(foreign, admin):
 
 
 @pytest.mark.long
-def test_a_run_with_the_tutorials_logger_comes_and_leaves_nothing(foreign, admin, tmp_path, monkeypatch):
+def test_a_run_with_the_tutorials_logger_installs_runs_and_uninstalls(foreign, admin, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
     build_the_tutorials_logger(tmp_path)
     objects = foreign.objects()
     login = ["--pull-secret", str(foreign.login), "--yes"]
-    answer = lab("run", "cascade", *admin, *login, *CALM, "--set=faults.0.heal_at_s=10", "--set=components=[plain-logger]", "--out=run")
+    answer = lab(
+        "run", "cascade", *admin, *login, *SHORT_RUN, "--set=faults.0.heal_at_s=10", "--set=components=[plain-logger]", "--out=run"
+    )
     assert answer.code == 0, answer.text
     assert re.search(r"(?s)Pushing \S+/plain-logger:1.*kubelet and runtime keep.*The margin: ", answer.text)
     found = verdict(tmp_path / "run")
@@ -194,16 +196,18 @@ def test_a_run_with_the_tutorials_logger_comes_and_leaves_nothing(foreign, admin
     assert all(shell.attempt(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
 
 
-def test_up_needs_no_more_rights_than_the_lab_asks_for(foreign, sam, seen):
+def test_up_needs_only_the_documented_permissions(foreign, sam, seen):
     foreign.kubectl("apply", "-f", str(FOLDER / "rights.yaml"))
     foreign.kubectl("create", "clusterrolebinding", "cascade-lab", "--clusterrole", "cascade-lab", "--user", USER)
     foreign.kubectl("create", "rolebinding", "cascade-lab", "--namespace", "lab", "--role", "cascade-lab", "--user", USER)
-    foreign.sell()
+    foreign.limit_cpu()
     seen["objects"] = foreign.objects()
     answer = lab("up", *sam, "--pull-secret", str(foreign.login), "--yes")
     assert answer.code == 0, answer.text
     kept = float(re.search(r"([\d.]+) of 0.3 cores on ", answer.text)[1])
-    assert kept == pytest.approx(0.3 * (1 - (624 / 724) ** 2), rel=0.02)  # the kubelet is next to the pods, the runtime next to both
+    assert kept == pytest.approx(
+        0.3 * (1 - (624 / 724) ** 2), rel=0.02
+    )  # The kubelet is a sibling of the pods; the runtime is one level up.
     assert status(sam) == {"clusters": ["sam"], "open_faults": [], "leftovers": []}
 
 
@@ -214,19 +218,33 @@ METRICS = {
 }
 
 
+def assert_login_was_renewed_twice(foreign, sam, output, run_folder):
+    """kubectl asks the plugin again only after a 401, so three tokens in one kubectl process mean that two expired while in use."""
+    issued = foreign.take_issued_tokens()
+    tokens = max(issued, key=len)
+    assert len(tokens) >= 3
+    for expired in tokens[:2]:
+        result = shell.attempt([kubectl(), *sam, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
+        assert "You must be logged in" in result.err
+    written = output.encode() + b"".join(file.read_bytes() for file in run_folder.iterdir() if file.is_file())
+    assert not any(token.encode() in written for tokens_of_process in issued for token in tokens_of_process)
+
+
 def measured_baseline(foreign, sam, counting, out):
-    """The largest memory of `lab run`, its requests, and the bytes that the API server sends: all, and those of lists of nodes."""
+    """Run `baseline`, and return its peak memory, its API requests, and the bytes received in all and in node lists."""
 
     def counts():
         metrics = foreign.kubectl("get", "--raw=/metrics")
         return {"bytes": counting.sent_bytes} | {name: sum(map(float, re.findall(line, metrics))) for name, line in METRICS.items()}
 
+    foreign.take_issued_tokens()
     before = counts()
-    answer = lab("run", "baseline", *sam, "--yes", *CALM, f"--out={out}", caller=[sys.executable, "-c", PEAK])
-    assert answer.code in {0, 1, 3}, answer.text  # a thousand nodes on two cores can make Consul or the probes late
+    answer = lab("run", "baseline", *sam, "--yes", *SHORT_RUN, f"--out={out}", caller=[sys.executable, "-c", PEAK])
+    assert answer.code in {0, 1, 3}, answer.text  # A thousand nodes on two cores can delay Consul or the probes.
     assert {verdict(out)["links"][link]["status"] for link in (0, 3, 4)} == {"quiet"}
     costs = {"memory_kib": int(answer.text.split()[-1])} | {name: count - before[name] for name, count in counts().items()}
     logging.getLogger(__name__).info("%s", costs)
+    assert_login_was_renewed_twice(foreign, sam, answer.text, out)
     return costs
 
 
@@ -238,7 +256,7 @@ def killed_in_the_outage(sam, folder, *, with_agent):
         assert run.poll() is None
         assert not is_healed()
         if with_agent:
-            run.send_signal(signal.SIGSTOP)  # or it starts a new watchdog within half a second
+            run.send_signal(signal.SIGSTOP)  # Otherwise the runner starts a new watchdog within half a second.
             watchdog = subprocess.run(["pgrep", "-P", str(run.pid), "-f", "lab.runner.watchdog"], capture_output=True, check=True)
             os.kill(int(watchdog.stdout), signal.SIGKILL)
             docker("exec", CORE, "pkill", "-KILL", "-f", "agent[.]daemon")
@@ -251,7 +269,7 @@ def test_a_killed_runner_is_healed_and_leaves_no_load(sam, tmp_path):
     wait_for(lambda: not status(sam)["open_faults"], HEALED_WITHIN_S)
 
 
-def test_after_runner_watchdog_and_agent_were_killed_heal_heals(sam, tmp_path):
+def test_lab_heal_works_after_runner_watchdog_and_agent_were_killed(sam, tmp_path):
     killed_in_the_outage(sam, tmp_path, with_agent=True)
     assert status(sam)["open_faults"] == ["pause-broker"]
     answer = lab("heal", *sam)
@@ -265,8 +283,8 @@ def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(foreign,
     foreign.add_fake_nodes(range(3, 1003))
     many = measured_baseline(foreign, sam, counting, tmp_path / "many")
     assert many["memory_kib"] < 1.1 * few["memory_kib"]
-    assert 0 < many["listed_bytes"] < few["listed_bytes"] + 1e6  # one list of all nodes is larger
-    for name in ("bytes", "requests"):  # the lab asks for its pods more often if they start later
+    assert 0 < many["listed_bytes"] < few["listed_bytes"] + 1e6  # A single list of all nodes would exceed this.
+    for name in ("bytes", "requests"):  # The lab polls its pods more often if they start later.
         assert 0 < many[name] < 2 * few[name]
 
 
