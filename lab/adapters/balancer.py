@@ -4,11 +4,8 @@ import csv
 from typing import Final
 
 from lab.adapters import plain_http
+from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
 from lab.core.errors import Unavailable
-
-USERS_PORT: Final = 18090
-LAB_PORT: Final = 18404
-"""On 127.0.0.1 (kind-config.yaml)."""
 
 CANARY: Final = ("198.19.192.90", 8090)
 """The Service behind every canary has this address (manifests/core/canary-service.yaml). Only pods can reach it."""
@@ -21,10 +18,12 @@ class Balancer:
     """Queries the load balancer. It is thread-safe, because each request opens its own connection.
 
     Args:
+        endpoints: the cluster's ports.
         timeout_s: time until the first byte of an answer.
     """
 
-    def __init__(self, *, timeout_s: float = 5.0) -> None:
+    def __init__(self, endpoints: Endpoints = DEFAULT_ENDPOINTS, *, timeout_s: float = 5.0) -> None:
+        self._endpoints = endpoints
         self._timeout_s = timeout_s
 
     def page(self) -> None:
@@ -33,24 +32,24 @@ class Balancer:
         Raises:
             Unavailable: the request timed out or got an error such as 503 (no backend). All other methods raise it too.
         """
-        self._get(USERS_PORT, "/healthz")
+        self._get(self._endpoints.balancer, "/healthz")
 
     def serves(self, canary: str) -> bool:
         """Return whether this canary answers through the balancer."""
         path = f"/canary/{canary}"
-        answer = plain_http.request("GET", USERS_PORT, path, timeout_s=self._timeout_s)
+        answer = plain_http.request("GET", self._endpoints.balancer, path, timeout_s=self._timeout_s)
         return answer.status == _OK and answer.body.decode(errors="replace").strip() == path
 
     def renders(self) -> int:
         """Return how often the configuration was rendered since the balancer's pod started."""
-        text = self._get(LAB_PORT, "/renders").strip()
+        text = self._get(self._endpoints.balancer_stats, "/renders").strip()
         if not text.isdecimal():
             raise Unavailable("read the balancer's render count", f"it answered {text[:40]!r}")
         return int(text)
 
     def backends(self) -> dict[str, bool]:
         """Map each loaded backend of the app, named `NODE:SERVICE` as in the catalog, to whether it passes the health checks."""
-        rows = csv.DictReader(self._get(LAB_PORT, "/stats;csv").removeprefix("# ").splitlines())
+        rows = csv.DictReader(self._get(self._endpoints.balancer_stats, "/stats;csv").removeprefix("# ").splitlines())
         try:
             return {row["svname"]: row["status"].startswith("UP") for row in rows if row["svname"] not in _NOT_SERVERS}
         except KeyError as error:

@@ -9,6 +9,7 @@ import warnings
 from typing import Any, Final
 
 from lab.core.clock import Clock
+from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST
 from lab.core.errors import Unavailable
 
 with warnings.catch_warnings():
@@ -17,9 +18,6 @@ with warnings.catch_warnings():
     from kafka.protocol.consumer import ListOffsetsRequest
     from kafka.protocol.metadata import MetadataRequest
     from kafka.protocol.parser import KafkaProtocol
-
-HOST: Final = "127.0.0.1"
-PORT: Final = 19092
 
 _Protocol: Any = KafkaProtocol
 _METADATA: Final = MetadataRequest[9]
@@ -35,7 +33,7 @@ keep the listen queue of a frozen broker (50 by default) from filling up.
 class Broker:
     """Holds one connection to one broker, which it opens on demand. It is not thread-safe."""
 
-    def __init__(self, clock: Clock, host: str = HOST, port: int = PORT) -> None:
+    def __init__(self, clock: Clock, host: str = HOST, port: int = DEFAULT_ENDPOINTS.kafka) -> None:
         self._clock = clock
         self._address = (host, port)
         self._socket: socket.socket | None = None

@@ -7,9 +7,9 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
+from lab.core.endpoints import HOST
 from lab.core.errors import Unavailable
 
-HOST: Final = "127.0.0.1"
 _MESSAGE_CHARS_MAX: Final = 200
 
 

@@ -12,10 +12,8 @@ from pydantic import SecretStr
 
 from lab.adapters import plain_http
 from lab.adapters.secrets import Deployer, VaultKeys
+from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
 from lab.core.errors import Unavailable
-
-PORTS: Final = (18200, 18201, 18202)
-"""Ports of the instances on 127.0.0.1 (kind-config.yaml). The third exists only if Vault has its own storage."""
 
 ROLE: Final = "auth/approle/role/deployer"
 DEPLOYER_TTL: Final = "60s"
@@ -41,13 +39,14 @@ class Vault:
     """Queries one Vault instance. It is thread-safe, because each request opens its own connection.
 
     Args:
-        number: its index in `PORTS`.
+        number: the index of the instance.
+        endpoints: the cluster's ports.
         timeout_s: time until the first byte of an answer.
     """
 
-    def __init__(self, number: int, *, timeout_s: float = 5.0) -> None:
+    def __init__(self, number: int, endpoints: Endpoints = DEFAULT_ENDPOINTS, *, timeout_s: float = 5.0) -> None:
         self.name = f"vault-{number}"
-        self._port = PORTS[number]
+        self._port = endpoints.vaults[number]
         self._timeout_s = timeout_s
 
     def health(self) -> Health:

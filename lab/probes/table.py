@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.adapters import balancer
-from lab.adapters.consul import AGENTS_PORT, SERVERS_PORT, Consul
+from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube
 from lab.adapters.local_processes import family
 from lab.adapters.secrets import Deployer
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock
+from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
 from lab.core.nodes import Nodes
 from lab.core.protocols import Probe, Watch
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
@@ -54,6 +55,7 @@ class ProbeContext:
         runtime: what runs the containers of the app nodes.
         living: names of the agents whose processes run.
         canary: where the balancer reaches the canaries.
+        endpoints: the local ports of the cluster's services.
     """
 
     clock: Clock
@@ -68,12 +70,13 @@ class ProbeContext:
     runtime: NodeRuntime = CONTAINERD
     living: Callable[[], set[str]] = set
     canary: tuple[str, int] = balancer.CANARY
+    endpoints: Endpoints = DEFAULT_ENDPOINTS
 
     def __post_init__(self) -> None:
         self.pods = PodWatch(self.kube.pods_source())
         self.ready = NodeWatch(self.kube.nodes_source())
         self.leases = [LeaseWatch(source) for source in self.kube.leases_sources()]
-        self.members = MemberWatch(Consul(SERVERS_PORT, timeout_s=5.0), self.living)
+        self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.living)
 
 
 def standard_watches(handles: ProbeContext) -> list[Watch]:
@@ -87,26 +90,26 @@ def standard_probes(handles: ProbeContext) -> list[Probe]:
     A client that keeps its connection serves one probe, so that none has to wait for another. A deploy consists of several requests, so
     each of them has a shorter time-out than one that is measured alone.
     """
-    nodes, clock = handles.nodes, handles.clock
-    servers = Consul(SERVERS_PORT, timeout_s=10.0, keep=False)
-    agents = Consul(AGENTS_PORT, timeout_s=10.0, keep=False)
-    catalog = Consul(SERVERS_PORT, timeout_s=5.0, keep=False)
-    vaults = [Vault(number, timeout_s=5.0) for number in range(INSTANCES[handles.storage])]
-    front = balancer.Balancer(timeout_s=5.0)
+    nodes, clock, endpoints = handles.nodes, handles.clock, handles.endpoints
+    servers = Consul(endpoints.consul_servers, timeout_s=10.0, keep=False)
+    agents = Consul(endpoints.consul_agents, timeout_s=10.0, keep=False)
+    catalog = Consul(endpoints.consul_servers, timeout_s=5.0, keep=False)
+    vaults = [Vault(number, endpoints, timeout_s=5.0) for number in range(INSTANCES[handles.storage])]
+    front = balancer.Balancer(endpoints, timeout_s=5.0)
     return [
-        *([KafkaProbe(Broker(clock), clock)] if handles.logging else []),
+        *([KafkaProbe(Broker(clock, port=endpoints.kafka), clock)] if handles.logging else []),
         node_health(handles.ready, handles.leases, clock),
         pod_counts(handles.pods),
         member_counts(handles.members, clock),
         consul.server_reads(servers, clock),
         consul.server_writes(servers, clock),
         consul.agent_reads(agents, clock),
-        consul.leader_changes(Consul(SERVERS_PORT, timeout_s=5.0)),
-        health_scores(Consul(SERVERS_PORT, timeout_s=10.0), agents),
+        consul.leader_changes(Consul(endpoints.consul_servers, timeout_s=5.0)),
+        health_scores(Consul(endpoints.consul_servers, timeout_s=10.0), agents),
         agent_views(agents, handles.living),
         VaultProbe(vaults),
-        VaultLogins([Vault(number, timeout_s=10.0) for number in range(len(vaults))], handles.deployer, clock),
-        balancer_answers(balancer.Balancer(timeout_s=10.0), clock),
+        VaultLogins([Vault(number, endpoints, timeout_s=10.0) for number in range(len(vaults))], handles.deployer, clock),
+        balancer_answers(balancer.Balancer(endpoints, timeout_s=10.0), clock),
         balancer_config(front, catalog, clock),
         DeployProbe(vaults, handles.deployer, catalog, front, handles.canary, clock),
         CpuProbe(handles.all_nodes, nodes.cpu, clock, nodes.cpu_batch),

@@ -11,15 +11,10 @@ from pathlib import Path
 
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import tail
+from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST, Endpoints
 from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES
 from lab.experiments.experiment import Workload
-
-HOSTS = {"pods": "http://127.0.0.1:18080", "balancer": "http://127.0.0.1:18090"}
-"""`workload.through` selects the app's NodePort or the load balancer (kind-config.yaml)."""
-
-CONSUL = "127.0.0.1:18500"
-"""This is the servers' NodePort (kind-config.yaml)."""
 
 GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s; more would delay healing."""
@@ -34,24 +29,27 @@ class LoadSettings:
         requests_per_s: page requests over all pods, in both profiles.
         flood_lines_per_s: log lines requested over all pods, in the flood.
         zero_s: monotonic clock at the start of the run; `at_s` counts from there.
-        host: URL for all pods, one of `HOSTS`.
+        host: URL of the app or of the load balancer.
         lines_each: log lines per flood request. Larger requests load the pods unevenly, smaller ones cost more CPU.
         watches: blocking queries kept open at Consul's servers while the load runs.
+        consul: address of Consul's servers.
     """
 
     csv: Path
     requests_per_s: float
     flood_lines_per_s: float
     zero_s: float
-    host: str = HOSTS["pods"]
+    host: str = f"http://{HOST}:{DEFAULT_ENDPOINTS.app}"
     lines_each: int = 200
     watches: int = 0
+    consul: str = f"{HOST}:{DEFAULT_ENDPOINTS.consul_servers}"
 
     @classmethod
-    def of(cls, workload: Workload, folder: Path, zero_s: float) -> "LoadSettings":
+    def of(cls, workload: Workload, folder: Path, zero_s: float, endpoints: Endpoints = DEFAULT_ENDPOINTS) -> "LoadSettings":
         """Return the settings of an experiment's workload, with the requests recorded in `folder`."""
-        host, watches = HOSTS[workload.through], workload.watches
-        return cls(folder / REQUESTS_FILES[0], workload.requests_per_s, workload.flood_lines_per_s, zero_s, host, watches=watches)
+        host = f"http://{HOST}:{endpoints.balancer if workload.through == 'balancer' else endpoints.app}"
+        file, consul = folder / REQUESTS_FILES[0], f"{HOST}:{endpoints.consul_servers}"
+        return cls(file, workload.requests_per_s, workload.flood_lines_per_s, zero_s, host, watches=workload.watches, consul=consul)
 
 
 class Load:
@@ -72,7 +70,7 @@ class Load:
         self._end_locust()
         self._running = self._start_child(argv(profile, self._settings.host), environment(self._settings, duration_s))
         if self._settings.watches and self._watchers is None:
-            self._watchers = self._start_child(watchers_argv(self._settings.watches), {})
+            self._watchers = self._start_child(watchers_argv(self._settings.watches, self._settings.consul), {})
 
     def stop(self) -> None:
         """Stop Locust and the watchers, and wait for at most twice `GRACE_S` each; safe if none is running."""
@@ -111,9 +109,9 @@ def argv(profile: str, host: str) -> list[str]:
     return [sys.executable, str(project() / "loadtests" / f"{profile}.py"), host]
 
 
-def watchers_argv(watches: int) -> list[str]:
+def watchers_argv(watches: int, consul: str) -> list[str]:
     """Return the command that keeps `watches` blocking queries open."""
-    return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(watches), CONSUL]
+    return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(watches), consul]
 
 
 def environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:

@@ -19,6 +19,7 @@ from lab.adapters.vault import Vault
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
 from lab.core.cluster import Cluster
+from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import LabError, Unavailable
 from lab.experiments.vault import ACTIVE, INSTANCES
 from lab.platform import overlays
@@ -119,12 +120,12 @@ def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun)
     cluster, keys = open_main(), VaultKeys.recall(paths.VAULT_KEYS)
     assert keys is not None
     assert keys.deployer is not None
-    vault = next(one for one in (Vault(number) for number in range(INSTANCES["raft"])) if one.health().status == ACTIVE)
+    vault = next(one for one in (Vault(number, DEFAULT_ENDPOINTS) for number in range(INSTANCES["raft"])) if one.health().status == ACTIVE)
     freeze, thaw = ([SERVERS[0], signal, *SERVERS[1:]] for signal in ("-STOP", "-CONT"))
     try:
         assert cluster.nodes.run(cluster.core, freeze).code == 0
         with pytest.raises(Unavailable):
-            Consul(timeout_s=2.0, keep=False).leader()
+            Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).leader()
         vault.revoke(vault.login(keys.deployer))
         assert vault.health().status == ACTIVE
     finally:
@@ -160,7 +161,7 @@ def _key_file(cluster: Cluster, pod: Object) -> str:
 def _alive() -> int:
     """Return the members that a server considers alive. Old agents whose leave message it could not decrypt count until they fail."""
     try:
-        return list(Consul(timeout_s=2.0, keep=False).members().values()).count("alive")
+        return list(Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).members().values()).count("alive")
     except LabError:
         return 0
 

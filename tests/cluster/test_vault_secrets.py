@@ -11,6 +11,7 @@ from lab.adapters.kube import NAMESPACE, Kube
 from lab.adapters.vault import Vault
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
+from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
 from lab.platform.gossip_key import FOLDER
@@ -79,7 +80,7 @@ def codes() -> list[int]:
     found = []
     for number in range(INSTANCES[DEFAULT_STORAGE]):
         try:
-            found.append(Vault(number).health().status)
+            found.append(Vault(number, DEFAULT_ENDPOINTS).health().status)
         except Unavailable:
             found.append(0)
     return found

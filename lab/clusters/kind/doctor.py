@@ -23,13 +23,14 @@ from lab.clusters.kind import memory
 from lab.clusters.kind.memory import GIB
 from lab.clusters.kind.obstacles import Obstacle, is_elsewhere
 from lab.core import paths
+from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 
 CORES_NEEDED = 2
 OPEN_FILES_NEEDED = 8192
 """containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
-PORTS = (16443, 18080, 18090, 18200, 18201, 18202, 18404, 18500, 18501, 19092)
+PORTS = (16443, *sorted(DEFAULT_ENDPOINTS.services))
 """kind-config.yaml publishes these ports on the host."""
 
 Level = Literal["ok", "warn", "missing"]

@@ -4,16 +4,11 @@ import pytest
 from adapter_fakes import web
 
 import lab.adapters.kafka  # noqa: F401  # kafka-python warns when it is first imported; the adapter imports it quietly
-from lab.adapters import balancer, vault
 
 
 @pytest.fixture
-def server(monkeypatch):
-    """Also stands in for the programs that have fixed ports."""
+def server():
     with web() as state:
-        monkeypatch.setattr(balancer, "USERS_PORT", state.port)
-        monkeypatch.setattr(balancer, "LAB_PORT", state.port)
-        monkeypatch.setattr(vault, "PORTS", (state.port,))
         yield state
 
 

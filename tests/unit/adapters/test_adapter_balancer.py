@@ -5,6 +5,7 @@ from ruamel.yaml import YAML
 
 from lab.adapters import balancer as adapter
 from lab.adapters.balancer import Balancer
+from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 from lab.core.paths import project
 
@@ -16,15 +17,17 @@ app,BACKEND,0,UP,,,
 """
 
 
-balancer = Balancer(timeout_s=30)
+@pytest.fixture
+def balancer(server):
+    return Balancer(Endpoints(balancer=server.port, balancer_stats=server.port), timeout_s=30)
 
 
-def test_backends_have_their_catalog_names_and_health(server):
+def test_backends_have_their_catalog_names_and_health(server, balancer):
     server.routes["GET /stats;csv"] = (200, STATS)
     assert balancer.backends() == {"app-1:app": True, "app-2:app": True, "app-3:app": False}
 
 
-def test_the_render_count_is_parsed(server):
+def test_the_render_count_is_parsed(server, balancer):
     server.routes["GET /renders"] = (200, b"17\n")
     assert balancer.renders() == 17
 
@@ -32,22 +35,22 @@ def test_the_render_count_is_parsed(server):
 @pytest.mark.parametrize(
     ("path", "answer", "call", "cause"),
     [
-        ("/stats;csv", b"# pxname,name\napp,a\n", balancer.backends, "no column 'svname'"),
-        ("/renders", b"", balancer.renders, "it answered ''"),
-        ("/healthz", (503, b"no server is available"), balancer.page, "status 503"),
+        ("/stats;csv", b"# pxname,name\napp,a\n", Balancer.backends, "no column 'svname'"),
+        ("/renders", b"", Balancer.renders, "it answered ''"),
+        ("/healthz", (503, b"no server is available"), Balancer.page, "status 503"),
     ],
 )
-def test_a_wrong_answer_is_a_failure(server, path, answer, call, cause):
+def test_a_wrong_answer_is_a_failure(server, balancer, path, answer, call, cause):
     server.routes[f"GET {path}"] = answer
     with pytest.raises(Unavailable, match=cause):
-        call()
+        call(balancer)
 
 
 @pytest.mark.parametrize(
     ("answer", "served"),
     [((200, b"/canary/canary-7\n"), True), ((200, b"/canary/canary-6\n"), False), ((404, b""), False), ((503, b"none"), False)],
 )
-def test_a_canary_is_served_only_if_the_response_names_it(server, answer, served):
+def test_a_canary_is_served_only_if_the_response_names_it(server, balancer, answer, served):
     server.routes["GET /canary/canary-7"] = answer
     assert balancer.serves("canary-7") is served
 

@@ -8,6 +8,7 @@ from pydantic import SecretStr
 
 from lab.adapters.secrets import Deployer
 from lab.adapters.vault import Vault
+from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
 DEPLOYER = Deployer(role_id=SecretStr("the-role"), secret_id=SecretStr("the-secret"))
@@ -16,7 +17,7 @@ ROOT = SecretStr("the-root")
 
 @pytest.fixture
 def vault(server):
-    return Vault(0, timeout_s=30)
+    return Vault(0, Endpoints(vaults=(server.port,)), timeout_s=30)
 
 
 @pytest.mark.parametrize(
@@ -73,7 +74,7 @@ def test_an_auth_method_that_is_refused_for_another_reason_is_a_failure(server, 
 def test_a_redirect_invalid_json_or_timeout_fails_without_quoting_a_token(server, answer, cause):
     server.routes["POST /v1/auth/approle/login"] = answer
     with pytest.raises(Unavailable) as failure:
-        Vault(0, timeout_s=0.1 if answer is silent else 30).login(DEPLOYER)
+        Vault(0, Endpoints(vaults=(server.port,)), timeout_s=0.1 if answer is silent else 30).login(DEPLOYER)
     assert failure.value.cause == cause
 
 

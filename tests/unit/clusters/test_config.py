@@ -6,10 +6,10 @@ from itertools import combinations
 
 import pytest
 
-from lab.adapters.consul import AGENTS_PORT
 from lab.clusters.kind import config, host, network
 from lab.clusters.kind.doctor import PORTS
 from lab.core import paths
+from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
 from lab.experiments.runtime import CONTAINERD, DOCKERD
 
@@ -39,7 +39,7 @@ def test_a_neighbour_reuses_the_node_images_and_publishes_its_agent_port():
     images = [{node["image"] for node in one.document["nodes"]} for one in CLUSTERS]
     assert all(its <= images[0] for its in images)
     assert list(CLUSTERS[1].ports.values()) == [18502]
-    assert AGENTS_PORT in CLUSTERS[0].ports.values()
+    assert DEFAULT_ENDPOINTS.consul_agents in CLUSTERS[0].ports.values()
     mapped = [port for one in CLUSTERS for node in one.document["nodes"] for port in node.get("extraPortMappings", ())]
     assert {port["listenAddress"] for port in mapped} == {"127.0.0.1"}
 

@@ -117,7 +117,13 @@ def test_stolen_time_is_a_share_of_the_time_since_the_last_sample(clock):
 
 
 def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_counts_from_zero(clock):
-    commands = ["lab run", " ".join(argv("steady", "URL")), " ".join(watchers_argv(450)), "/usr/sbin/dockerd --host x", "kubectl get"]
+    commands = [
+        "lab run",
+        " ".join(argv("steady", "URL")),
+        " ".join(watchers_argv(450, "ADDRESS")),
+        "/usr/sbin/dockerd --host x",
+        "kubectl get",
+    ]
     before, after = (dict(enumerate(zip(commands, used_s, strict=False))) for used_s in ([10, 50, 1, 5], [10.1, 51, 2, 6, 0.5]))
     probe = LabCpu(answers(silent, before, {}, after), clock)
     assert over_time(probe, clock, 3, "lab_cpu_cores lab") == ["timed out", FIRST_READING, 0]

@@ -39,11 +39,10 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @pytest.fixture(autouse=True)
-def server(monkeypatch):
+def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.pages, server.queries, server.later = set(), [], {}
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-        monkeypatch.setattr(locust, "CONSUL", f"127.0.0.1:{server.server_port}")
         yield server
         server.shutdown()
 
@@ -51,7 +50,8 @@ def server(monkeypatch):
 @pytest.fixture
 def start(tmp_path, server, request):
     def start(profile="steady", port=server.server_port, watches=0):
-        load = Load(LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches))
+        consul = f"127.0.0.1:{server.server_port}"
+        load = Load(LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul))
         request.addfinalizer(load.stop)
         load.start(profile, 120)
         return load
@@ -109,7 +109,7 @@ def test_blocking_queries_resume_at_the_last_index_or_reset_to_zero(server, star
 def with_open_files(monkeypatch, option):
     command = locust.watchers_argv
     limited = ["sh", "-c", f'ulimit {option} 16 && exec "$@"', "sh"]
-    monkeypatch.setattr(locust, "watchers_argv", lambda watches: [*limited, *command(watches)])
+    monkeypatch.setattr(locust, "watchers_argv", lambda *arguments: [*limited, *command(*arguments)])
 
 
 def test_watchers_raise_a_low_open_file_limit(server, start, monkeypatch):
@@ -138,8 +138,8 @@ def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
     script = f"""
 import pathlib
 from lab.workload import locust
-locust.CONSUL = "{locust.CONSUL}"
-load = locust.Load(locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://{locust.CONSUL}", watches=2000))
+address = "127.0.0.1:{server.server_port}"
+load = locust.Load(locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, watches=2000, consul=address))
 load.start("steady", 120)
 input()
 """

@@ -7,7 +7,7 @@ from lab.adapters.kube import NAME_LABEL
 from lab.clusters.kind.config import main
 from lab.experiments.experiment import Workload
 from lab.platform import overlays, reset
-from lab.workload.locust import CONSUL, LoadSettings
+from lab.workload.locust import LoadSettings
 
 MANIFESTS = Path(__file__).parents[3] / "manifests"
 FOLDERS = [MANIFESTS / name for name in ("core", "workload")]
@@ -147,5 +147,5 @@ def test_the_load_goes_to_the_node_ports_of_its_services():
     ports = {mapping["hostPort"]: mapping["containerPort"] for mapping in mapped}
     direct, balanced = (LoadSettings.of(workload, Path(), 0) for workload in (Workload(), Workload(through="balancer", watches=30)))
     assert balanced.watches == 30
-    for address, service in {direct.host: "app-service", balanced.host: "balancer-external", CONSUL: "consul-external"}.items():
+    for address, service in {direct.host: "app-service", balanced.host: "balancer-external", direct.consul: "consul-external"}.items():
         assert ports[int(address.rpartition(":")[2])] == OBJECTS[f"{service}.yaml"][0]["spec"]["ports"][0]["nodePort"]
