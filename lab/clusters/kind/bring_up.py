@@ -16,7 +16,7 @@ from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.errors import Aborted, LabError
-from lab.core.files import write_complete
+from lab.core.files import write_whole
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
@@ -77,7 +77,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         with _prioritized(cluster.docker, _first_pod_node(progress, cluster, kube)):
             await_steady(cluster, kube, progress, FIRST_PODS, overlay)
         overlays.note(kube, overlay.annotation)
-    write_complete(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
+    write_whole(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
     cluster.keep_pristine(FIRST_PODS)
     return True
 
