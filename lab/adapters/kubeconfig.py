@@ -12,7 +12,7 @@ from lab.adapters import shell
 from lab.core import paths
 from lab.core.errors import Refused
 
-KUBECTL_TIMEOUT_S = READS_WITHIN_S = 30.0
+KUBECTL_TIMEOUT_S = 30.0
 """kubectl starts within a second, or within ten on a busy machine."""
 LISTED_CONTEXTS_MAX = 10
 

@@ -33,7 +33,7 @@ class Asker:
         self._recorder = recorder
         self._last_series: tuple[tuple[str, str], ...] = ((probe.name, ""),)
 
-    def ask(self, *, late: bool) -> None:
+    def sample(self, *, late: bool) -> None:
         """Take one sample, and record each reading with the time at which the sample started."""
         at_s = self._recorder.now_s()
         readings = self._readings()
@@ -107,12 +107,12 @@ class Sampling:
 
     def _sample(self, probe: Probe, offset_s: float) -> None:
         """Sample at fixed times. If several ticks pass during a slow sample, only the last one is made up for."""
-        asker = Asker(probe, self._recorder)
+        sampler = Asker(probe, self._recorder)
         start_s, tick = self._clock.now_s() + offset_s, 0
         while self._wait_until(due_s := start_s + tick * probe.interval_s):
             late = self._clock.now_s() - due_s > LATE_RATIO * probe.interval_s
             try:
-                asker.ask(late=late)
+                sampler.sample(late=late)
             except Aborted:
                 return
             skipped = max(0, math.floor((self._clock.now_s() - start_s) / probe.interval_s) - tick - 1)
