@@ -25,7 +25,7 @@ WATCH_RESTART_DELAY_S = 1.0
 """A failed watch restarts after this delay, which prevents a busy loop while the API server is down."""
 
 
-class Asker:
+class ProbeSampler:
     """Takes samples from one probe and records them."""
 
     def __init__(self, probe: Probe, recorder: Recorder) -> None:
@@ -107,7 +107,7 @@ class Sampling:
 
     def _sample(self, probe: Probe, offset_s: float) -> None:
         """Sample at fixed times. If several ticks pass during a slow sample, only the last one is made up for."""
-        sampler = Asker(probe, self._recorder)
+        sampler = ProbeSampler(probe, self._recorder)
         start_s, tick = self._clock.now_s() + offset_s, 0
         while self._wait_until(due_s := start_s + tick * probe.interval_s):
             late = self._clock.now_s() - due_s > LATE_RATIO * probe.interval_s
