@@ -30,7 +30,7 @@ def in_pod(context: Context, pod: str, argv: Sequence[str]) -> list[str]:
     return context.kubectl("exec", "--namespace", NAMESPACE, "--stdin", pod, "--", *argv)
 
 
-def greeted(context: Context, pod: str, argv: Sequence[str], errors: Path) -> ChildProcess:
+def start_with_heartbeat(context: Context, pod: str, argv: Sequence[str], errors: Path) -> ChildProcess:
     """Start a program in one of the lab's pods, and send it the heartbeat line `{}` until the program or the lab exits."""
     program = ChildProcess(in_pod(context, pod, argv), env=context.env, errors=errors)
 
@@ -76,7 +76,7 @@ class Coordinator:
         with self._lock:
             if self._session is None or self._session[1].closed:
                 log = self._context.state / "kubectl.log"
-                relay = greeted(self._context, COORDINATOR, ["python3", "-S", "-m", "agent.coordinator", "relay"], log)
+                relay = start_with_heartbeat(self._context, COORDINATOR, ["python3", "-S", "-m", "agent.coordinator", "relay"], log)
                 self._session = relay, RpcClient(relay.send)
                 threading.Thread(target=_read_responses, args=(*self._session, log), name="coordinator", daemon=True).start()
             return self._session[1]

@@ -12,7 +12,7 @@ from typing import Any
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.coordinator import greeted
+from lab.adapters.coordinator import start_with_heartbeat
 from lab.adapters.kube import labelled
 from lab.backends import judging, provenance
 from lab.backends.kind import runner
@@ -93,7 +93,7 @@ class ExistingWorld:
         """Return a load generator that runs Locust in pods and writes its log to `folder`."""
         workload = self._experiment.workload
         settings = LoadSettings.of(workload, folder, self.cluster.clock.utc().timestamp())
-        start = partial(greeted, self.cluster.context)
+        start = partial(start_with_heartbeat, self.cluster.context)
         return in_pods.LoadInPods(replace(settings, host=in_pods.HOSTS[workload.through]), self._load_pods, start)
 
     def facts(self) -> dict[str, Any]:
