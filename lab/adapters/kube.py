@@ -247,7 +247,7 @@ class Kube:
         path = f"/api/v1/namespaces/{namespace}/pods" if namespace else "/api/v1/pods"
         return list(self.get(path, {"labelSelector": selector} if selector else None)["items"])
 
-    def statefulsets_counting(self) -> list[str]:
+    def statefulsets_with_pods(self) -> list[str]:
         """Return the StatefulSets that still have pods, or whose controller has not observed their latest generation."""
         return [
             str(stateful["metadata"]["name"])

@@ -246,7 +246,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
 
     def left() -> str:
         pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(labelled(name))])
-        return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_counting())
+        return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods())
 
     overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
     kube.delete(COLLECTORS)  # applying an overlay does not delete objects

@@ -121,7 +121,7 @@ def test_statefulsets_with_pods_or_an_unobserved_generation_are_listed(server, k
     ]
     listed.append(stateful("current", 1, observedGeneration=1, replicas=0, currentReplicas=2))
     server.routes[f"GET {APPS}/statefulsets"] = (200, {"items": listed})
-    assert kube.statefulsets_counting() == ["unseen", "left", "current"]
+    assert kube.statefulsets_with_pods() == ["unseen", "left", "current"]
 
 
 def test_a_secret_is_applied_and_appears_only_in_the_request_body(server, kube):

@@ -70,7 +70,7 @@ class FakeKube:
         made = {"labels": {NAME_LABEL: name}, "creationTimestamp": self.clock.utc().isoformat()}
         pods += [{"name": f"{name}-{number}", "uid": uuid4().hex, **made} for number in range(len(pods), replicas)]
 
-    def statefulsets_counting(self):
+    def statefulsets_with_pods(self):
         return ["consul"] if self.clock.now < self.counting_until_s else []
 
     def delete_pods(self, selector):
@@ -86,7 +86,7 @@ class FakeKube:
     def close(self): ...
 
     def kubectl(self, argv, **_):
-        assert (self.pods(), self.statefulsets_counting()) == ([], []), "pods would be made from the old templates"
+        assert (self.pods(), self.statefulsets_with_pods()) == ([], []), "pods would be made from the old templates"
         assert {"--server-side", "--force-conflicts"} <= set(argv)
         kustomization = json.loads(Path(argv[-1], "kustomization.yaml").read_text())
         wanted = {**CORE, "app": kustomization["replicas"][0]["count"]}
