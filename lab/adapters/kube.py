@@ -264,7 +264,7 @@ class Kube:
         """Apply a merge patch (RFC 7386) to the object at `path`; null removes a field."""
         self._call("PATCH", path, {}, change)
 
-    def fill_secret(self, name: str, files: Mapping[str, SecretStr]) -> None:
+    def apply_secret(self, name: str, files: Mapping[str, SecretStr]) -> None:
         """Write these files to a Secret, which is created if missing. No message or log shows their content."""
         encoded = {file: base64.b64encode(text.get_secret_value().encode()).decode() for file, text in files.items()}
         labels = {"app.kubernetes.io/part-of": "cascade-lab"}

@@ -149,7 +149,7 @@ def apply(arm: Overlay, kube: Kube, objects: Callable[[Overlay], None]) -> None:
     note(kube, UNFINISHED)
     if arm.encryption:  # before the servers, so that all of them start with the same key
         key = None if arm.encryption == "off" else gossip_key(1)
-        kube.fill_secret(SECRET, {SECRET_FILE: gossip_file(key, verify=arm.encryption != "on-without-verify")})
+        kube.apply_secret(SECRET, {SECRET_FILE: gossip_file(key, verify=arm.encryption != "on-without-verify")})
     objects(arm)
     note(kube, arm.annotation)
 

@@ -86,7 +86,7 @@ class RollingRedeployment:
     def _distribute_key(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
         """Put the key into the Secret, and wait until the servers' files have it."""
         text = gossip_file(gossip_key(1 if encryption == "same-key-everywhere" else 2), verify=verify)
-        kube.fill_secret(overlays.SECRET, {overlays.SECRET_FILE: text})
+        kube.apply_secret(overlays.SECRET, {overlays.SECRET_FILE: text})
         servers = kube.pods(labelled("consul"))
         wanted = hashlib.sha256(text.get_secret_value().encode()).hexdigest()
         files = [

@@ -132,13 +132,13 @@ def test_a_secret_is_applied_and_appears_only_in_the_request_body(server, kube):
         handler.give(201, {})
 
     server.routes[f"PATCH {path}"] = apply
-    kube.fill_secret("gossip", {"gossip.json": SecretStr("precious")})
+    kube.apply_secret("gossip", {"gossip.json": SecretStr("precious")})
     assert kinds == ["application/apply-patch+yaml"]  # A merge patch would not create the Secret.
     sent = json.loads(server.bodies[-1])
     assert (sent["kind"], sent["metadata"]["name"], sent["data"]) == ("Secret", "gossip", {"gossip.json": "cHJlY2lvdXM="})
     server.routes[f"PATCH {path}"] = (500, {"message": "no"})
     with pytest.raises(Unavailable) as caught:
-        kube.fill_secret("gossip", {"gossip.json": SecretStr("precious")})
+        kube.apply_secret("gossip", {"gossip.json": SecretStr("precious")})
     assert not [word for word in ("precious", "cHJl") if word in f"{caught.value} {caught.value!r} {server.asked}"]
 
 

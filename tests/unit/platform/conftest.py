@@ -52,7 +52,7 @@ class FakeKube:
     def merge(self, path, change):
         self.objects[path] = merged(merged(self.objects.get(path), change), {"metadata": {"generation": 2}})
 
-    def fill_secret(self, name, files):
+    def apply_secret(self, name, files):
         self.secrets[name] = json.loads(files["gossip.json"].get_secret_value())
 
     def nodes(self):
