@@ -28,7 +28,7 @@ class VaultKeys(Strict):
     root_token: SecretStr
     deployer: Deployer | None = Field(None)
 
-    def keep(self, path: Path) -> None:
+    def save(self, path: Path) -> None:
         """Write the keys atomically to a file that only its owner can read."""
         write_whole(path, json.dumps(self.model_dump(), default=SecretStr.get_secret_value), mode=0o600)
 

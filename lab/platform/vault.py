@@ -59,7 +59,7 @@ def _advance(vaults: Sequence[Vault], keys_file: Path) -> str:
     if active is None:
         return "no active instance yet"
     if keys.deployer is None:
-        keys.model_copy(update={"deployer": active.make_deployer(keys.root_token)}).keep(keys_file)
+        keys.model_copy(update={"deployer": active.make_deployer(keys.root_token)}).save(keys_file)
     return ""
 
 
@@ -70,7 +70,7 @@ def _keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:
     """
     if not any(vault.initialized() for vault in vaults):
         keys = vaults[0].init()
-        keys.keep(keys_file)
+        keys.save(keys_file)
         return keys
     keys = VaultKeys.recall(keys_file)
     if keys is None:

@@ -24,7 +24,7 @@ def test_keys_round_trip_through_a_file_with_mode_0600(tmp_path):
     place = tmp_path / "vault.json"
     assert VaultKeys.recall(place) is None
     place.touch(0o644)
-    KEYS.keep(place)
+    KEYS.save(place)
     assert VaultKeys.recall(place) == KEYS
     assert stat.S_IMODE(place.stat().st_mode) == 0o600
     assert [leaf.name for leaf in tmp_path.iterdir()] == ["vault.json"]

@@ -68,7 +68,7 @@ def test_a_vault_is_set_up_once_and_unsealed_again(vaults, tmp_path, since):
 @pytest.mark.parametrize("ours", [True, False])
 def test_an_interrupted_setup_is_completed_and_keys_of_an_earlier_vault_are_replaced(vaults, tmp_path, ours):
     left = (vaults[0] if ours else FakeVault("earlier", [])).init()
-    left.keep(tmp_path / "vault.json")
+    left.save(tmp_path / "vault.json")
     keys = ensure(vaults, tmp_path)
     assert (keys.unseal_key == left.unseal_key, keys.deployer is not None) == (ours, True)
 
