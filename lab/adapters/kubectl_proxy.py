@@ -81,7 +81,7 @@ class KubectlProxy:
             process = self._running()
             try:
                 response = process.request(method, target, **options)
-            except (urllib3.exceptions.ProtocolError, OSError):
+            except (urllib3.exceptions.ProtocolError, urllib3.exceptions.ClosedPoolError, OSError):
                 if process is self._running() or method == "POST":  # Only a POST is not safe to repeat.
                     raise
                 continue
@@ -205,6 +205,7 @@ class _UnixConnection(HTTPConnection):
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.connect(str(self._path))
+        self.sock.settimeout(urllib3.Timeout.resolve_default_timeout(self.timeout))
 
 
 class _UnixPool(urllib3.HTTPConnectionPool):
