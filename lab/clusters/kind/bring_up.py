@@ -61,13 +61,13 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     """
     host.prepare(cluster.nodes.transport)
     if why := unusable(cluster) or other_runtime(cluster, runtime):
-        return renew(progress, cluster, why, runtime)
+        return recreate(progress, cluster, why, runtime)
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
             applied = "" if why else overlays.applied(kube)
         if why or applied == overlays.UNFINISHED:
-            return renew(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
+            return recreate(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
         cluster.open_vault(progress, overlays.storage(applied))  # A restarted pod is sealed.
         return False
     cluster.forget_tallies()  # They belong to an earlier cluster.
@@ -111,7 +111,7 @@ def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
     return f"its app nodes have {here.words} instead of {wanted.words}"
 
 
-def renew(
+def recreate(
     progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, overlay: overlays.Overlay = NO_OVERLAY
 ) -> bool:
     """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""

@@ -20,13 +20,13 @@ from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_free
 from lab.adapters.packages import Distribution
 from lab.clusters.kind import memory
-from lab.clusters.kind.memory import GIB
 from lab.clusters.kind.obstacles import Obstacle, is_elsewhere
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 
+GIB = memory.GIB
 CORES_NEEDED = 2
 OPEN_FILES_NEEDED = 8192
 """containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
