@@ -1,5 +1,5 @@
-# Any version of Consul, always built here, so that the versions that are compared come from one toolchain: a static program, and busybox, as the official
-# image has it.
+# Every Consul version is built with this file, so that compared versions come from one toolchain.
+# Like the official image, it has a static program and busybox.
 FROM cascade-lab/debian:bookworm AS built
 LABEL cascade-lab.stage=yes
 RUN apt-get update \

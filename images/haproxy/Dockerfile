@@ -1,4 +1,4 @@
-# Stands in for the official haproxy:2.6 where it cannot be pulled: Debian bookworm's HAProxy is of the same line.
+# This image replaces haproxy:2.6 where that cannot be pulled. Debian bookworm has the same release series.
 FROM cascade-lab/debian:bookworm
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends haproxy \

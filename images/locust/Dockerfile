@@ -2,7 +2,7 @@
 FROM cascade-lab/python:3.11 AS built
 LABEL cascade-lab.stage=yes
 
-# host-ca.crt is there when the host has certificates of its own that pip must trust; this stage, and with it the file, is not kept.
+# host-ca.crt exists if the host has certificates that pip must trust. The final image contains neither this stage nor the file.
 COPY requirements.txt host-ca.cr[t] /build/
 RUN cd /build \
  && if [ -f host-ca.crt ]; then export PIP_CERT=/build/host-ca.crt; fi \

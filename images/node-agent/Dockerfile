@@ -1,3 +1,3 @@
-# Where the node agent runs (lab/agent). Each session brings the program, so that it fits the lab that started it.
+# The node agent (lab/agent) runs in this image. Each client sends the agent's code, so that both have the same version.
 FROM cascade-lab/python:3.11
 CMD ["sleep", "infinity"]

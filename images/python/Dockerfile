@@ -1,4 +1,4 @@
-# Stands in for the official python:3.11-slim-bookworm where it cannot be pulled: Debian's own 3.11, `python` and pip on PATH.
+# This image replaces python:3.11-slim-bookworm where that cannot be pulled. It has Debian's Python 3.11 and pip on PATH.
 FROM cascade-lab/debian:bookworm
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends python3 python3-pip ca-certificates \

@@ -1,4 +1,4 @@
-# Stands in for the official vault:1.1.2 where it cannot be pulled: the same program, static, as `vault` on PATH.
+# This image replaces vault:1.1.2 where that cannot be pulled. It has the same static program on PATH.
 FROM cascade-lab/debian:bookworm
 COPY vault /bin/vault
 EXPOSE 8200

@@ -134,8 +134,8 @@ def _remove_images_and_cache(console: LabConsole) -> None:
 def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
-    Also removes the neighbour clusters that it left. Every run does this at its start. Refused while a run is active, because it heals its own
-    faults.
+    Also removes the neighbour clusters that it left. Every run does this at its start. The command is refused while a run is active,
+    because that run heals its own faults.
     """
     console = terminal()
     if there := context_of(context, kubeconfig):

@@ -23,7 +23,7 @@ KAFKA_ANSWERS = "from lab.clusters.kind.cluster import open_main; assert open_ma
 def engine_pid(before):
     lab("down")
     if os.geteuid() != 0 or engine.find():
-        pytest.skip("the look-alike takes root, and the storage of the lab's own engine")
+        pytest.skip("the stand-in takes root, and the storage of the lab's own engine")
     assert lab("images", "ensure", timeout_s=3600).code == lab("down").code == 0
     with apart.engine_apart() as pid:
         yield pid

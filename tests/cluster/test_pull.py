@@ -38,7 +38,7 @@ def bare() -> Iterator[Path]:
     lab("down")
     engine.ensure(FakeProgress())
     if pull.pulled():
-        pytest.skip("look-alikes are made of built images, and here the official ones were pulled")
+        pytest.skip("stand-ins are made of built images, and here the official ones were pulled")
     if missing_parts(build.parts()):
         assert lab("images", "build", timeout_s=3600).code == 0
     usual = cache()

@@ -1,13 +1,13 @@
-# What the official images have that the lab's manifests and code must bear, from their publishers' Dockerfiles. The tests hold manifests and recipes
-# against it, and make look-alikes with these properties out of the lab's own images.
+# This file lists properties of the official images, taken from their publishers' Dockerfiles. The tests check manifests and recipes
+# against it, and build stand-ins with these properties from the lab's own images.
 #
-#   user        whom a container runs as where the manifest says nothing: number, and name where it has one
+#   user        the default user's id, and name if it has one
 #   volumes     folders that a runtime covers with a new, empty volume for each container, unless the pod mounts that very path
 #   path        where programs are found
 #   entrypoint  runs where a manifest has no `command`; it changes users and files, and the lab's own images have none like it
 #   programs    what the lab calls, and where it is
-#   shell       whose `sh` it is
-#   platforms   of the index that a registry answers with, the two that matter
+#   shell       the program that provides `sh`
+#   platforms   the two relevant platforms of the registry's index
 
 kindest/node:  # kind v0.31.0, images/base/Dockerfile and pkg/build/nodeimage
   user: {id: 0}

@@ -1,8 +1,8 @@
 """Serves stand-ins for the official images on loopback, so that pulling can be tested without a network. They are built from the lab's
 own images.
 
-`.venv/bin/python -m tests.official.look_alikes` makes them (the lab's images must be built: `lab images build`), serves them until it is ended, and says
-how to use them. Root is needed, as for the lab.
+`.venv/bin/python -m tests.official.look_alikes` makes them (the lab's images must be built: `lab images build`), serves them until it is
+interrupted, and says how to use them. Root is needed, as for the lab.
 """
 
 import contextlib
@@ -109,7 +109,7 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
         if made_from.exists() and made_from.read_text(encoding="ascii") == digest.hexdigest():
             continue
         name, tag = official(image)
-        with progress.step(f"Making a look-alike of {name}:{tag}") as step:
+        with progress.step(f"Making a stand-in of {name}:{tag}") as step:
             ours = f"{address}/{name}:{tag}"
             _build(image, recipe, ours, place)
             step.say("pushing it")

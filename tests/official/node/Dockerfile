@@ -1,4 +1,4 @@
-# containerd 2 in /usr/local/bin in place of Debian's, no dbus, kind's files as they are, and its provisioner of volumes.
+# Like the official node, this image has containerd 2 in /usr/local/bin, no dbus, kind's unchanged files and its volume provisioner.
 FROM cascade-lab/node:v1.34.3
 RUN dpkg --purge --force-depends containerd dbus dbus-daemon dbus-bin dbus-session-bus-common dbus-system-bus-common \
  && rm -f /usr/local/bin/containerd /usr/local/bin/containerd-shim-runc-v2 /usr/local/bin/ctr
