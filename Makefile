@@ -45,11 +45,11 @@ status: .venv/.runtime
 	@$(LAB) status
 
 ## cascade: set up the lab, pause Kafka, measure the cascade, heal, and write the verdict and report
-cascade: lab-up
+cascade: setup
 	@$(LAB) run cascade
 
 ## baseline: run the same load without a fault; no link may fire
-baseline: lab-up
+baseline: setup
 	@$(LAB) run baseline
 
 ## sim: simulate EXPERIMENT=name or path (default cascade); the first run compiles for about half a minute
@@ -57,7 +57,7 @@ sim: .venv/.runtime
 	@$(LAB) run "$$EXPERIMENT" --world sim
 
 ## run: run EXPERIMENT=name or path (default cascade) on containers
-run: lab-up
+run: setup
 	@$(LAB) run "$$EXPERIMENT"
 
 ## report: write the report of RUN=folder again (default the last run)
@@ -73,7 +73,7 @@ heal: .venv/.runtime
 	@$(LAB) heal
 
 ## calibrate: measure a node's CPU use in the steady state, and store the caps
-calibrate: lab-up
+calibrate: setup
 	@$(LAB) calibrate
 
 ## test: run the tests that need no cluster (performance tests: make timing)

@@ -18,10 +18,9 @@ from lab.cli.example_command import RECORDED
 from lab.cli.main import app
 from lab.core.paths import project
 from lab.core.series import HELP, REQUESTS
-from lab.experiments.consul import DEFAULT_VERSION
-from lab.experiments.experiment import Workload
 from lab.experiments.fields import FieldWords, fault_fields, fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
+from lab.experiments.load import load_experiment
 from lab.faults.table import FAULTS, REMEDIES
 from lab.platform import caps, fidelity
 
@@ -107,7 +106,7 @@ def _table(described: Iterable[FieldWords]) -> str:
 
 
 def _fidelity() -> str:
-    return "\n".join(f"- {line}" for line in fidelity.fidelity(DEFAULT_VERSION, Workload()))
+    return "\n".join(f"- {line}" for line in fidelity.on_kind(load_experiment("cascade")))
 
 
 def _timers() -> str:

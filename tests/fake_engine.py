@@ -19,6 +19,7 @@ class FakeDocker:
         self.image = "cascade-lab/node-app:v1"
         self.caps = {}
         self.paused = []
+        self.cpus = {}
         self.network = True
         self.agent = True
 
@@ -30,7 +31,7 @@ class FakeDocker:
         return [SimpleNamespace(name=name, id=f"id-{name}", state=self.states.get(name, "running"), image="") for name in there]
 
     def inspect(self, name):
-        return {"State": {"StartedAt": self.started}, "Config": {"Image": self.image}}
+        return {"State": {"StartedAt": self.started}, "Config": {"Image": self.image}, "HostConfig": {"CpusetCpus": self.cpus.get(name, "")}}
 
     def foreign_nodes(self, cluster=CLUSTER):
         return []
@@ -63,6 +64,9 @@ class FakeDocker:
 
     def cap(self, name, cores, period_s=0.1):
         self.caps[name] = cores
+
+    def set_cpus(self, name, cpus):
+        self.cpus[name] = ",".join(map(str, cpus))
 
     def pause(self, name):
         self.paused.append(name)

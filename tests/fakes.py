@@ -16,7 +16,7 @@ import psutil
 from lab.adapters.clock import SystemClock
 from lab.agent.commands import Handlers
 from lab.agent.protocol import COMMAND_KEY
-from lab.core.errors import Unavailable
+from lab.core.errors import Aborted, Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
 from lab.probes.polling import SimpleProbe
@@ -214,6 +214,7 @@ class FakeWorld:
         self.cluster: Any = FakeCluster()
         self.pods = 0
         self.provided = 0
+        self.changed_setup = ""
         self.pods_missing = 0
         self.generator = FakeLoad()
 
@@ -231,6 +232,10 @@ class FakeWorld:
 
     def reset(self, pods: int) -> None:
         self.pods = pods
+
+    def verify(self) -> None:
+        if self.changed_setup:
+            raise Aborted("keep the nodes' CPU limits", self.changed_setup)
 
     def probes(self) -> list[Any]:
         running = Reading("pods_running", "lab", self.pods - self.pods_missing)

@@ -137,6 +137,11 @@ class Docker:
         with _translate_errors(f"cap {container} at {cores:g} cores"):
             self._api.update_container(container, cpu_period=period_us, cpu_quota=round(cores * period_us) if cores else -1)
 
+    def set_cpus(self, container: str, cpus: Sequence[int]) -> None:
+        """Let the container run only on these cores."""
+        with _translate_errors(f"set the cores of {container}"):
+            self._api.update_container(container, cpuset_cpus=",".join(map(str, cpus)))
+
     def weigh(self, container: str, shares: int) -> None:
         """Set the container's CPU weight."""
         with _translate_errors(f"set the CPU weight of {container} to {shares}"):

@@ -31,7 +31,8 @@ class Claims(VerdictPart):
 
 def claims(history: History, times: RunTimes) -> Claims:
     """Compute the four figures. Nodes and reads count from the heal of the last fault, pods and members from the end of the steady
-    phase."""
+    phase.
+    """
     steady_ms = read_ms_p99(history, times.settled_s, times.steady_end_s)
     later_ms = read_ms_p99(history, times.from_release_s, times.end_s)
     ratio = later_ms / steady_ms if later_ms is not None and steady_ms else None

@@ -48,7 +48,8 @@ class Condition:
 
 def judged(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
     """Return the result of a link that fires when one of `conditions` is met. `calm` is the reason if none is met, and `fields` go into
-    the result."""
+    the result.
+    """
     met = [(onset_s, condition) for condition in conditions if (onset_s := condition.onset_s()) is not None]
     if not met:
         return link.result("quiet", calm, **fields)

@@ -5,7 +5,7 @@ from typing import Any
 
 from lab.checkers import limits, trust
 from lab.checkers.claims import claims
-from lab.checkers.links import metastable
+from lab.checkers.links import metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import monotonic, out_of_order, with_lags
@@ -42,7 +42,9 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     status, _ = trust.end(history)
     neighbour = judge_neighbour(history, times) if times else None
     sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
-    findings = [*_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed(links, expected)] if times else []
+    findings = (
+        [*_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed(history, links, expected)] if times else []
+    )
     return Verdict.model_validate(
         {
             "experiment": header["experiment"]["name"],
@@ -93,7 +95,8 @@ def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any])
 
 def merge(links: Sequence[LinkResult], doubts: Sequence[str], *, conclusive: bool) -> Answer:
     """Return the worst verdict of the links: deviated, then unknown, then held. It is unknown if the run proves nothing
-    (`trust.why_inconclusive`)."""
+    (`trust.why_inconclusive`).
+    """
     if not conclusive:
         return "unknown"
     if any(result.status == "fired" for result in links):
@@ -126,10 +129,11 @@ def _reasons(links: Sequence[LinkResult]) -> list[str]:
     return [f"link {r.link} ({r.title}) {words[r.status]}: {r.reason}" for r in links if r.status in words] or ["no link fired"]
 
 
-def _missed(links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
+def _missed(history: History, links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
     words = {"quiet": "did not", "unmeasured": "was not measured"}
+    why = {nodes_not_ready.LINK.number: "".join(f": {reason}" for reason in trust.why_not_starved(history))}
     return [
-        f"link {result.link} was expected to fire and {words[result.status]}"
+        f"link {result.link} was expected to fire and {words[result.status]}{why.get(result.link, '')}"
         for result in links
         if result.status in words and result.link in expected.links
     ]

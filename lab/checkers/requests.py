@@ -26,7 +26,8 @@ PHASES = {
 
 class ProfileSummary(VerdictPart):
     """Summarizes a subset of the requests. In the percentiles (nearest rank), a request that failed or got no answer counts with the
-    time-out of 10 s."""
+    time-out of 10 s.
+    """
 
     n: int
     failed: int
@@ -72,7 +73,8 @@ def samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
 
 def span(history: History, times: RunTimes, phase: str) -> tuple[float, float] | None:
     """Return the start and end of one of `PHASES` on the run clock, or None if it never began. The steady phase starts when the load has
-    settled."""
+    settled.
+    """
     own = {"steady": (times.settled_s, times.steady_end_s), "after_steady": (times.steady_end_s, times.end_s)}
     return own.get(phase) or history.phase(phase)
 

@@ -1,5 +1,5 @@
-"""Checks whether a run can be judged: it finished, its faults had an effect, every log line is accounted for, and the machine was not too
-busy.
+"""Checks whether a run can be judged: it finished, its faults had an effect, every log line is accounted for, and the machine was not
+too busy.
 """
 
 from collections import Counter
@@ -20,26 +20,30 @@ from lab.history.history import History
 LATE_SHARE_MAX = 0.01
 """A larger share of late samples causes a warning. Late samples are marked but still valid."""
 LATE_SHARE_BUSY = 0.1
-"""With a larger share of late samples, the machine was busy with other work. Chosen: the nodes' CPU caps normally leave enough CPU for the
-probes."""
+"""A larger share of late samples means that the machine was busy with other work, because the nodes' caps normally leave enough CPU for
+the probes.
+"""
 CPU_CORES_MAX = 0.05
-"""Mean CPU use of the lab's own processes in cores; above this the lab may disturb its measurements."""
+"""If samples were late and the lab's own processes used more cores than this, the lab may have delayed them itself."""
 
 STOLEN_SHARE_MAX = 0.1
-"""Share of the machine's CPU that the hypervisor took during the run. Chosen: 6 % does not change results, 29 % does."""
+"""The hypervisor may take this share of the machine's CPU during a run. Results do not change at 6 %, but do at 29 %."""
 
-CAP_OFF = 6 / 5
-"""An app node's CPU cap relative to the wanted multiple of its steady use. Chosen: it is normally between 0.8 and 1.2; a higher cap can
-prevent the cascade."""
+CAP_FACTOR_MAX = 6 / 5
+"""An app node's cap may differ from the intended multiple of its steady use by this factor. A higher cap can prevent the cascade."""
+
+SYSTEM_SHARE_MAX, SYSTEM_SHARE_SURVIVED = 0.2, 1 / 3
+"""Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
 
 PODS_WEIGHT = 96.0
-"""Wanted by runs from before `shape.pods_weight`."""
+"""This is the default for histories without `shape.pods_weight`."""
 WEIGHT_SHARE_MIN = 0.5
-"""Chosen: share of the wanted weight. With the kubelet's default for 2 cores, no node is lost."""
+"""The pods must have this share of their intended weight. With the kubelet's default for 2 cores, no node is lost."""
 
-CORE_SHORT = 0.4
-"""Share of the steady phase's scheduler periods in which the core node was CPU-throttled. Chosen: above this, Vault and Consul can fail
-before any app node is starved."""
+CORE_THROTTLED_MAX = 0.4
+"""The core node may be throttled in this share of the steady phase's periods. Above it, Vault and Consul can fail before any app node is
+starved.
+"""
 
 
 class Logs(VerdictPart):
@@ -64,7 +68,7 @@ class LabCost(VerdictPart):
 
 
 def logs(history: History) -> Logs | None:
-    """The log accounting of the run, or None."""
+    """Return the log accounting of the run, if it has one."""
     if (event := history.last("accounting")) is None:
         return None
     lines = {name: int(event.get(name) or 0) for name in COUNTS["accounting"]}
@@ -72,7 +76,7 @@ def logs(history: History) -> Logs | None:
 
 
 def lab_cost(history: History) -> LabCost:
-    """The counts of the `lab` event, or of the samples if it is missing, and the mean CPU use, which older versions wrote into that event."""
+    """Return the lab's CPU use and its late samples. The counts come from the `lab` event, or from the samples if it is missing."""
     event = history.last("lab")
     samples = list(history.of("sample"))
     total = int(event["samples"]) if event and event.get("samples") is not None else len(samples)
@@ -84,7 +88,7 @@ def lab_cost(history: History) -> LabCost:
 
 
 def doubts(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[str]:
-    """Reasons why the run cannot be judged, one sentence each."""
+    """Return the reasons why the run cannot be judged, one sentence each."""
     reasons = [*_unfinished(history), *why_inconclusive(history)]
     if times is None:
         reasons.append("the steady phase never ended, so there is nothing to compare with")
@@ -96,16 +100,30 @@ def doubts(history: History, times: RunTimes | None, requests: Sequence[LoadRequ
 
 
 def why_inconclusive(history: History) -> list[str]:
-    """Reasons why the run proves nothing about the experiment, one sentence each."""
+    """Return the reasons why the run proves nothing about the experiment, one sentence each."""
     missing = history.events_missing
     gap = [f"{missing:,} events are missing from the history: restore the file"] if missing else []
     cost = lab_cost(history)
     busy = [f"this machine was busy with other work: {_late(cost)}; stop it, then run again"] if cost.late_share > LATE_SHARE_BUSY else []
-    return [*gap, *without_effect(history), *busy, *_unweighed(history)]
+    return [*gap, *without_effect(history), *busy, *_wrong_weights(history)]
 
 
-def _unweighed(history: History) -> list[str]:
-    """If an app node's pods do not have a much larger CPU weight than its kubelet, a flood of logs starves the pods, not the node."""
+def why_nodes_hold(share: float) -> str:
+    """Explain that kubelet and runtime keep too much CPU on a full node for it to be lost."""
+    return (
+        f"kubelet and runtime keep {share:.0%} of their normal CPU on a full node, and nodes are reliably lost only up to "
+        f"{SYSTEM_SHARE_MAX:.0%}; a longer shape.cap_period_s or a higher shape.pods_weight lowers it"
+    )
+
+
+def why_not_starved(history: History) -> list[str]:
+    """Return what the check before the fault says about nodes that should have been lost and were not."""
+    share = _prepared(history).get("machine_check", {}).get("system_cpu_share", 0.0)
+    return [why_nodes_hold(share)] if share > SYSTEM_SHARE_MAX else []
+
+
+def _wrong_weights(history: History) -> list[str]:
+    """Check the pods' CPU weight. Unless it is much larger than the kubelet's, a flood of logs starves the pods and not the node."""
     weights = _prepared(history).get("cpu_weights")
     if weights is None:
         return []
@@ -119,7 +137,7 @@ def _unweighed(history: History) -> list[str]:
 
 
 def without_effect(history: History) -> list[str]:
-    """Faults and remedies without a visible effect: such a run proves nothing."""
+    """Return a sentence for each fault or remedy that had no visible effect."""
     experiment = history.header["experiment"]
     faults = Counter(fault["fault"] for fault in experiment.get("faults", []))
     remedies = Counter(remedy["remedy"] for remedy in experiment.get("remedies", []))
@@ -131,12 +149,12 @@ def without_effect(history: History) -> list[str]:
 
 
 def warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
-    """Warnings that do not affect the verdict."""
-    sentences = [*_cap_off(history, times), *_core_short(history, times)] if times else []
+    """Return the warnings, which do not affect the verdict."""
+    sentences = [*_wrong_cap(history, times), *_core_throttled(history, times)] if times else []
     if LATE_SHARE_MAX < cost.late_share <= LATE_SHARE_BUSY:
         sentences.append(_late(cost))
-    if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > CPU_CORES_MAX:
-        sentences.append(f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core")
+        if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > CPU_CORES_MAX:
+            sentences.append(f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core")
     return [*sentences, *_stolen(history)]
 
 
@@ -152,8 +170,8 @@ def _late(cost: LabCost) -> str:
     return f"{100 * cost.late_share:.1f} % of the samples were late ({cost.samples_late} of {cost.samples})"
 
 
-def _cap_off(history: History, times: RunTimes) -> list[str]:
-    """Is the CPU cap of the app nodes not the wanted multiple of their use? Then the machine has changed since the calibration."""
+def _wrong_cap(history: History, times: RunTimes) -> list[str]:
+    """Warn if the app nodes' cap is not the intended multiple of their use, which means that the machine changed after the calibration."""
     prepared = _prepared(history)
     if "caps" not in prepared:
         return []
@@ -163,7 +181,7 @@ def _cap_off(history: History, times: RunTimes) -> list[str]:
     if not any(used):
         return []
     multiple = cap / fmean(used)
-    if 1 / CAP_OFF <= multiple / asked <= CAP_OFF:
+    if 1 / CAP_FACTOR_MAX <= multiple / asked <= CAP_FACTOR_MAX:
         return []
     return [
         f"an app node used {fmean(used):.3f} cores in the steady phase; its cap of {cap:g} cores is {multiple:.1f} times that instead of {asked:g} times"
@@ -171,21 +189,21 @@ def _cap_off(history: History, times: RunTimes) -> list[str]:
 
 
 def _prepared(history: History) -> dict[str, Any]:
-    """The settings of the prepared system; empty if it was never prepared."""
+    """Return the settings of the prepared system, which are empty if it was never prepared."""
     return next((dict(event["settings"]) for event in reversed(list(history.of("phase"))) if event.get("settings")), {})
 
 
-def _core_short(history: History, times: RunTimes) -> list[str]:
-    """Is the core node already CPU-throttled in the steady phase? Then Consul or Vault may fail because of it."""
+def _core_throttled(history: History, times: RunTimes) -> list[str]:
+    """Warn if the core node is already throttled in the steady phase, because Consul or Vault may then fail for that reason."""
     apps = history.targets("sidecar_cpu_cores")
     throttled = by_target(steady(read(history, "node_throttled_ratio"), times))
     share = max((fmean(values(points) or [0.0]) for node, points in throttled.items() if node not in apps), default=0.0)
     why = f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods; Consul or Vault may have failed because of it"
-    return [f"{why}: use fewer pods, or raise shape.core_cap_cores"] if share > CORE_SHORT else []
+    return [f"{why}: use fewer pods, or raise shape.core_cap_cores"] if share > CORE_THROTTLED_MAX else []
 
 
 def end(history: History) -> tuple[str, str]:
-    """Status and reason from the last `end` event; "interrupted" if there is none."""
+    """Return the status and reason of the last `end` event, or "interrupted" if there is none."""
     event = history.last("end")
     if event is None or event.get("status") not in {"completed", "aborted", "interrupted"}:
         return "interrupted", "the history ends without an end event"

@@ -8,7 +8,6 @@ from typing import Annotated
 
 import typer
 
-from lab.adapters.clock import SystemClock
 from lab.backends.parallel import on_all_cores
 from lab.backends.simulator import compile_first, digest
 from lab.checkers.judge import judge
@@ -25,7 +24,6 @@ from lab.report.folder import read
 from lab.report.simulator import worlds
 from lab.report.simulator.worlds_page import render_page
 from lab.runner.folder import EXPERIMENT_FILE
-from lab.runner.lock import run_lock
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit.by_simulation import fit_dynamics, measure
@@ -69,12 +67,11 @@ def calibrate(
 
 def _measure_node(pods: int, requests_per_s: float) -> None:
     """Measure the steady CPU use of the nodes with the workload of `cascade`, and store it."""
-    from lab.backends.kind import world  # noqa: PLC0415
+    from lab.backends.kind import runner  # noqa: PLC0415
 
-    workload = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"]).workload
+    experiment = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"])
     console = terminal()
-    with run_lock(paths.LOCK, SystemClock()):
-        measured = world.calibrate(console, workload)
+    measured = runner.size(experiment, console).calibration
     console.line(
         f"An app node uses {measured.use_cores:.3f} cores without faults (maximum {measured.use_cores_max:.3f}, {measured.window_s:.0f} s, {pods} pods, {requests_per_s:g} requests/s)."
     )

@@ -9,7 +9,7 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
-from lab.backends.kind import local_lab, world
+from lab.backends.kind import local_lab, prepare
 from lab.cli.context_options import ContextName, Kubeconfig, context_of, with_context_options
 from lab.cli.help import GIVEN_UP, HEALED, command
 from lab.cli.image_commands import Registry
@@ -145,7 +145,7 @@ def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
         clusters = open_all()
         ledger = Ledger(paths.LEDGER)
         healed = healing.take_over(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
-        alone = not world.dismiss_neighbours(console, clusters)
+        alone = not prepare.remove_neighbours(console, clusters)
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 
 

@@ -115,6 +115,12 @@ class Shape(Strict):
         description="run each app node on one core, so that pods_weight counts as on a host whose cores are all busy; "
         "otherwise kubelet and runtime also use this machine's idle cores",
     )
+    kubelet_housekeeping_s: Annotated[Duration, Traits(simulated=False, calibration=True)] = Field(
+        10,
+        ge=1,
+        le=10,
+        description="interval at which a kubelet collects its containers' statistics; a shorter one gives it the periodic work of more pods",
+    )
     runtime: Annotated[Runtime, Traits(simulated=False, needs_kind="it replaces the nodes")] = Field(
         DEFAULT_RUNTIME,
         description="container runtime of the app nodes: containerd, or dockerd (one Docker daemon per node, as in the incident; "

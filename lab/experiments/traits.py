@@ -60,6 +60,6 @@ def calibration_values(model: BaseModel) -> dict[str, Any]:
 
 
 def calibration_key(model: BaseModel) -> str:
-    """Return a text that is equal for experiments that can share a calibration. An experiment and its workload have the same key."""
-    values = {path.removeprefix("workload."): value for path, value in calibration_values(model).items()}
+    """Return a text that is equal for experiments that can share a calibration."""
+    values = calibration_values(model)
     return " ".join(f"{path}={value:.12g}" if isinstance(value, float) else f"{path}={value}" for path, value in values.items())

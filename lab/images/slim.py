@@ -10,7 +10,7 @@ USED = frozenset(["approle", "cert", "consul", "database", "file", "inmem", "kv"
 
 BACKEND = re.compile(
     r'^\t(?:(\w+) )?"github\.com/hashicorp/vault'
-    r'(?:-plugin-|/(?:builtin/credential|builtin/logical|physical|plugins/(?:helper/)?database|command/agent/auth)/)'
+    r"(?:-plugin-|/(?:builtin/credential|builtin/logical|physical|plugins/(?:helper/)?database|command/agent/auth)/)"
     r'(?:[\w-]+-)?(\w+)(?:/plugin)?"\n',
     re.MULTILINE,
 )

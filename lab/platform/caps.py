@@ -9,18 +9,22 @@ from lab.experiments.experiment import Shape
 from lab.experiments.neighbour import Neighbour
 
 CONTROL_PLANE_USE_CORES = 0.2
-"""Cores reserved for the control plane. Chosen: it uses 0.13 when idle and more during evictions."""
+"""The control plane uses 0.13 cores when idle, and more during evictions."""
 NEIGHBOUR_CONTROL_USE_CORES = 0.1
-"""Cores reserved for the neighbour's control plane. Chosen: less than for the first cluster, as it has only two nodes."""
+"""The neighbour's control plane needs less, because it has only two nodes."""
 CORE_ROOM = 2.5
-"""Minimum CPU cap of the core node as a multiple of its idle use. Chosen: with less, Vault and Consul can fail before any app node is
-starved."""
+"""The core node's cap is this multiple of its steady use. With less, Vault and Consul can fail before any app node is starved."""
+CORE_ROOM_MIN, CORE_CAP_ENOUGH_CORES = 1.4, 0.3
+"""On a host with few cores, the core node still gets this multiple, but need not get more than these cores."""
+FIT_SHARE = 0.9
+"""Fewer pods are planned to fill this share of the available CPU, because a part of a node's use does not depend on its pods."""
 LAB_USE_CORES = 0.2
-"""Cores reserved for the lab and Locust. Chosen: probes must not wait for the nodes."""
+"""These cores are reserved for the lab and Locust, because probes must not wait for the nodes."""
 
 
 def cpu_weights(pods_weight: float) -> dict[str, int]:
-    """Systemd's CPUWeight (default 100) of control groups in an app node: all pods have `pods_weight` times that of kubelet and runtime.
+    """Return systemd's CPUWeight (default 100) for the cgroups of an app node. The pods get `pods_weight` times that of kubelet and
+    runtime.
 
     With the kubelet's own values for a small host, a node would survive the flood.
     """
@@ -29,12 +33,12 @@ def cpu_weights(pods_weight: float) -> dict[str, int]:
 
 
 CPU_WEIGHTS = cpu_weights(Shape().pods_weight)
-"""Those of an experiment that does not set `shape.pods_weight`."""
+"""These weights apply if an experiment does not set `shape.pods_weight`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """CPU caps in cores; 0 for the neighbour's app node if there is no neighbour."""
+    """The CPU caps of a run, in cores. The neighbour's cap is 0 if there is no neighbour."""
 
     app_cap_cores: float
     core_cap_cores: float
@@ -43,14 +47,14 @@ class Plan:
 
     @property
     def total_cores(self) -> float:
-        """Total of all caps, the control planes and the lab itself."""
-        beside = self.neighbour_cap_cores + NEIGHBOUR_CONTROL_USE_CORES if self.neighbour_cap_cores else 0.0
-        return self.app_cap_cores * self.app_nodes + self.core_cap_cores + CONTROL_PLANE_USE_CORES + LAB_USE_CORES + beside
+        """Return the sum of all caps, the control planes and the lab itself."""
+        neighbour_cores = self.neighbour_cap_cores + NEIGHBOUR_CONTROL_USE_CORES if self.neighbour_cap_cores else 0.0
+        return self.app_cap_cores * self.app_nodes + self.core_cap_cores + CONTROL_PLANE_USE_CORES + LAB_USE_CORES + neighbour_cores
 
 
 @dataclass(frozen=True, slots=True)
 class Use:
-    """Mean CPU use of an app node and of the core node in the steady state, in cores; 0 for the core node if unknown."""
+    """The mean steady CPU use of an app node and of the core node, in cores. An unknown use is 0."""
 
     app_cores: float
     core_cores: float = 0.0
@@ -69,23 +73,36 @@ def plan(use: Use, shape: Shape, app_nodes: int, host_cores: int, neighbour: Nei
     Raises:
         Refused: the host has not enough cores for all caps.
     """
-    beside = neighbour.cap_cores if neighbour is not None and neighbour.pods else 0.0
-    planned = Plan(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, beside)
+    neighbour_cores = neighbour.cap_cores if neighbour is not None and neighbour.pods else 0.0
+    planned = Plan(round(use.app_cores * shape.cap_multiple, 3), _core_cap_min(use, shape), app_nodes, neighbour_cores)
     left_cores = host_cores - planned.total_cores
-    if (more_cores := min(left_cores, CORE_ROOM * use.core_cores - shape.core_cap_cores)) > 0:
-        planned = replace(planned, core_cap_cores=round(shape.core_cap_cores + more_cores, 3))
-    if planned.total_cores > host_cores:
-        also = f", the neighbour's at {beside}" if beside else ""
+    if (more_cores := min(left_cores, CORE_ROOM * use.core_cores - planned.core_cap_cores)) > 0:
+        planned = replace(planned, core_cap_cores=math.floor(1000 * (planned.core_cap_cores + more_cores) + 1e-6) / 1000)
+    if round(planned.total_cores, 6) > host_cores:
+        also = f", the neighbour's at {neighbour_cores}" if neighbour_cores else ""
         raise Refused(
-            f"cap {app_nodes} app nodes at {planned.app_cap_cores} cores and the core node at {shape.core_cap_cores}{also}",
+            f"cap {app_nodes} app nodes at {planned.app_cap_cores} cores and the core node at {planned.core_cap_cores}{also}",
             f"with the control plane and the lab this needs {planned.total_cores:.2f} cores, but this host has {host_cores}",
-            f"use fewer pods, --set workload.pods=N{_smaller(planned, use, host_cores)}",
+            f"use fewer pods, --set workload.pods=N{_smaller_multiple(planned, use, host_cores)}",
         )
     return planned
 
 
-def _smaller(planned: Plan, use: Use, host_cores: int) -> str:
-    """Advice with the largest multiple (in tenths) that this host supports; "" if there is none above 1."""
+def pods_that_fit(use: Use, shape: Shape, app_nodes: int, host_cores: int, pods: int) -> int:
+    """Return `pods` if their caps fit this host, or else the largest multiple of `app_nodes` that is expected to fit."""
+    room_cores = host_cores - Plan(0.0, _core_cap_min(use, shape), app_nodes).total_cores
+    needed_cores = app_nodes * round(use.app_cores * shape.cap_multiple, 3)
+    if needed_cores <= room_cores:
+        return pods
+    return min(pods, app_nodes * max(1, math.floor(FIT_SHARE * room_cores / needed_cores * pods / app_nodes)))
+
+
+def _core_cap_min(use: Use, shape: Shape) -> float:
+    return max(shape.core_cap_cores, round(min(CORE_ROOM_MIN * use.core_cores, CORE_CAP_ENOUGH_CORES), 3))
+
+
+def _smaller_multiple(planned: Plan, use: Use, host_cores: int) -> str:
+    """Suggest the largest multiple, in tenths, that fits this host, if there is one above 1."""
     room_cores = host_cores - (planned.total_cores - planned.app_nodes * planned.app_cap_cores)
-    multiple = math.floor(round(10 * room_cores / (planned.app_nodes * use.app_cores), 6)) / 10  # avoids 1.1999999 for 1.2
+    multiple = math.floor(round(10 * room_cores / (planned.app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
     return f", or a smaller multiple, --set shape.cap_multiple={multiple:g}" if multiple > 1 else ""

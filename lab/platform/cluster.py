@@ -1,4 +1,4 @@
-"""A Kubernetes cluster that has the lab's platform, whatever made it. Each kind of cluster is a subclass in `lab.clusters`."""
+"""Defines a Kubernetes cluster that runs the lab's platform. Each kind of cluster is a subclass in `lab.clusters`."""
 
 import contextlib
 from abc import ABC, abstractmethod
@@ -18,34 +18,43 @@ from lab.core.files import write_whole
 from lab.core.nodes import CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
 from lab.core.paths import STATE, VAULT_KEYS, cache
 from lab.core.progress import Progress
+from lab.experiments.experiment import Shape
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
-from lab.platform.caps import CPU_WEIGHTS, cpu_weights
+from lab.platform.caps import CPU_WEIGHTS, Plan, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
 
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 
 Role = Literal["control-plane", "core", "app"]
 APPLY_ALLOWED_S = 60.0
-"""Chosen: kubectl takes 1 to 2 s for all objects on an idle machine."""
+"""kubectl takes 1 to 2 s for all objects on an idle machine."""
 PRISTINE = "pristine"
-"""File with the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
-WEIGHED_WITHIN_S = 30.0
-"""Chosen: systemd answers within a second, on a busy node much later."""
+"""This file holds the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
+SYSTEMD_TIMEOUT_S = 30.0
+"""systemd replies within a second, but much later on a busy node."""
+SET_KUBELET_FLAG = """
+file=/etc/default/kubelet
+wanted=$(sed -E 's/ --housekeeping-interval=[^ ]*//; s/^KUBELET_EXTRA_ARGS=.*/&{flag}/' $file)
+[ "$wanted" = "$(cat $file)" ] && exit 0
+echo "$wanted" > $file
+systemctl restart kubelet
+until curl --silent --fail --output /dev/null http://127.0.0.1:10248/healthz; do sleep 0.2; done
+"""
 
 
 class PlatformCluster(Cluster):
-    """What the platform needs of a cluster, besides what faults, probes and the runner know (`Cluster`).
+    """Adds what the platform needs to `Cluster`, the interface of faults, probes and the runner.
 
     Args:
         name: its name.
         kubeconfig: file with the address and credentials of its API.
         roles: role of each node, by name, in a fixed order.
-        nodes: the way to its nodes.
+        nodes: sends commands to the node agent.
         clock: for all durations.
 
     Attributes:
-        state: folder of what the lab keeps about it on this machine.
+        state: the folder on this machine with the cluster's ledger, lock and keys.
     """
 
     state = STATE
@@ -59,52 +68,52 @@ class PlatformCluster(Cluster):
 
     @property
     def control(self) -> str:
-        """The node with the control plane."""
+        """Return the control plane node."""
         return self.with_role("control-plane")[0]
 
     @property
     def core(self) -> str:
-        """The node with Kafka, Consul's servers, Vault and the load balancer."""
+        """Return the node with Kafka, Consul's servers, Vault and the load balancer."""
         return self.with_role("core")[0]
 
     @property
     def app_nodes(self) -> list[str]:
-        """The nodes of the workload."""
+        """Return the nodes that run the workload."""
         return self.with_role("app")
 
     def with_role(self, *roles: str) -> list[str]:
-        """The nodes with one of these roles."""
+        """Return the nodes that have one of these roles."""
         return [name for name, role in self.roles.items() if role in roles]
 
     def canary(self) -> tuple[str, int]:
-        """Address and port of the service behind every canary, as the balancer reaches it."""
+        """Return the address and port at which the balancer reaches the canaries' service."""
         return CANARY
 
-    def apply(self, arm: overlays.Overlay) -> None:
-        """Give it the manifests of an arm, with 0 workload pods.
+    def apply(self, overlay: overlays.Overlay) -> None:
+        """Apply the manifests of an overlay, with 0 workload pods.
 
         Raises:
-            LabError: it does not take them; the message has its answer.
+            LabError: the API server rejects them.
         """
         kubectl = [str(cache() / "bin" / "kubectl"), "--kubeconfig", str(self.kubeconfig)]
         shell.run(
-            [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write(arm, pods=0))], timeout_s=APPLY_ALLOWED_S
+            [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write(overlay, pods=0))], timeout_s=APPLY_ALLOWED_S
         )
 
     def kube(self) -> Kube:
-        """Open its API; the caller closes it."""
+        """Open a client of the Kubernetes API. The caller closes it."""
         return Kube(self.kubeconfig)
 
     def consul(self) -> Consul:
-        """A client of the Consul servers, with a new connection for each request."""
+        """Return a client of the Consul servers that makes a new connection for each request."""
         return Consul(keep=False)
 
     def balancer(self) -> Balancer:
-        """A client of the load balancer, with a new connection for each request."""
+        """Return a client of the load balancer that makes a new connection for each request."""
         return Balancer()
 
     def broker_answers(self, timeout_s: float) -> bool:
-        """True if Kafka answers a metadata request within `timeout_s`."""
+        """Return whether Kafka answers a metadata request within `timeout_s`."""
         broker = Broker(self.clock)
         try:
             return broker.answers(timeout_s)
@@ -112,7 +121,7 @@ class PlatformCluster(Cluster):
             broker.close()
 
     def redeployment(self) -> RollingRedeployment:
-        """The redeployment of its agents."""
+        """Return the rolling redeployment of the cluster's Consul agents."""
         return RollingRedeployment(self, self.kube)
 
     def pin(self) -> None:
@@ -122,16 +131,20 @@ class PlatformCluster(Cluster):
         whatever they weigh, which it would not on a host whose cores are all busy.
         """
         for number, node in enumerate(self.app_nodes):
-            self.nodes.pin(node, number)
+            self.pin_node(node, number)
 
-    def weigh(self, pods_weight: float) -> None:
+    def pin_node(self, node: str, number: int | None) -> None:
+        """Run a node on the core with this number, or on all cores for None."""
+        self.nodes.pin(node, number)
+
+    def set_weights(self, pods_weight: float) -> None:
         """Set the CPU weights of a large host in the app nodes (`caps.cpu_weights`). Idempotent. A restart of a node resets them."""
         weights = cpu_weights(pods_weight)
         commands = [f"systemctl set-property --runtime {group.split('/')[-1]} CPUWeight={weight}" for group, weight in weights.items()]
-        in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, "\n".join(commands), timeout_s=WEIGHED_WITHIN_S))
+        in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, "\n".join(commands), timeout_s=SYSTEMD_TIMEOUT_S))
 
     def cpu_weights(self) -> dict[str, float]:
-        """The actual CPU weights of the app node with the lowest ratio between pods and kubelet.
+        """Read the CPU weights of the app node with the lowest ratio between pods and kubelet.
 
         Raises:
             Unavailable: a node is not running, or does not have one of the groups.
@@ -140,22 +153,22 @@ class PlatformCluster(Cluster):
         return min(per_node, key=lambda weights: weights[PODS] / weights[KUBELET])
 
     def idle_share(self, window_s: float) -> float:
-        """Idle share of the machine's CPU over `window_s`."""
+        """Measure the idle share of the machine's CPU over `window_s`."""
         before = self.nodes.machine_cpu()
         self.clock.sleep(window_s)
         after = self.nodes.machine_cpu()
         return (after.idle_s - before.idle_s) / max(after.all_s - before.all_s, 1e-9)
 
     def open_vault(self, progress: Progress, storage: Storage) -> None:
-        """Initialise Vault and unseal all instances of this storage. Idempotent; see `lab.platform.vault`."""
+        """Initialise Vault and unseal all instances of this storage. Idempotent."""
         vault.ensure(progress, self.clock, vault.instances(storage), self.state / VAULT_KEYS.name)
 
     def pristine_pods(self) -> int | None:
-        """Number of pods if no run has used the cluster, otherwise None."""
+        """Return the number of pods if no run has used the cluster, and otherwise None."""
         file = self.state / PRISTINE
         return int(file.read_text(encoding="ascii")) if file.exists() else None
 
-    def keep_pristine(self, pods: int) -> None:
+    def mark_pristine(self, pods: int) -> None:
         """Record that no run has used the cluster, with its number of pods."""
         write_whole(self.state / PRISTINE, str(pods))
 
@@ -163,7 +176,7 @@ class PlatformCluster(Cluster):
         """Record that a run uses the cluster."""
         (self.state / PRISTINE).unlink(missing_ok=True)
 
-    def forget_tallies(self) -> None:
+    def delete_tallies(self) -> None:
         """Delete the counters of earlier pods."""
         self.nodes.delete_counters()
 
@@ -177,7 +190,7 @@ class ManagedCluster(PlatformCluster, ABC):
 
     @abstractmethod
     def freeze(self, nodes: Sequence[str]) -> None:
-        """Stop these nodes, which nobody needs any more, to free their CPU."""
+        """Pause these nodes, which are no longer needed, to free their CPU."""
 
     @abstractmethod
     def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
@@ -190,9 +203,23 @@ class ManagedCluster(PlatformCluster, ABC):
             image: looks up its id.
         """
 
+    def limit(self, plan: Plan, shape: Shape) -> None:
+        """Set the weights, pinning and CPU caps of a run, until `uncap`."""
+        self.set_weights(shape.pods_weight)
+        if shape.pinned:
+            self.pin()
+        self.cap(dict.fromkeys(self.app_nodes, plan.app_cap_cores), shape.cap_period_s)
+        self.cap({self.core: plan.core_cap_cores})
+
+    def set_housekeeping(self, interval_s: float) -> None:
+        """Make the kubelets of the app nodes collect container statistics at this interval. A change restarts them, but not their pods."""
+        flag = "" if interval_s == Shape().kubelet_housekeeping_s else f" --housekeeping-interval={interval_s:g}s"
+        script = SET_KUBELET_FLAG.format(flag=flag)
+        in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, script, timeout_s=SYSTEMD_TIMEOUT_S))
+
     def uncap(self) -> None:
         """Remove all CPU limits. Idempotent."""
         self.cap(dict.fromkeys(self.with_role("app", "core"), 0.0))
         for node in self.app_nodes:
             with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
-                self.nodes.pin(node, None)
+                self.pin_node(node, None)

@@ -2,14 +2,13 @@
 
 from collections.abc import Mapping
 
-from lab.experiments.experiment import Experiment, Shape, Workload
-from lab.experiments.neighbour import Neighbour
-from lab.experiments.runtime import CONTAINERD, NodeRuntime
+from lab.experiments.experiment import Experiment
+from lab.experiments.runtime import CONTAINERD, runtime_for
 from lab.experiments.shipper import Shipper
-from lab.experiments.vault import DEFAULT_STORAGE, Storage
+from lab.experiments.vault import Storage
 
 WEIGHT_PER_CORE_V2 = 0.39
-"""CPU weight of the pods' slice for each core of a host with cgroup v2, relative to the system's slice. Source: kubernetes/kubernetes#139807."""
+"""With cgroup v2, the pods' slice has this weight per core relative to the system slice. Source: kubernetes/kubernetes#139807."""
 
 SCALED_TIMERS = {
     "node-monitor-period": "2 s (5 s)",
@@ -23,7 +22,7 @@ SCALED_TIMERS = {
     "consul-template wait": "1 to 3 s (5 to 10 s is usual)",
     "consul-template max_backoff": "5 s (60 s)",
 }
-"""Timers and rates in kind-config.yaml and manifests/, with their defaults in brackets."""
+"""These timers and rates are set in kind-config.yaml and manifests/. The defaults are in brackets."""
 
 _CONSULS = {
     "1.2.2": "a version from before Target's upgrade to 1.2.3",
@@ -39,7 +38,7 @@ _FIDELITY = (
     "Different from Target: {not_theirs}Kubernetes of 2025, one Kafka broker, an outage of minutes instead of hours.",
     "Not published by Target, and so not compared: node counts, CPU figures, Consul latencies, a minute-level timeline.",
 )
-"""Sources: D. Woods 2019; J. Engelman 2019."""
+"""The sources are D. Woods (2019) and J. Engelman (2019)."""
 
 _VAULTS: Mapping[Storage, str] = {
     "consul": "Vault 1.1.2 stores data and lock in Consul, with default timers (session, lock wait and lock delay 15 s)",
@@ -59,37 +58,32 @@ _SLOW_GOSSIP = (
     "In this run gossip is slowed down: its intervals and time-outs are {times:g} times their defaults (0.2, 1 and 0.5 s), so that a small machine can "
     "carry a large pool; push/pull keeps its interval of 30 s or more."
 )
-_ORDERED = "In this run the load generator orders {lines:,} log lines a second after the outage. They stand for hours of backlog."
+_LOG_BURST = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
 _WATCHED = "In this run clients outside the cluster keep {watches} blocking queries for the app's instances open at the Consul servers."
 _NEIGHBOUR = (
     "In this run a second cluster with one control plane and one app node runs on the same machine. It has {pods} pods with the app and "
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
 )
 _POOLS = {"shared": "the gossip pool of the first cluster and ask its Consul servers", "own": "their own pool, with one Consul server"}
-_OF_A_TEAM = (
-    "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is not used. Kubernetes gives up a node after 40 or 50 s by default; only the lab's pods leave it 10 s later instead of 300 s.",
+_EXISTING = (
+    "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is not used. Kubernetes marks a node NotReady after 40 or 50 s by default; only the lab's pods leave it 10 s later instead of 300 s.",
     "Not your workload: the lab's {pods} pods with {shipper} shippers, one Kafka broker and Consul {consul}, changed by your components.",
     "Probes reach Consul, Vault and Kafka through the API server, so their latencies include the way from where `lab` runs. Locust runs in pods.",
 )
 
 
-def on_a_teams_cluster(experiment: Experiment, app_nodes: int) -> list[str]:
-    """The fidelity statement for a cluster that the lab did not make."""
+def on_existing(experiment: Experiment, app_nodes: int) -> list[str]:
+    """Return the fidelity statement of a run on an existing cluster."""
     workload, consul = experiment.workload, experiment.consul.version
-    own = [sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul) for sentence in _OF_A_TEAM]
-    return [*own, *fidelity(consul, workload, experiment.vault.storage)[len(_FIDELITY) :]]
+    own = [sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul) for sentence in _EXISTING]
+    return [*own, *on_kind(experiment)[len(_FIDELITY) :]]
 
 
-def fidelity(
-    consul: str,
-    workload: Workload,
-    storage: Storage = DEFAULT_STORAGE,
-    neighbour: Neighbour | None = None,
-    runtime: NodeRuntime = CONTAINERD,
-    pods_weight: float = Shape().pods_weight,
-) -> list[str]:
-    """The fidelity statement for histories and reports."""
-    words = {
+def on_kind(experiment: Experiment) -> list[str]:
+    """Return the fidelity statement of a run on kind, for histories and reports."""
+    workload, consul, storage, neighbour = experiment.workload, experiment.consul.version, experiment.vault.storage, experiment.neighbour
+    runtime, pods_weight = runtime_for(experiment.shape.runtime, workload.shipper), experiment.shape.pods_weight
+    values = {
         "consul": consul,
         "which": _CONSULS[consul],
         "shipper": workload.shipper,
@@ -99,11 +93,11 @@ def fidelity(
         "pods_weight": pods_weight,
         "cores_v2": pods_weight / WEIGHT_PER_CORE_V2,
     }
-    common = [sentence.format(**words) for sentence in _FIDELITY]
+    common = [sentence.format(**values) for sentence in _FIDELITY]
     shared = [_SHARED_POD.format(agents=workload.agents_per_pod)] if workload.agents_per_pod > 1 else []
     slow = [_SLOW_GOSSIP.format(times=workload.gossip_slowdown)] if workload.gossip_slowdown > 1 else []
     collected = [_COLLECTED[workload.shipper]] if workload.shipper in _COLLECTED else []
-    ordered = [_ORDERED.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
+    burst = [_LOG_BURST.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
     watched = [_WATCHED.format(watches=workload.watches)] if workload.watches else []
-    beside = [_NEIGHBOUR.format(pods=neighbour.pods, pool=_POOLS[neighbour.pool])] if neighbour is not None and neighbour.pods else []
-    return [*common, *shared, *slow, *collected, *ordered, *watched, *beside, *([] if workload.logging else [_NO_KAFKA])]
+    second = [_NEIGHBOUR.format(pods=neighbour.pods, pool=_POOLS[neighbour.pool])] if neighbour.pods else []
+    return [*common, *shared, *slow, *collected, *burst, *watched, *second, *([] if workload.logging else [_NO_KAFKA])]

@@ -198,7 +198,7 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
 def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay, *, change: bool) -> None:
     """Replace all pods. With `change`, apply the overlay first."""
     clear(cluster, kube, progress)
-    cluster.forget_tallies()
+    cluster.delete_tallies()
     wanted = _core_services(cluster, overlay)
     old = {uid_of(pod) for name in wanted for pod in kube.pods(labelled(name))}
     if change:

@@ -69,9 +69,9 @@ def _keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:
     All instances are asked: one that lost its own storage is not initialised, but must join the others instead of becoming a new Vault.
     """
     if not any(vault.initialized() for vault in vaults):
-        keys = vaults[0].init()
-        keys.save(keys_file)
-        return keys
+        new_keys = vaults[0].init()
+        new_keys.save(keys_file)
+        return new_keys
     keys = VaultKeys.recall(keys_file)
     if keys is None:
         raise Refused("unseal Vault", f"it is initialised, but its keys are not in {keys_file}", "lab down && lab up")

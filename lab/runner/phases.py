@@ -1,4 +1,4 @@
-"""Runs the phases of an experiment in order, and undoes each. Signals and folders are handled in `lab.runner.run`."""
+"""Runs the phases of an experiment in order. Signals and folders are handled in `lab.runner.run`."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -15,14 +15,14 @@ from lab.history.recorder import Recorder
 from lab.runner.heal import Failure, not_healed
 from lab.runner.injector import FaultInjector
 from lab.runner.sampling import Sampling
-from lab.runner.steady import WAIT_S, Gate
+from lab.runner.steady import WAIT_S, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, end_s, timeline
 
-NAP_S = 0.5
-"""Chosen: time between two checks for a reason to stop; a signal ends the sleep at once."""
+POLL_S = 0.5
+"""The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
 
-CALM_WINDOWS = 3
-"""Chosen: the recovery phase may end early after a steady state of three windows, so that a short lull does not end it."""
+STEADY_WINDOWS = 3
+"""The recovery phase may end early only after this many steady windows, so that a short lull does not end it."""
 
 
 class World(Protocol):
@@ -30,12 +30,12 @@ class World(Protocol):
 
     @property
     def cluster(self) -> Cluster:
-        """The cluster that the faults are injected into."""
+        """Return the cluster into which the faults are injected."""
         ...
 
-    def provide(self) -> None:
-        """Prepare what the run needs besides a clean system, such as images and the calibration. Called with the lock held and all faults
-        healed.
+    def provide(self) -> Experiment | None:
+        """Prepare images and the calibration. Return the experiment if it was corrected for this machine. The lock is held and all
+        faults are healed.
 
         Raises:
             Refused: it is not possible; the run has not started.
@@ -43,23 +43,30 @@ class World(Protocol):
         """
 
     def reset(self, pods: int) -> None:
-        """Reset to a clean, steady system with `pods` workload pods: one pool, one leader, an empty topic, CPU caps.
+        """Reset to a clean, steady system with this many workload pods: one pool, one leader, an empty topic and CPU caps.
 
         Raises:
             Aborted: there was no steady state in time; the message has the last state.
         """
 
+    def verify(self) -> None:
+        """Check that the system is still set up as planned, just before the first fault.
+
+        Raises:
+            Aborted: the set-up has changed.
+        """
+
     def probes(self) -> Sequence[Probe]: ...
     def watches(self) -> Sequence[Watch]: ...
     def load(self, folder: Path) -> LoadGenerator:
-        """The load generator of this run; it writes its log into the run's `folder`.
+        """Return the load generator, which writes its log into the run's `folder`.
 
         Called when the history is opened, so that both start their clocks at the same time.
         """
         ...
 
     def facts(self) -> dict[str, Any]:
-        """Facts for the start of the history: host, versions, CPU caps, fidelity."""
+        """Return the facts for the start of the history: host, versions, CPU caps and fidelity."""
         ...
 
     def accounting(self) -> dict[str, Any]:
@@ -76,18 +83,18 @@ class Phases:
     clock: Clock
     progress: Progress
     recorder: Recorder
-    gate: Gate
+    gate: SteadyStateCheck
     injector: FaultInjector
     load: LoadGenerator
-    alive: Callable[[], None]
-    """Raises if there is a reason to stop."""
+    raise_if_stopped: Callable[[], None]
+    """This function raises if there is a reason to stop."""
     _phase: str | None = None
     _profile: tuple[str, int] | None = None
     _sampling: Sampling | None = None
     _flood_step: int | None = None
 
     def run(self) -> None:
-        """Prepare, steady, timeline, recovery.
+        """Run the preparation, the steady phase, the timeline and the recovery.
 
         Raises:
             Aborted: there is no steady state, or a fault is not active.
@@ -98,7 +105,7 @@ class Phases:
         origin_s = self.recorder.now_s()
         for step in timeline(self.experiment):
             self._wait_until(origin_s + step.at_s)
-            self._do(step, origin_s)
+            self._execute(step, origin_s)
         self._recover(origin_s + end_s(self.experiment))
         self._end_phase()
 
@@ -112,18 +119,18 @@ class Phases:
 
     def end(self, *, completed: bool) -> list[str]:
         """Stop sampling and count the samples and the log lines; returns the problems met."""
-        troubles: list[str] = []
+        problems: list[str] = []
         if self._sampling is not None:
-            troubles += [f"{name} did not end" for name in self._sampling.stop()]
+            problems += [f"{name} did not end" for name in self._sampling.stop()]
             self.note("lab", samples=self._sampling.samples, samples_late=self._sampling.samples_late)
         if completed:
             with self.progress.step("Counting log lines") as step:
                 try:
                     self.note("accounting", **self.world.accounting())
                 except Exception as error:  # noqa: BLE001  # the run is over and healed: a missing count is not fatal
-                    troubles.append(f"log lines were not counted: {error}")
+                    problems.append(f"log lines were not counted: {error}")
                     step.say(str(error))
-        return troubles
+        return problems
 
     def note(self, kind: str, *, cause: int | None = None, sync: bool = False, **fields: Any) -> int | None:
         """Record an event at the end of a run; a history that cannot be written must not stop the healing."""
@@ -134,9 +141,9 @@ class Phases:
 
     def _prepare(self) -> None:
         self._begin_phase("prepare")
-        with self.progress.step(f"Preparing {self.experiment.workload.pods} new pods"):
+        with self.progress.step(f"Preparing {self.experiment.workload.pods} pods"):
             self.world.reset(self.experiment.workload.pods)
-        self.alive()
+        self.raise_if_stopped()
         self._sampling = Sampling(self.world.probes(), self.world.watches(), self.recorder, self.clock)
         self._end_phase(settings=self.world.facts().get("settings"))
 
@@ -147,16 +154,16 @@ class Phases:
         self._start_load("steady", self.experiment.steady_s + WAIT_S + end_s(self.experiment), phase)
         begun_s = self.recorder.now_s()
         self._wait_until(begun_s + self.experiment.steady_s)
-        give_up_s = self.recorder.now_s() + WAIT_S
-        while wrong := self.gate.wrong(self.recorder.now_s()):
-            if self.recorder.now_s() >= give_up_s:
-                raise Aborted(
-                    "reach a steady state before the fault", "; ".join(wrong), "lab status; or fewer pods: --set workload.pods=40"
-                )
-            self._nap(NAP_S)
+        deadline_s = self.recorder.now_s() + WAIT_S
+        while violations := self.gate.violations(self.recorder.now_s()):
+            if self.recorder.now_s() >= deadline_s:
+                fewer = f"--set workload.pods={max(1, self.experiment.workload.pods * 3 // 4)}"
+                raise Aborted("reach a steady state before the fault", "; ".join(violations), f"lab status; or fewer pods: {fewer}")
+            self._sleep(POLL_S)
+        self.world.verify()
         self._end_phase()
 
-    def _do(self, step: TimelineStep, origin_s: float) -> None:
+    def _execute(self, step: TimelineStep, origin_s: float) -> None:
         if step.action == "begin-phase":
             self._end_phase()
             self._begin_phase(step.name)
@@ -180,17 +187,17 @@ class Phases:
 
     def _recover(self, until_s: float) -> None:
         while self.recorder.now_s() < until_s:
-            if self.experiment.recovery_ends_early and not self.gate.wrong(self.recorder.now_s(), CALM_WINDOWS):
+            if self.experiment.recovery_ends_early and not self.gate.violations(self.recorder.now_s(), STEADY_WINDOWS):
                 return
-            self._nap(min(NAP_S, until_s - self.recorder.now_s()))
+            self._sleep(min(POLL_S, until_s - self.recorder.now_s()))
 
     def _wait_until(self, at_s: float) -> None:
         while (left_s := at_s - self.recorder.now_s()) > 0:
-            self._nap(min(left_s, NAP_S))
-        self.alive()
+            self._sleep(min(left_s, POLL_S))
+        self.raise_if_stopped()
 
-    def _nap(self, seconds: float) -> None:
-        self.alive()
+    def _sleep(self, seconds: float) -> None:
+        self.raise_if_stopped()
         if problem := self.load.problem():
             raise Aborted("keep the load running", problem, "read locust.log in the run's folder, then run again")
         self.clock.sleep(seconds)

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
@@ -22,7 +22,7 @@ from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
 from lab.runner.lock import run_lock
 from lab.runner.phases import Phases, World
-from lab.runner.steady import WINDOW_S, Gate
+from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
 
 Status = Literal["completed", "aborted", "interrupted"]
@@ -98,7 +98,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
             require_free_space(request.state)
             with context.progress.step("Healing faults of earlier runs") as step:
                 step.say(", ".join(take_over(Ledger(request.state / LEDGER.name), context.world.cluster)) or "nothing to heal")
-            context.world.provide()
+            request = replace(request, experiment=context.world.provide() or request.experiment)
             facts = context.world.facts()
             make_folder(folder)
             lock.record_run_folder(folder)
@@ -117,7 +117,7 @@ class _Run:
         self._folder = folder
         self._interrupts = interrupts
         experiment = request.experiment
-        gate = Gate(experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2))
+        gate = SteadyStateCheck(experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2))
         self._history = HistoryWriter(folder / HISTORY_FILE, context.clock, (gate.see, *context.observers))
         self._recorder = Recorder(self._history, interrupts.shielded)
         ledger = Ledger(request.state / LEDGER.name)

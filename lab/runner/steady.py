@@ -15,7 +15,7 @@ _READINGS_MAX = 600
 _CONSUL_READS = ("consul_read_ms", "servers")
 
 
-class Gate:
+class SteadyStateCheck:
     """Keeps the latest readings that the check needs; `see` is an observer of the history."""
 
     def __init__(self, pods: int, window_s: float = WINDOW_S) -> None:
@@ -31,17 +31,17 @@ class Gate:
             with self._lock:
                 self._readings[key].append((event.at_s, event["value"]))
 
-    def wrong(self, now_s: float, windows: int = 1) -> list[str]:
-        """What violated the steady state in the last `windows` windows; empty if it held."""
+    def violations(self, now_s: float, windows: int = 1) -> list[str]:
+        """Return what violated the steady state in the last `windows` windows."""
 
         def recent(key: tuple[str, str]) -> list[float]:
             with self._lock:
                 return [value for at_s, value in self._readings[key] if now_s - at_s <= windows * self._window_s and value is not None]
 
-        wrong: list[str] = []
+        violations: list[str] = []
         for (series, target), wanted in self._wanted.items():
             if not (values := recent((series, target))):
-                wrong.append(f"{series}[{target}] was not measured")
+                violations.append(f"{series}[{target}] was not measured")
             elif off := [value for value in values if value != wanted]:
-                wrong.append(f"{series}[{target}] was {off[-1]:g}, must be {wanted:g}")
-        return wrong if recent(_CONSUL_READS) else [*wrong, "the Consul servers did not answer a read"]
+                violations.append(f"{series}[{target}] was {off[-1]:g}, must be {wanted:g}")
+        return violations if recent(_CONSUL_READS) else [*violations, "the Consul servers did not answer a read"]

@@ -81,13 +81,13 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
             _install(cluster, kube, plan, console)
             overlay = Overlay.of(experiments[0]) if experiments else Overlay()
             if not install.has_platform(kube):  # A reset expects the platform's objects to exist.
-                cluster.forget_tallies()
+                cluster.delete_tallies()
                 overlays.apply(overlay, kube, cluster.apply)
-                cluster.keep_pristine(0)
+                cluster.mark_pristine(0)
             with cluster.forward_ports():
                 if not experiments:
                     reset.reset_platform(cluster, kube, console, 1, overlay)
-                    cluster.keep_pristine(1)
+                    cluster.mark_pristine(1)
                     cleanup.pop_all()
                 yield cluster
 

@@ -14,9 +14,8 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters.clock import SystemClock
 from lab.adapters.coordinator import start_with_heartbeat
 from lab.adapters.kube import labelled
-from lab.backends import judging, provenance
+from lab.backends import judging, observation, provenance
 from lab.backends.kind import runner
-from lab.backends.kind import world as kind_world
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.core import paths
 from lab.core.errors import LabError
@@ -78,8 +77,11 @@ class ExistingWorld:
         reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
         ready = f"{workers} pods for Locust"
         until(self._progress, cluster.clock, ready, lambda: "" if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S)
-        calibrate.await_calm(cluster, self._progress)
-        self._probe_context = kind_world.handles(self._experiment, cluster, self._kube)
+        calibrate.await_idle(cluster, self._progress)
+        self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
+
+    def verify(self) -> None:
+        """Do nothing, because the lab sets no limits on these nodes."""
 
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes without `SKIPPED_PROBES`."""
@@ -110,12 +112,12 @@ class ExistingWorld:
             "Kafka": versions.KAFKA,
         }
         settings = {"cpu_left": cluster.cpu_left(), "registry": cluster.installation.registry, "workload": experiment.workload.model_dump()}
-        differences = fidelity.on_a_teams_cluster(experiment, len(cluster.app_nodes))
+        differences = fidelity.on_existing(experiment, len(cluster.app_nodes))
         return {"host": host, "versions": programs, "settings": settings, "fidelity": differences}
 
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went."""
-        return kind_world.accounting(self._experiment, self.cluster, self._kube)
+        return observation.accounting(self._experiment, self.cluster, self._kube)
 
     def close(self) -> None:
         """Delete the workload that this run has started. It may keep nodes NotReady, and cloud providers replace such nodes."""

@@ -1,4 +1,4 @@
-"""What a run will do, for `lab run --dry-run`: the data that the runner follows, printed instead of carried out."""
+"""Describes what a run will do, for `lab run --dry-run`, from the same data that the runner follows."""
 
 import json
 import shlex
@@ -10,7 +10,8 @@ from lab.adapters import capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.adapters.kube import Kube
-from lab.backends.kind import world
+from lab.backends import observation
+from lab.backends.kind import prepare
 from lab.clusters.kind import config
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -18,7 +19,7 @@ from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.faults.fault import Fault
-from lab.platform import calibrate, caps, components, overlays
+from lab.platform import caps, components, overlays, sizing
 from lab.platform.overlays import Overlay
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import OVERDUE_S, undo_commands
@@ -29,49 +30,50 @@ FOLDER = Path("runs/UTC-NAME")
 
 
 def lines(experiment: Experiment) -> Iterator[str]:
-    """The plan of a run on containers. Executes and changes nothing, and needs no cluster.
+    """Yield the plan of a run on containers. This changes nothing and needs no cluster.
 
     Raises:
         Refused: this machine has not enough cores for the nodes' CPU caps.
     """
-    cluster = _on_paper()
+    cluster = _offline_cluster()
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
     yield from _platform(experiment, cluster)
-    handles = world.handles(experiment, cluster, Kube.__new__(Kube))  # without an address, so nothing can be sent
-    for probe in standard_probes(handles):
+    context = observation.probe_context(experiment, cluster, Kube.__new__(Kube))  # It has no address, so it sends nothing.
+    for probe in standard_probes(context):
         yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
-    yield f"watches: {', '.join(watch.name for watch in standard_watches(handles))}"
+    yield f"watches: {', '.join(watch.name for watch in standard_watches(context))}"
     yield from _phases(experiment, cluster)
     yield f"heal everything, and check it; write history, verdict and report in {FOLDER}"
 
 
-def _on_paper() -> KindCluster:
-    """The lab's cluster as its configuration has it; without an engine, it can only name its nodes."""
+def _offline_cluster() -> KindCluster:
+    """Return the cluster as its configuration describes it. Without an engine, it can only name its nodes."""
     cluster = KindCluster(cast("Docker", None), _refuse, SystemClock(), config.main())
     cluster.nodes = Nodes(_refuse, lambda: {name: name for name in cluster.roles})
     return cluster
 
 
-def _refuse(order: str, **_: Any) -> Any:
-    raise LabError(f"plan a run without asking a node ({order})", "a bug in the lab", "report it")
+def _refuse(command: str, /, **_: Any) -> Any:
+    raise LabError(f"plan a run without asking a node ({command})", "a bug in the lab", "report it")
 
 
 def _platform(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
-    arm, beside = Overlay.of(experiment), experiment.neighbour
-    if beside.pods:
-        yield f"create {beside.clusters} small cluster(s) beside this one until the run is over: {beside.pods} pods each, {beside.pool} gossip pool"
-    yield from _images(arm)
+    overlay, neighbour = Overlay.of(experiment), experiment.neighbour
+    if neighbour.pods:
+        yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {neighbour.pods} pods each, {neighbour.pool} gossip pool"
+    yield from _images(overlay)
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
-    manifests = overlays.kustomization(arm, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
+    manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
     yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
     if experiment.shape.pinned:
         yield "run each app node on one core"
-    measured = calibrate.recall(experiment.workload)
-    if measured is None:
+    known = sizing.cached(experiment, cluster.clock.utc())
+    if known is None:
         yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
         return
-    planned = caps.plan(measured.use, experiment.shape, len(cluster.app_nodes), capabilities.cores(), beside)
+    yield from (f"adapt to this machine: {reason}" for reason in known.reasons)
+    planned = caps.plan(known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.cores(), neighbour)
     yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
 
 
@@ -80,7 +82,7 @@ def _images(overlay: Overlay) -> Iterator[str]:
     if not components.can_render():
         yield "the images are not listed, because kubectl is missing to render the manifests; get it with: lab images ensure"
         return
-    user_images, to_load = components.user_images(overlay), world.images_to_load(overlay)
+    user_images, to_load = components.user_images(overlay), prepare.images_to_load(overlay)
     components.require_local_images(overlay)
     for image in components.images(components.render(overlay)):
         if image not in to_load:
@@ -91,7 +93,7 @@ def _images(overlay: Overlay) -> Iterator[str]:
 
 
 def _phases(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
-    """The steps of the timeline, with what each fault affects and how the node agent undoes it."""
+    """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
     yield f"    {_load(experiment, 'steady', experiment.steady_s + end_s(experiment))}"
     for step in timeline(experiment):
@@ -101,19 +103,19 @@ def _phases(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
         elif step.action == "flood":
             yield f"{at} {_load(experiment, 'flood', experiment.flood_s)}"
         elif step.fault is not None:
-            act = experiment.actions[step.fault]
+            action = experiment.actions[step.fault]
             if step.action == "heal":
-                yield f"{at} heal {act.name}"
+                yield f"{at} heal {action.name}"
                 continue
-            yield f"{at} inject {act.name}, which affects at most {act.blast_radius}"
-            if isinstance(act, Fault):
-                yield f"    undone by the node agent at {experiment.steady_s + act.heal_at_s + OVERDUE_S:g} s at the latest:"
-                yield from (f"    {json.dumps(order)}" for order in undo_commands(act, cluster))
+            yield f"{at} inject {action.name}, which affects at most {action.blast_radius}"
+            if isinstance(action, Fault):
+                yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + OVERDUE_S:g} s at the latest:"
+                yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
 
 
 def _load(experiment: Experiment, profile: str, duration_s: float) -> str:
-    """The command that sends the load, without this machine's folders."""
+    """Return the command that sends the load, without this machine's folders."""
     settings = LoadSettings.of(experiment.workload, FOLDER, 0.0)
-    words = [f"{name}={shlex.quote(value)}" for name, value in environment(settings, duration_s).items()]
+    variables = [f"{name}={shlex.quote(value)}" for name, value in environment(settings, duration_s).items()]
     _, program, *rest = argv(profile, settings.host)
-    return " ".join([*words, shlex.join(["python", program.removeprefix(f"{paths.project()}/"), *rest])])
+    return " ".join([*variables, shlex.join(["python", program.removeprefix(f"{paths.project()}/"), *rest])])

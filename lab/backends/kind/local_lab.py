@@ -1,4 +1,4 @@
-"""The lab on this machine: what `lab doctor` judges, starting it, and removing it."""
+"""Inspects, starts and removes the lab on this machine."""
 
 import contextlib
 import os
@@ -6,7 +6,7 @@ import shutil
 
 from lab.adapters import packages
 from lab.adapters.clock import SystemClock
-from lab.backends.kind import world
+from lab.backends.kind import prepare
 from lab.clusters.kind import bring_up, doctor, engine, firewall
 from lab.clusters.kind.cluster import open_all
 from lab.clusters.kind.host import RANGE
@@ -24,7 +24,7 @@ from lab.runner.lock import run_lock
 
 
 def host() -> doctor.Host:
-    """The state of this machine for `lab doctor`."""
+    """Return the state of this machine for `lab doctor`."""
     missing, running = images.missing(), engine.find()
     info = engine.info(running)
     unusable = obstacle(info, ours=running is not None and running.ours)
@@ -42,9 +42,15 @@ def host() -> doctor.Host:
     )
 
 
-def bring_lab_up(console: LabConsole, mode: auto.Mode = "auto", registry: str = "", runtime: NodeRuntime | None = None) -> bool:
-    """Start engine, images, cluster and platform; returns True if anything had to be created. App nodes keep their container runtime
-    without `runtime`.
+def bring_lab_up(
+    console: LabConsole,
+    mode: auto.Mode = "auto",
+    registry: str = "",
+    runtime: NodeRuntime | None = None,
+    first: bring_up.FirstWorkload | None = None,
+) -> bool:
+    """Start engine, images, cluster and platform, and return whether anything had to be created. Without `runtime`, the app nodes keep
+    their container runtime. A new cluster starts with the workload `first`.
 
     Raises:
         Refused: this machine does not meet the requirements.
@@ -64,29 +70,27 @@ def bring_lab_up(console: LabConsole, mode: auto.Mode = "auto", registry: str = 
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         clusters[0].nodes.claim()
-        world.dismiss_neighbours(console, clusters)  # left by a killed run
-        return bring_up.up(console, clusters[0], runtime)
+        prepare.remove_neighbours(console, clusters)  # A killed run may have left them.
+        return bring_up.up(console, clusters[0], runtime, first)
 
 
-def need_memory(experiment: Experiment) -> None:
-    """Raise `Refused` if the engine's machine has too little memory for this experiment."""
-    doctor.need_memory(experiment, engine.info(engine.find()))
-
-
-def ensure_up(console: LabConsole, runtime: NodeRuntime) -> None:
-    """Start the lab if it is not running, with this container runtime on the app nodes.
+def ensure_up(console: LabConsole, experiment: Experiment) -> None:
+    """Start the lab for this experiment, unless it is running, complete and has current images.
 
     Raises:
-        LabError: as for `lab up`.
+        LabError: the machine has too little memory for the experiment, or the lab does not start.
     """
-    if bring_up.is_up():
+    doctor.need_memory(experiment, engine.info(engine.find()))
+    if not bring_up.is_up():
+        console.line(f"{starts_first()}. To remove it later: lab down")
+    elif not images.missing() and not bring_up.unusable(open_all()[0]):
         return
-    console.line(f"{starts_first()}. To remove it later: lab down")
-    bring_lab_up(console, registry=os.environ.get(REGISTRY, ""), runtime=runtime)
+    registry = os.environ.get(REGISTRY, "")
+    bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
 
 
 def starts_first() -> str:
-    """Says that the lab is started, and how long that takes."""
+    """Return a sentence that says that the lab is started first, and how long that takes."""
     pulled, built = (NEEDS[way].minutes for way in ("pull", "build"))
     takes = f"images are missing: {pulled} minutes to pull them, {built} to build them" if images.missing() else "about a minute"
     return f"The lab is not running, so it is started first ({takes})"
@@ -109,7 +113,7 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
         if running is not None:
             clusters = open_all()
             if clusters[0].docker.has_agent():
-                with contextlib.suppress(Unavailable):  # a broken one must not keep the lab here
+                with contextlib.suppress(Unavailable):  # A broken agent must not prevent the removal.
                     clusters[0].nodes.claim()
             bring_up.down(console, clusters)
         if engine_too:

@@ -1,4 +1,4 @@
-"""Runs an experiment on the lab's cluster."""
+"""Runs an experiment on the lab's kind cluster."""
 
 import contextlib
 from pathlib import Path
@@ -6,52 +6,71 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import judging, provenance
-from lab.backends.kind import local_lab
-from lab.backends.kind import world as kind_world
+from lab.backends.kind import adapt, local_lab, prepare
+from lab.backends.kind.world import KindWorld
+from lab.clusters.kind.cluster import open_all
 from lab.core import paths
 from lab.core.errors import LabError, Refused
+from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
-from lab.experiments.runtime import runtime_for
 from lab.live.console import LabConsole
 from lab.live.view import live_view
+from lab.platform.sizing import Sizing, cache
 from lab.runner.folder import choose_folder
+from lab.runner.heal import take_over
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.LEDGER, paths.STATE)
-FIRST = -15
-"""Priority of the lab itself. Chosen: probes must be on time on a busy machine, and they use less than 5 % of a core."""
+NICENESS = -15
+"""Probes must be on time on a busy machine, and they use little CPU."""
 
 
-def run(experiment: Experiment, out: Path | None, command: str, console: LabConsole, *, in_sweep: bool = False) -> judging.Judged:
+def run(experiment: Experiment, out: Path | None, command: str, console: LabConsole, *, sizing: Sizing | None = None) -> judging.Judged:
     """Run the experiment, judge it and write the report.
 
     Args:
         experiment: a validated experiment.
-        out: folder of the run; None for `runs/UTC-name`.
-        command: the command that repeats it, for the history.
+        out: the run's folder, or None for `runs/UTC-name`.
+        command: the command that repeats the run, for the history.
         console: shows the run.
-        in_sweep: the run must not change the CPU caps, because others are compared with it.
+        sizing: the sizing that compared runs share, from `size`. Without it, the run uses the cached one or measures.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
     """
     clock = SystemClock()
-    choose_folder(experiment.name, out, Path("runs"), clock)  # fail now, not after minutes
-    local_lab.need_memory(experiment)
-    local_lab.ensure_up(console, runtime_for(experiment.shape.runtime, experiment.workload.shipper))
-    world = kind_world.LabWorld(console, experiment, in_sweep=in_sweep)
+    choose_folder(experiment.name, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
+    local_lab.ensure_up(console, experiment)
+    world = KindWorld(console, experiment, given=sizing)
     guard = Watchdog(WATCHDOG, clock)
     request = Request(experiment, command=command, git=provenance.git(), out=out)
-    first = at_niceness(FIRST, world.cluster.nodes.transport)
+    priority = at_niceness(NICENESS, world.cluster.nodes.transport)
     try:
         with live_view(console.rich) as view:
-            outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, first))
+            outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, priority))
     finally:
         if experiment.neighbour.pods:
-            _dismiss_neighbours(console)
+            _remove_neighbours(console)
     return judged(outcome, console)
+
+
+def size(experiment: Experiment, console: LabConsole) -> Sizing:
+    """Start the lab if necessary, and measure the sizing for this experiment. Later single runs use it too.
+
+    Raises:
+        LabError: the lab does not start, or a run is active.
+    """
+    local_lab.ensure_up(console, experiment)
+    with run_lock(paths.LOCK, SystemClock()):
+        clusters = open_all()
+        take_over(Ledger(paths.LEDGER), clusters[0])
+        prepare.build_images(console, clusters[0], experiment)
+        prepare.remove_neighbours(console, clusters)
+        measured = adapt.measure(console, clusters[0], experiment)
+    cache(experiment, measured)
+    return measured
 
 
 def judged(outcome: RunOutcome, console: LabConsole) -> judging.Judged:
@@ -76,10 +95,10 @@ def _report_incomplete(console: LabConsole, folder: Path) -> None:
         console.line(f"report of the incomplete run: {folder / 'report.html'}")
 
 
-def _dismiss_neighbours(console: LabConsole) -> None:
+def _remove_neighbours(console: LabConsole) -> None:
     """Remove the neighbour, unless another run has started, which then does. Errors here must not hide the run's result."""
     try:
         with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
-            kind_world.dismiss_neighbours(console)
+            prepare.remove_neighbours(console)
     except LabError as error:
         console.line(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")

@@ -1,389 +1,186 @@
-"""Assembles the parts of a run: cluster, probes, load and faults."""
+"""The system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
-import contextlib
-import shutil
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, replace
-from functools import partial
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
+from functools import cached_property
 from pathlib import Path
+from statistics import fmean
 from typing import Any
-
-from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.consul import Consul
-from lab.adapters.kube import Kube, labelled
 from lab.adapters.niceness import at_niceness
-from lab.adapters.secrets import Deployer, VaultKeys
-from lab.backends.kind import program_versions
-from lab.clusters.kind import bring_up, doctor
+from lab.backends import observation
+from lab.backends.kind import adapt, prepare, program_versions
+from lab.checkers import trust
+from lab.checkers.links import nodes_not_ready
+from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_all
-from lab.core import paths
-from lab.core.errors import Aborted, LabError, Refused
-from lab.core.progress import Progress
+from lab.core.errors import Aborted, Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
-from lab.experiments.experiment import Experiment, Workload
-from lab.experiments.runtime import CONTAINERD, NodeRuntime, runtime_for
-from lab.experiments.shipper import RSYSLOG
-from lab.experiments.vault import DEFAULT_STORAGE
-from lab.images import versions
-from lab.images.build import build_missing, parts_on_request
-from lab.images.containers import image_id
-from lab.images.schedule import missing_parts
-from lab.images.table import by_part
-from lab.platform import calibrate as calibration
-from lab.platform import caps, components, fidelity, neighbour, reset
-from lab.platform.cluster import PlatformCluster
+from lab.experiments.experiment import Experiment
+from lab.live.console import LabConsole
+from lab.platform import calibrate, caps, fidelity, neighbour, node_check, sizing
 from lab.platform.overlays import Overlay
-from lab.platform.recreate import needs_recreate, pause_unrecoverable
-from lab.platform.settle import until
-from lab.platform.shipped import tallies
+from lab.platform.sizing import Sizing
 from lab.probes.neighbour import NeighbourContext, by_pool, neighbour_probes, neighbour_watches
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.runner.lock import run_lock
-from lab.workload.accounting import account
-from lab.workload.delivered import account_arrived
 from lab.workload.locust import Load, LoadSettings
 
-CALIBRATION_ALLOWED_S = 120.0
-"""Time limit for a measurement. Chosen: its longest wait for a settled use, 80 s, and the start and stop of Locust."""
-FIRST_ANSWERS_ALLOWED_S = 30.0
-"""Chosen: on a busy host Locust needs up to 12 s until its first request."""
+DRIFT_MAX = 1.2
+"""A cached calibration is dropped if the steady phase differs from it by more than this factor, because the machine has changed."""
 
 
-class LabWorld:
-    """The world of a run on containers: clusters, probes, load and log accounting. Implements `lab.runner.phases.World`.
+class KindWorld:
+    """Implements `lab.runner.phases.World` on the lab's kind cluster.
 
     Args:
-        progress: shows the steps.
+        console: shows the steps.
         experiment: the experiment to run.
-        clusters: the lab's cluster, and those that may be beside it; None for those of this machine.
-        in_sweep: this run is part of a sweep, so it must not change the CPU caps; the sweep does that between rounds.
+        clusters: the main cluster and its possible neighbours, or None for those of this machine.
+        given: the sizing that a study shares between its runs, or None to use the cached one or to measure.
     """
 
     def __init__(
-        self, progress: Progress, experiment: Experiment, clusters: Sequence[KindCluster] | None = None, *, in_sweep: bool = False
+        self, console: LabConsole, experiment: Experiment, clusters: Sequence[KindCluster] | None = None, given: Sizing | None = None
     ) -> None:
-        self._progress = progress
-        self._experiment = experiment
-        self._in_sweep = in_sweep
-        self.cluster, *beside = clusters or open_all()
-        self._beside = beside[: experiment.neighbour.clusters] if experiment.neighbour.pods else []
-        self._all_beside = beside
+        self._console = console
+        self._requested = self._experiment = experiment
+        self._given = given
+        self._clusters = clusters or open_all()
+        self.cluster, *others = self._clusters
+        self._neighbours = others[: experiment.neighbour.clusters] if experiment.neighbour.pods else []
         if not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
-        self._kube = self.cluster.kube()
-        self._cpu_weights: dict[str, float] | None = None
-        self._handles: ProbeContext | None = None
-        self._handles_beside: list[NeighbourContext] = []
-        self._runtime = _runtime_of(experiment)
+        self._measured_now = False
+        self._checked: dict[str, Any] = {}
+        self._cpu_at_start: Mapping[str, calibrate.CpuReading] = {}
 
-    def provide(self) -> None:
-        """See `World.provide`. Builds missing images, checks the ports of a neighbour, and calibrates the nodes if the run itself may
-        not.
-        """
-        experiment = self._experiment
-        for cluster in self._beside:
+    def provide(self) -> Experiment:
+        """Build missing images, size the nodes, and return the experiment as it was corrected for this machine."""
+        for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.need_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
-        with at_niceness(0, self.cluster.nodes.transport):  # a run has a high priority, but its compilers must not starve the cluster
-            _build_parts(self._progress, self.cluster, experiment)
-            if not self._in_sweep:
-                calibration.forget_stale(self.cluster.clock.utc())
-            if calibration.recall(experiment.workload) is None and not self._measures():
-                runtime = CONTAINERD if self._in_sweep else None  # not the one that the last arm happened to have
-                calibrate(self._progress, experiment.workload, self.cluster, runtime)
+        with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
+            prepare.build_images(self._console, self.cluster, self._requested)
+            prepare.remove_neighbours(self._console, self._clusters)
+            known = self._given or sizing.cached(self._requested, self.cluster.clock.utc())
+            self._sizing = known or adapt.measure(self._console, self.cluster, self._requested)
+        self._measured_now = known is None
+        self._experiment = experiment = self._sizing.apply(self._requested)
+        for reason in self._sizing.reasons:
+            self._console.line(f"Adapted to this machine: {reason}.")
+        use = self._sizing.calibration.use
+        self._plan = caps.plan(use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour)
+        if self._measured_now:  # A calibration that does not fit is not cached, because the host may have been busy.
+            sizing.cache(self._requested, self._sizing)
+        return experiment
 
-    def reset(self, pods: int) -> None:
-        """See `World.reset`."""
-        self._kube.close()
-        arm = Overlay.of(self._experiment)
-        dismiss_neighbours(self._progress, [self.cluster, *self._all_beside])
-        self._kube = fresh_cluster(self._progress, self.cluster, pods, arm, self._runtime, self._beside)
-        self._join_neighbours()
-        stored = calibration.recall(self._experiment.workload)
-        calm_cores = calibration.await_calm(self.cluster, self._progress, self._plan() if stored else None)
-        if self._to_measure(stored, calm_cores):
-            _measured(self._progress, self.cluster, self._experiment.workload, calm_cores)
-        plan = self._plan()
-        self.cluster.weigh(self._experiment.shape.pods_weight)
-        if self._experiment.shape.pinned:
-            self.cluster.pin()
-        self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, plan.app_cap_cores), self._experiment.shape.cap_period_s)
-        self.cluster.cap({self.cluster.core: plan.core_cap_cores})
-        for cluster in self._beside:
-            cluster.cap(dict.fromkeys(cluster.app_nodes, plan.neighbour_cap_cores))
-        self._cpu_weights = self.cluster.cpu_weights()
+    def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
+        """Start the pods, limit the nodes, and check the limits."""
+        cluster, experiment, overlay = self.cluster, self._experiment, Overlay.of(self._experiment)
+        prepare.reset_cluster(self._console, cluster, experiment, overlay, self._neighbours)
+        self._start_neighbours()
+        if not self._measured_now or self._neighbours or overlay != Overlay.of_workload(experiment.workload):
+            calibrate.await_idle(cluster, self._console, self._plan)
+        cluster.limit(self._plan, experiment.shape)
+        for other in self._neighbours:
+            other.cap(dict.fromkeys(other.app_nodes, self._plan.neighbour_cap_cores))
+        check: dict[str, Any] = {"nodes": self._checked_settings()}
+        if experiment.shape.pinned and self._sizing.calibration.system_cores:
+            share = node_check.system_share(self._console, cluster, self._sizing.calibration.system_cores)
+            check["system_cpu_share"] = share
+            if share > trust.SYSTEM_SHARE_SURVIVED and nodes_not_ready.LINK.number in experiment.expected.links:
+                self._console.line(f"warning: this run will probably lose no node, because {trust.why_nodes_hold(share)}")
+        self._checked = {"cpu_weights": cluster.cpu_weights(), "machine_check": check}
+        self._cpu_at_start = calibrate.read_cpu(cluster, cluster.app_nodes)
+
+    def verify(self) -> None:
+        """Check the nodes' limits again before the first fault. Docker or systemd may have changed them in the meantime."""
+        self._checked_settings()
+        uses = calibrate.use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
+        drift = fmean(uses.values()) / self._sizing.calibration.use_cores
+        comparable = self._given is None and Overlay.of(self._experiment) == Overlay.of_workload(self._experiment.workload)
+        if comparable and not 1 / DRIFT_MAX <= drift <= DRIFT_MAX:
+            sizing.cache(self._requested, None)
 
     def probes(self) -> Sequence[Probe]:
-        """The standard probes, and those of the neighbours."""
-        return [*standard_probes(self._shared()), *(probe for beside in self._neighbours() for probe in neighbour_probes(beside))]
+        """Return the standard probes, and those of the neighbours."""
+        return [*standard_probes(self._context), *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other))]
 
     def watches(self) -> Sequence[Watch]:
-        """The standard watches, and those of the neighbours."""
-        return [*standard_watches(self._shared()), *(watch for beside in self._neighbours() for watch in neighbour_watches(beside))]
+        """Return the standard watches, and those of the neighbours."""
+        return [*standard_watches(self._context), *(watch for other in self._neighbour_contexts for watch in neighbour_watches(other))]
 
     def load(self, folder: Path) -> LoadGenerator:
-        """Locust, with its log in `folder`."""
-        return _load(self._experiment.workload, folder, self.cluster)
+        """Return Locust, with its log in `folder`."""
+        return Load(LoadSettings.of(self._experiment.workload, folder, self.cluster.clock.now_s()))
 
     def facts(self) -> dict[str, Any]:
-        """Host, versions, settings and fidelity; also the CPU caps once the nodes are calibrated."""
-        measured = calibration.recall(self._experiment.workload)
+        """Return the host, versions, settings and fidelity statement. After `reset` the settings include what was read back."""
+        experiment, runtime = self._experiment, prepare.runtime_of(self._experiment)
         settings = {
-            **({"caps": asdict(self._plan()), "calibration": asdict(measured)} if measured else {}),
-            **({"cpu_weights": self._cpu_weights} if self._cpu_weights is not None else {}),
+            "caps": asdict(self._plan),
+            **self._sizing.as_facts(),
+            **self._checked,
             "timers": fidelity.SCALED_TIMERS,
-            "workload": self._experiment.workload.model_dump(),
+            "workload": experiment.workload.model_dump(),
         }
-        consul, storage = self._experiment.consul.version, self._experiment.vault.storage
-        shape, workload = self._experiment.shape, self._experiment.workload
-        differences = fidelity.fidelity(consul, workload, storage, self._experiment.neighbour, self._runtime, shape.pods_weight)
-        programs = program_versions.of_run(self._experiment, self._runtime.words)
         ahead = self.cluster.clock.utc() - SystemClock().utc()
-        host_facts = {**_host_facts(self.cluster.docker.about()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)}
-        return {"host": host_facts, "versions": programs, "settings": settings, "fidelity": differences}
+        return {
+            "host": {**_host_facts(self.cluster.docker.about()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
+            "versions": program_versions.of_run(experiment, runtime.words),
+            "settings": settings,
+            "fidelity": fidelity.on_kind(experiment),
+        }
 
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went."""
-        return accounting(self._experiment, self.cluster, self._kube)
+        return observation.accounting(self._experiment, self.cluster, self._context.kube)
 
-    def _shared(self) -> ProbeContext:
-        if self._handles is None:
-            self._handles = handles(self._experiment, self.cluster, self._kube)
-        return self._handles
+    @cached_property
+    def _context(self) -> ProbeContext:
+        return observation.probe_context(self._experiment, self.cluster, self.cluster.kube())
 
-    def _neighbours(self) -> list[NeighbourContext]:
-        if not self._handles_beside:
-            _, living = by_pool(self.cluster.nodes.consul_agents, self._experiment.neighbour)
-            self._handles_beside = [
-                NeighbourContext(number, cluster, cluster.kube(), cluster.agents_port, living)
-                for number, cluster in enumerate(self._beside, 1)
-            ]
-        return self._handles_beside
+    @cached_property
+    def _neighbour_contexts(self) -> list[NeighbourContext]:
+        _, running = by_pool(self.cluster.nodes.consul_agents, self._experiment.neighbour)
+        return [
+            NeighbourContext(number, other, other.kube(), other.agents_port, running) for number, other in enumerate(self._neighbours, 1)
+        ]
 
-    def _join_neighbours(self) -> None:
-        """Start the neighbours' pods, and wait until their agents are in the wanted gossip pool."""
-        for cluster in self._beside:
-            with self._progress.step(f"Starting the pods of {cluster.name}"):
-                neighbour.apply(
-                    cluster, self._experiment.neighbour, self._experiment.consul.version, cluster.config.networking["serviceSubnet"]
-                )
-        for cluster in self._beside:
-            own = Consul(cluster.agents_port, keep=False)
-            neighbour.await_members(self._progress, cluster.clock, self._experiment.neighbour, own, self.cluster.consul())
-            cluster.weigh(self._experiment.shape.pods_weight)
+    def _checked_settings(self) -> Any:
+        """Read the nodes' CPU settings back and return them.
 
-    def _calibration(self) -> calibration.Calibration:
-        stored = calibration.recall(self._experiment.workload)
-        if stored is None:
-            raise Refused("cap the nodes", "this machine has no calibration for this workload", "lab calibrate")
-        return stored
-
-    def _to_measure(self, stored: calibration.Calibration | None, calm_cores: float) -> bool:
-        """Is the calibration missing, or was the machine busy with other work during it?"""
-        return stored is None or (self._measures() and stored.is_stale(calm_cores))
-
-    def _measures(self) -> bool:
-        """Can the nodes be calibrated with the settings of this run?
-
-        Not with another Consul version or shipper or a neighbour, which use a different amount of CPU: compared arms must have the same
-        caps.
+        Raises:
+            Aborted: they are not as planned.
         """
-        measured = Overlay.of_workload(self._experiment.workload)
-        same = (measured, replace(measured, encryption="off"))  # a later key does not change the CPU use
-        return not self._in_sweep and not self._experiment.neighbour.pods and Overlay.of(self._experiment) in same
-
-    def _plan(self) -> caps.Plan:
-        wanted = self._experiment
-        try:
-            return caps.plan(self._calibration().use, wanted.shape, len(self.cluster.app_nodes), self.cluster.cores, wanted.neighbour)
-        except Refused:  # the host may have been busy during the calibration: the next run measures again
-            calibration.forget(wanted.workload)
-            raise
-
-
-def handles(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
-    """What the standard probes of this experiment share."""
-    workload = experiment.workload
-    living, _ = by_pool(cluster.nodes.consul_agents, experiment.neighbour)
-    return ProbeContext(
-        cluster.clock,
-        kube,
-        cluster.nodes,
-        list(cluster.roles),
-        cluster.app_nodes,
-        deployer=_deployer(cluster),
-        logging=workload.logging,
-        shipper=workload.shipper,
-        storage=experiment.vault.storage,
-        runtime=_runtime_of(experiment),
-        living=living,
-        canary=cluster.canary(),
-    )
-
-
-def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> dict[str, Any]:
-    """Count where every log line of a run went."""
-    living = {pod["metadata"]["name"] for pod in kube.pods(labelled("app"))}
-    if not experiment.workload.logging:
-        return asdict(account(tallies(cluster.nodes.counters()), {}, living))
-    return asdict(account_arrived(cluster.clock, living, cluster.nodes.counters))
-
-
-def build_ahead(progress: Progress, wanted: Iterable[Experiment]) -> None:
-    """Build all images for a sweep before its first run: later, the running cluster would slow down the compilers.
-
-    Raises:
-        Refused: no container engine is running, or a run is active.
-    """
-    cluster = open_all()[0]
-    with run_lock(paths.LOCK, SystemClock()):
-        for experiment in wanted:
-            _build_parts(progress, cluster, experiment)
-
-
-def _build_parts(progress: Progress, cluster: KindCluster, wanted: Experiment) -> None:
-    """Build the images of the experiment that are not part of the default set. Those of the user's components must be there."""
-    user_images = components.user_images(Overlay.of(wanted))
-    components.require_local_images(Overlay.of(wanted))
-    for tag in user_images:
-        if image_id(tag) is None:
-            raise Refused(
-                f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
+        found = node_check.read_settings(self.cluster)
+        if wrong := list(node_check.differences(found, self._plan, self._experiment.shape, self.cluster.core)):
+            raise Aborted(
+                "keep the nodes' CPU limits until the fault",
+                "; ".join(wrong),
+                "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile",
             )
-    parts = parts_on_request(progress, wanted.consul.version, wanted.vault.storage, wanted.workload.shipper, _runtime_of(wanted))
-    if missing_parts(parts):
-        with contextlib.closing(cluster.kube()) as kube:
-            pause_unrecoverable(cluster, kube)
-    build_missing(progress, parts)
+        return node_check.as_facts(found)
 
-
-def calibrate(
-    progress: Progress, workload: Workload, cluster: KindCluster | None = None, runtime: NodeRuntime | None = None
-) -> calibration.Calibration:
-    """Start the workload without CPU caps, measure, and store the result. Without `runtime` the app nodes keep theirs."""
-    cluster = cluster or open_all()[0]
-    fresh_cluster(progress, cluster, workload.pods, Overlay.of_workload(workload), runtime).close()
-    measured = _measured(progress, cluster, workload, calibration.await_calm(cluster, progress))
-    cluster.keep_pristine(workload.pods)
-    return measured
-
-
-@retry(
-    retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True
-)  # the second attempt can recreate the cluster
-def fresh_cluster(
-    progress: Progress,
-    cluster: KindCluster,
-    pods: int,
-    arm: Overlay,
-    runtime: NodeRuntime | None = None,
-    beside: Sequence[KindCluster] = (),
-) -> Kube:
-    """Provide a steady cluster with `pods` workload pods and restarted services, as `arm` says. Reuses the cluster if it is calm, otherwise
-    recreates it.
-
-    The clusters `beside` it are created before that, because this needs CPU; their pods start later. Without `runtime` the app nodes keep
-    theirs.
-    """
-    kube = cluster.kube()
-    if why := bring_up.other_runtime(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False):
-        kube.close()
-        bring_up.recreate(
-            progress, cluster, why, runtime, Overlay(lines_per_request=arm.lines_per_request)
-        )  # saves restarting its services
-        kube = cluster.kube()
-    for number, target in enumerate(beside):
-        if not target.exists():
-            target.create(progress)
-            with progress.step(f"Setting up the network of {target.name}"):
-                target.connect([cluster, *beside[:number]])
-    if wanted := images_to_load(arm):
-        reset.clear(cluster, kube, progress)  # with a busy gossip pool, the nodes have no CPU to load images
-    for tag, roles in wanted.items():
-        for target in (cluster, *beside):
-            target.load_image(progress, tag, roles, partial(_image_id, tag))
-    reset.reset_platform(cluster, kube, progress, pods, arm)
-    return kube
-
-
-def dismiss_neighbours(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
-    """Remove the clusters that a run left beside the lab's; returns True if there was one."""
-    main, *beside = clusters or open_all()
-    left = [cluster for cluster in beside if cluster.exists() or cluster.makers()]
-    for cluster in left:
-        with progress.step(f"Removing {cluster.name}"):
-            cluster.remove()
-            with contextlib.suppress(LabError):  # harmless leftovers, and gone with their nodes
-                cluster.disconnect([main])
-    return bool(left)
-
-
-def images_to_load(arm: Overlay) -> dict[str, list[str]]:
-    """Images that the arm needs and the node images do not have, each with the roles of the nodes that need it."""
-    wanted = {
-        versions.CONSUL_RECIPES[arm.consul]: arm.consul != versions.CONSUL,
-        versions.VAULT_RAFT_RECIPE: arm.vault != DEFAULT_STORAGE,
-        "rsyslog": arm.shipper in RSYSLOG,
-    }
-    of_lab = (by_part(part) for part, there in wanted.items() if there)
-    return {image.tag: image.on.split() for image in of_lab} | {tag: ["core", "app"] for tag in components.user_images(arm)}
-
-
-def _runtime_of(wanted: Experiment) -> NodeRuntime:
-    return runtime_for(wanted.shape.runtime, wanted.workload.shipper)
-
-
-def _image_id(tag: str) -> str:
-    return image_id(tag) or ""
-
-
-def _load(workload: Workload, folder: Path, cluster: KindCluster) -> Load:
-    return Load(LoadSettings.of(workload, folder, cluster.clock.now_s()))
-
-
-def _deployer(cluster: PlatformCluster) -> Deployer | None:
-    """Credentials of the deployer, if it was set up."""
-    keys = VaultKeys.recall(cluster.state / paths.VAULT_KEYS.name)
-    return keys.deployer if keys else None
-
-
-def _measured(progress: Progress, cluster: KindCluster, workload: Workload, calm_cores: float) -> calibration.Calibration:
-    """Measure and store the result. Repeats it if the nodes used less CPU with load than without, because then pods were still starting."""
-    measured = _under_load(progress, cluster, workload, calm_cores)
-    if measured.use_cores < calm_cores:
-        measured = _under_load(progress, cluster, workload, calibration.await_calm(cluster, progress))
-    calibration.remember(measured)
-    return measured
-
-
-def _under_load(progress: Progress, cluster: KindCluster, workload: Workload, calm_cores: float) -> calibration.Calibration:
-    """Measure under load."""
-    folder = paths.STATE / "calibration"
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
-    load = _load(workload.model_copy(update={"watches": 0}), folder, cluster)  # they only use CPU for their first answers
-    load.start("steady", CALIBRATION_ALLOWED_S)
-    try:
-        until(
-            progress, cluster.clock, "the first answers to requests", lambda: load.problem() or load.unanswered(), FIRST_ANSWERS_ALLOWED_S
-        )
-        with progress.step("Measuring the steady CPU use of a node", CALIBRATION_ALLOWED_S) as step:
-            measured = calibration.measure(cluster, workload, calm_cores)
-            if problem := load.problem():
-                raise Aborted("measure a node under load", problem, "lab doctor; then lab calibrate")
-            step.say(f"{measured.use_cores:.3f} cores")
-    finally:
-        load.stop()
-    return measured
+    def _start_neighbours(self) -> None:
+        """Start the neighbours' pods, and wait until their agents are in the intended gossip pool."""
+        wanted = self._experiment.neighbour
+        for cluster in self._neighbours:
+            with self._console.step(f"Starting the pods of {cluster.name}"):
+                neighbour.apply(cluster, wanted, self._experiment.consul.version, cluster.config.networking["serviceSubnet"])
+        for cluster in self._neighbours:
+            own = Consul(cluster.agents_port, keep=False)
+            neighbour.await_members(self._console, cluster.clock, wanted, own, self.cluster.consul())
+            cluster.set_weights(self._experiment.shape.pods_weight)
 
 
 def _host_facts(engine_info: Mapping[str, Any]) -> dict[str, Any]:
-    """The nodes' machine, as their engine tells it."""
+    """Describe the nodes' machine from the engine's information."""
     return {
         "cores": engine_info["NCPU"],
-        "memory_gib": round(engine_info["MemTotal"] / doctor.GIB, 1),
+        "memory_gib": round(engine_info["MemTotal"] / 2**30, 1),
         "kernel": engine_info["KernelVersion"],
         "machine": engine_info["Architecture"],
         "cgroup": f"v{engine_info['CgroupVersion']}",

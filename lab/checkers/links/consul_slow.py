@@ -76,7 +76,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
     """Return the lowest threshold, and the extra time for which the CPU cap can stall a healthy node, both in ms. Such a stall is not
-    Consul's fault."""
+    Consul's fault.
+    """
     period_s = history.header["experiment"].get("shape", {}).get("cap_period_s", CAP_PERIOD_S)
     return MS_MIN * period_s / CAP_PERIOD_S, 1000 * (period_s - CAP_PERIOD_S)
 

@@ -20,7 +20,8 @@ WINDOW_S, WINDOW_N, FAILED_N, FAILED_SHARE = 20, 10, 3, 0.2
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when the configuration is `AGE_S` old, when `LOST_SHARE` of the backends do not answer, or when requests through it
-    fail."""
+    fail.
+    """
     age = read(history, "lb_config_age_s")
     later = after(age, times)
     usual = steady_range(age, times)
@@ -64,7 +65,8 @@ def _evidence(history: History, times: RunTimes) -> dict[str, object]:
 
 def _per_min(counted: Series) -> float | None:
     """Return the renderings per minute between the first and last sample. A restart of the balancer, which resets the counter, counts as
-    0."""
+    0.
+    """
     counts = [(point.at_s, point.value) for point in counted if point.value is not None]
     if len(counts) < 2 or counts[-1][0] <= counts[0][0]:
         return None

@@ -42,7 +42,8 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
 
 def cause_gone_s(history: History, times: RunTimes) -> float | None:
     """Return the time at which Kafka answered again and the flood was over, or None if the broker never answered. Without Kafka, return
-    the time of the last heal."""
+    the time of the last heal.
+    """
     released_s = times.from_release_s
     if not has_kafka(history):
         return released_s

@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import kube as api
@@ -18,16 +19,13 @@ from lab.core import paths
 from lab.core.errors import Aborted, LabError
 from lab.core.files import write_whole
 from lab.core.progress import Progress
+from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
 from lab.platform.recreate import needs_recreate
 from lab.platform.reset import await_steady, unready_nodes
 from lab.platform.settle import until
 
-FIRST_PODS = 1
-"""One workload pod is enough to show that the lab works; runs start their own number."""
-NO_OVERLAY = overlays.Overlay()
-"""This overlay leaves the manifests unchanged."""
 READY_ALLOWED_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
 API_POLL_S = 1.0
@@ -46,11 +44,19 @@ ENDPOINTS = {
 }
 
 
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, overlay: overlays.Overlay = NO_OVERLAY) -> bool:
+@dataclass(frozen=True, slots=True)
+class FirstWorkload:
+    """The workload of a new cluster. Its overlay must need no further image and no Secret. One pod shows that the lab works."""
+
+    overlay: overlays.Overlay
+    pods: int = 1
+
+
+def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, first: FirstWorkload | None = None) -> bool:
     """Start the lab, and return whether anything had to be created.
 
-    The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new one starts with `overlay`, which
-    must need no further image and no Secret.
+    The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new one starts with `first`,
+    or else with one pod of `cascade`, so that this experiment needs no restart of the services.
 
     A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
     it.
@@ -61,7 +67,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     """
     host.prepare(cluster.nodes.transport)
     if why := unusable(cluster) or other_runtime(cluster, runtime):
-        return recreate(progress, cluster, why, runtime)
+        return recreate(progress, cluster, why, runtime, first)
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
@@ -70,15 +76,16 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
             return recreate(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
         cluster.open_vault(progress, overlays.storage(applied))  # A restarted pod is sealed.
         return False
-    cluster.forget_tallies()  # They belong to an earlier cluster.
-    _create(progress, cluster, runtime or CONTAINERD, overlay)
+    cluster.delete_tallies()  # They belong to an earlier cluster.
+    first = first or FirstWorkload(overlays.Overlay.of(load_experiment("cascade")))
+    _create(progress, cluster, runtime or CONTAINERD, first)
     with contextlib.closing(cluster.kube()) as kube, _prioritized(cluster.docker, cluster.control, cluster.core):
         until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
         with _prioritized(cluster.docker, _first_pod_node(progress, cluster, kube)):
-            await_steady(cluster, kube, progress, FIRST_PODS, overlay)
-        overlays.note(kube, overlay.annotation)
+            await_steady(cluster, kube, progress, first.pods, first.overlay)
+        overlays.note(kube, first.overlay.annotation)
     write_whole(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
-    cluster.keep_pristine(FIRST_PODS)
+    cluster.mark_pristine(first.pods)
     return True
 
 
@@ -112,14 +119,14 @@ def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
 
 
 def recreate(
-    progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, overlay: overlays.Overlay = NO_OVERLAY
+    progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, first: FirstWorkload | None = None
 ) -> bool:
     """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""
     runtime = runtime or cluster.runtime
     with progress.step(f"Removing the old cluster ({why})"):
         cluster.remove()
     paths.CLUSTER_STAMP.unlink(missing_ok=True)
-    return up(progress, cluster, runtime, overlay)
+    return up(progress, cluster, runtime, first)
 
 
 def _cluster_stamp(cluster: KindCluster) -> str:
@@ -143,7 +150,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, overlay: overlays.Overlay) -> None:
+def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: FirstWorkload) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way pods are already scheduled when the nodes become ready.
@@ -156,7 +163,7 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, over
                 cluster.clock.sleep(API_POLL_S)
                 with contextlib.suppress(LabError):  # If this is too early, it is retried below.
                     connected = connected or cluster.connect()
-                    applied = applied or _apply_early(cluster, overlay)
+                    applied = applied or _apply_early(cluster, first)
             creating.result()
         except BaseException:  # Ctrl-C does not reach kind, which has its own session
             shell.end_all()
@@ -166,7 +173,7 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, over
         if not connected and not cluster.connect():
             raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
         if not applied:
-            _apply(cluster.kubeconfig, overlay)
+            _apply(cluster.kubeconfig, first)
 
 
 @contextlib.contextmanager
@@ -181,7 +188,7 @@ def _prioritized(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.weigh(node, USUAL_SHARES)
 
 
-def _apply_early(cluster: KindCluster, overlay: overlays.Overlay) -> bool:
+def _apply_early(cluster: KindCluster, first: FirstWorkload) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; return False if the API is not up yet."""
     place = cluster.config.api
     if not api.answers(place):
@@ -189,17 +196,17 @@ def _apply_early(cluster: KindCluster, overlay: overlays.Overlay) -> bool:
     own = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
     EARLY_KUBECONFIG.touch(mode=0o600)
     EARLY_KUBECONFIG.write_text(re.sub(r"server: \S+", f"server: {place}", own), encoding="utf-8")
-    _apply(EARLY_KUBECONFIG, overlay)
+    _apply(EARLY_KUBECONFIG, first)
     return True
 
 
-def _apply(kubeconfig: Path, overlay: overlays.Overlay) -> None:
+def _apply(kubeconfig: Path, first: FirstWorkload) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(overlay, FIRST_PODS))], timeout_s=READY_ALLOWED_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(first.overlay, first.pods))], timeout_s=READY_ALLOWED_S)
 
 
 def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str:

@@ -1,6 +1,6 @@
-"""One kind cluster in the container engine of this machine: made, joined with others, used, and removed.
+"""Creates, connects and removes one kind cluster in this machine's container engine.
 
-The lab's main cluster and the small ones beside it are instances of the same class, with different configurations.
+The lab's main cluster and its small neighbours are instances of the same class, with different configurations.
 """
 
 import contextlib
@@ -26,11 +26,11 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime, of_image
 from lab.platform.cluster import ManagedCluster
 
 CREATE_ALLOWED_S = 300.0
-"""Chosen: 7 nodes take 40 s on 2 idle cores, and four times as long on a busy machine."""
+"""Seven nodes take 40 s on 2 idle cores, and four times as long on a busy machine."""
 AGENTS_NODE_PORT = 30501
-"""Of the service for the pods' Consul agents (manifests/workload)."""
+"""This is the NodePort of the service for the pods' Consul agents (manifests/workload)."""
 DELETE_TRIES = 5
-"""Chosen: the engine waits 10 s for a killed container, and a starved node can take longer."""
+"""The engine waits 10 s for a killed container, and a starved node can take longer."""
 
 
 class KindCluster(ManagedCluster):
@@ -40,7 +40,7 @@ class KindCluster(ManagedCluster):
         docker: the engine.
         agent: the node agent of that engine.
         clock: for all durations.
-        config: what kind makes.
+        config: kind's configuration.
     """
 
     def __init__(self, docker: Docker, agent: Transport, clock: Clock, config: Config) -> None:
@@ -50,27 +50,27 @@ class KindCluster(ManagedCluster):
         super().__init__(config.name, kubeconfig, config.roles, Nodes(agent, self._ids), clock)
 
     def exists(self) -> bool:
-        """Does the engine have any of its nodes?"""
+        """Return whether the engine has any of the cluster's nodes."""
         return bool(self.docker.nodes(self.name))
 
     @property
     def cores(self) -> int:
-        """Cores of the nodes' machine."""
+        """Return the number of cores of the nodes' machine."""
         return int(self.docker.about()["NCPU"])
 
     @property
     def runtime(self) -> NodeRuntime:
-        """The container runtime of the existing app nodes; the default if there are none."""
+        """Return the container runtime of the app nodes, or the default if there are none."""
         images = {node.name: node.image for node in self.docker.nodes(self.name)}
         return next((of_image(self.docker.inspect(name)["Config"]["Image"]) for name in self.app_nodes if name in images), CONTAINERD)
 
     @property
     def agents_port(self) -> int:
-        """Port on 127.0.0.1 that leads to the Consul agent of some pod."""
+        """Return the port on 127.0.0.1 that leads to the Consul agent of some pod."""
         return self.config.ports[AGENTS_NODE_PORT]
 
     def create(self, progress: Progress, runtime: NodeRuntime = CONTAINERD) -> None:
-        """Make it on the lab's network. An incomplete cluster is removed first.
+        """Create the cluster on the lab's network. If that fails, the incomplete cluster is removed.
 
         Raises:
             Refused: another cluster, not the lab's, has this name.
@@ -102,12 +102,12 @@ class KindCluster(ManagedCluster):
                 raise
 
     def remove(self) -> None:
-        """Remove it; the network stays. Idempotent.
+        """Remove the cluster and keep the network. Idempotent.
 
         Raises:
             LabError: a node still exists after `DELETE_TRIES`; the message has the engine's answer.
         """
-        for pid in self.makers():
+        for pid in self.creating_pids():
             local_processes.kill(pid)
         forwarder.stop(self.name)
         for node in self.docker.nodes(self.name):
@@ -120,18 +120,18 @@ class KindCluster(ManagedCluster):
     def _delete_nodes(self) -> None:
         nodes = self.docker.nodes(self.name)
         for node in nodes:
-            with contextlib.suppress(LabError):  # it matters for few nodes, and the engine's own error says more
+            with contextlib.suppress(LabError):  # Few nodes need this, and the engine's own error says more.
                 self.nodes.send(Handlers.thaw, node=node.id)
         if nodes:
             shell.run(["docker", "rm", "--force", "--volumes", *(node.id for node in nodes)], timeout_s=120)
 
-    def makers(self) -> list[int]:
-        """Pids of the lab's own `kind create cluster` for it. They can outlive a killed lab and would go on creating nodes."""
+    def creating_pids(self) -> list[int]:
+        """Return the pids of the lab's `kind create cluster` for this cluster. They can outlive a killed lab and keep creating nodes."""
         create = [str(_kind()), "create", "cluster"]
-        return list(local_processes.matching(lambda words: words[:3] == create and str(self.kubeconfig) in words))
+        return list(local_processes.matching(lambda argv: argv[:3] == create and str(self.kubeconfig) in argv))
 
     def connect(self, others: Sequence["KindCluster"] = ()) -> bool:
-        """Set up the network of its nodes, and the routes between its pods and those of other clusters.
+        """Set up the nodes' network, and the routes between this cluster's pods and those of other clusters.
 
         Returns:
             False if some of its nodes have no address yet.
@@ -142,42 +142,52 @@ class KindCluster(ManagedCluster):
         self.forward_ports()
         network.connect(self.nodes, addresses, self.ranges, self.config.networking["serviceSubnet"])
         for other in others:
-            network.route(self.nodes, list(self.roles), other.ways())
-            network.route(other.nodes, list(other.roles), self.ways())
+            network.route(self.nodes, list(self.roles), other.routes())
+            network.route(other.nodes, list(other.roles), self.routes())
         return True
 
     def forward_ports(self) -> None:
-        """Bring its ports to 127.0.0.1 here, unless this is the engine's own network. Idempotent."""
+        """Forward the cluster's ports to the local 127.0.0.1, unless the engine shares this network. Idempotent."""
         if not forwarder.is_free(0, network.GATEWAY):
             forwarder.start(self.name, self.docker.published(self.name), self.clock)
 
     def disconnect(self, others: Sequence["KindCluster"]) -> None:
-        """Remove the routes to it from the nodes of other clusters. It may be removed already."""
+        """Remove the routes to this cluster, which may be gone already, from the nodes of other clusters."""
         cidrs = [*self.ranges.values(), self.config.networking["serviceSubnet"]]
         for other in others:
             network.unroute(other.nodes, list(other.roles), cidrs)
 
     @property
     def ranges(self) -> dict[str, str]:
-        """The range of the pods' addresses on each node."""
+        """Return the pod CIDR of each node."""
         return network.ranges(list(self.roles), self.config.networking["podSubnet"])
 
-    def ways(self) -> dict[str, str]:
-        """The node that leads to each address range of this cluster: its pods, and its services, which any node forwards."""
+    def routes(self) -> dict[str, str]:
+        """Return the next hop for each of the cluster's address ranges. Any node forwards the service range."""
         addresses = self.docker.addresses(self.name)
         served = (self.with_role("core") or self.with_role("app"))[0]
         return {**{cidr: addresses[node] for node, cidr in self.ranges.items()}, self.config.networking["serviceSubnet"]: addresses[served]}
 
     def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:
-        """See `Cluster.cap`."""
-        in_parallel(cores, lambda name: self.docker.cap(name, cores[name], period_s))
+        """Set the caps through the engine, and then exactly in the cgroup, because runc's systemd driver rounds them up to 0.01 core."""
+
+        def set_cap(node: str) -> None:
+            self.docker.cap(node, cores[node], period_s)
+            if cores[node]:
+                self.nodes.write_cap(node, cores[node], period_s)
+
+        in_parallel(cores, set_cap)
+
+    def pin_node(self, node: str, number: int | None) -> None:
+        """Pin the node in its cgroup and through the engine. Otherwise systemd undoes the pinning with the next `docker update`."""
+        super().pin_node(node, number)
+        if number is not None or self.docker.inspect(node)["HostConfig"]["CpusetCpus"]:
+            self.docker.set_cpus(node, self.nodes.cpu_settings(node).cpus)
 
     def freeze(self, nodes: Sequence[str]) -> None:
-        """See `Cluster.freeze`."""
         in_parallel(nodes, self.docker.pause)
 
     def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
-        """See `Cluster.load_image`."""
         runtimes = {name: self.runtime if role == "app" else CONTAINERD for name, role in self.roles.items() if role in roles}
         node_images.load(progress, self.nodes, runtimes, node_images.EngineImage(tag, image()))
 
@@ -186,7 +196,7 @@ class KindCluster(ManagedCluster):
 
 
 def open_all() -> list[KindCluster]:
-    """The lab's cluster, and the small ones that may be beside it. They share one connection to the node agent.
+    """Open the main cluster and its possible neighbours. They share one connection to the node agent.
 
     A forwarder of ports that has ended, with a laptop's sleep for example, is started again.
 
@@ -200,18 +210,18 @@ def open_all() -> list[KindCluster]:
     configs = [main(), *map(small, range(NEIGHBOURS_MAX))]
     clock = NodesClock(agent)
     clusters = [KindCluster(docker, agent, clock, config) for config in configs]
-    with contextlib.suppress(Unavailable):  # healing and removing must go on without them
+    with contextlib.suppress(Unavailable):  # Healing and removal must work without the ports.
         clusters[0].forward_ports()
     return clusters
 
 
 def open_main() -> KindCluster:
-    """The lab's cluster, for the watchdog."""
+    """Open the main cluster. The watchdog calls this by name."""
     return open_all()[0]
 
 
 def program() -> str:
-    """Path of the pinned kind program in the cache.
+    """Return the path of the pinned kind program in the cache.
 
     Raises:
         Unavailable: it has not been built.

@@ -31,11 +31,11 @@ def test_the_neighbour_is_removed_also_after_a_failure_unless_another_run_has_it
     parts.run_experiment.side_effect = KeyboardInterrupt
     with run_lock(paths.LOCK, FakeClock()) if another_run else nullcontext(), pytest.raises(KeyboardInterrupt):
         api.run("shared-gossip")
-    assert parts.kind_world.dismiss_neighbours.called != another_run
+    assert parts.prepare.remove_neighbours.called != another_run
 
 
 def test_neither_a_neighbour_that_stays_nor_a_missing_history_hides_the_error_of_the_run(parts: MagicMock, capsys) -> None:
-    parts.kind_world.dismiss_neighbours.side_effect = Unavailable("remove it", "timed out")
+    parts.prepare.remove_neighbours.side_effect = Unavailable("remove it", "timed out")
     with pytest.raises(Aborted, match="SIGINT"):
         api.run("shared-gossip")
     assert "is not removed: timed out; try: lab heal\nthe incomplete run is in " in capsys.readouterr().err

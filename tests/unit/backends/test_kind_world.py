@@ -40,7 +40,7 @@ def uses(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[float]:
     uses = [0.06]
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     calibrate.remember(KEPT)
-    monkeypatch.setattr(calibrate, "await_calm", lambda *_: AT_REST)
+    monkeypatch.setattr(calibrate, "await_idle", lambda *_: AT_REST)
     monkeypatch.setattr(kind_world, "fresh_cluster", lambda *_: None)
     monkeypatch.setattr(kind_world, "_under_load", lambda *_: replace(KEPT, use_cores=uses.pop(0)))
     monkeypatch.setattr(kind_world, "_build_parts", lambda *_: None)
@@ -76,7 +76,7 @@ def test_a_sweep_measures_on_containerd_whichever_arm_comes_first(uses, monkeypa
     monkeypatch.setattr(kind_world, "fresh_cluster", lambda *call: runtimes.append(call[4].name) or SimpleNamespace(close=lambda: None))
     calibrate.forget(WORKLOAD)
     run = world("shape.runtime=dockerd", in_sweep=True)
-    run.cluster.keep_pristine = lambda _: None
+    run.cluster.mark_pristine = lambda _: None
     run.provide()
     assert runtimes == ["containerd"]
 

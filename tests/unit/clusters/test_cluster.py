@@ -9,6 +9,7 @@ import pytest
 
 from lab.adapters import local_processes
 from lab.backends.kind import world
+from lab.backends.kind import prepare
 from lab.clusters.kind import bring_up, host, leftovers
 from lab.clusters.kind import cluster as kind
 from lab.core import paths
@@ -64,7 +65,7 @@ def test_a_dismissed_neighbour_leaves_no_node_no_route_and_no_file(docker):
     agent = FakeAgent()
     main, small, second = clusters(docker, agent)
     small.kubeconfig.touch()
-    assert world.dismiss_neighbours(FakeProgress(), [main, small, second])
+    assert prepare.remove_neighbours(FakeProgress(), [main, small, second])
     assert list(docker.clusters) == [MAIN]
     assert not small.kubeconfig.exists()
     for node in main.roles:
@@ -72,11 +73,11 @@ def test_a_dismissed_neighbour_leaves_no_node_no_route_and_no_file(docker):
             f"ip route del {cidr} 2>/dev/null || true"
             for cidr in (*small.ranges.values(), "198.19.208.0/20", *second.ranges.values(), "198.19.224.0/20")
         }
-    assert not world.dismiss_neighbours(FakeProgress(), [main, small, second])
+    assert not prepare.remove_neighbours(FakeProgress(), [main, small, second])
 
 
 def test_it_is_removed_even_if_the_nodes_do_not_answer(docker):
-    assert world.dismiss_neighbours(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
+    assert prepare.remove_neighbours(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
     assert list(docker.clusters) == [MAIN]
 
 
@@ -120,7 +121,7 @@ def test_a_creation_that_outlived_its_run_is_ended_and_what_only_looks_like_one_
             return process
 
         lab_s, user_s = start(tmp_path / "bin" / "kind"), start("kubectl")
-        assert world.dismiss_neighbours(FakeProgress(), [main, small, second])
+        assert prepare.remove_neighbours(FakeProgress(), [main, small, second])
         assert lab_s.wait(5) == -signal.SIGKILL
         assert user_s.poll() is None
 

@@ -36,7 +36,6 @@ def test_a_field_without_traits_is_an_error() -> None:
 def test_only_the_steady_load_changes_the_calibration_key(change: str, shared: bool) -> None:
     changed = load_experiment("baseline", [change])
     assert (calibration_key(changed) == calibration_key(load_experiment("baseline"))) == shared
-    assert calibration_key(changed) == calibration_key(changed.workload)
 
 
 @pytest.mark.parametrize("change", ["consul.version=1.2.3", "workload.shipper=rsyslog", "vault.storage=raft", "neighbour.pods=2"])

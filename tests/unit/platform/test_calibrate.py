@@ -18,7 +18,7 @@ from lab.platform.calibrate import (
     GOOD_FOR,
     TRUE_SHARE,
     WINDOW_S,
-    await_calm,
+    await_idle,
     forget_stale,
     measure,
     recall,
@@ -113,7 +113,7 @@ class Starting(Nodes):
 
 
 def calm(nodes: Nodes, plan: Plan | None = None) -> float:
-    return await_calm(cast("Any", nodes), FakeProgress(), plan)
+    return await_idle(cast("Any", nodes), FakeProgress(), plan)
 
 
 def test_nodes_are_calm_when_their_use_no_longer_falls() -> None:

@@ -28,13 +28,13 @@ def test_all_pods_are_replaced_when_an_arm_comes_stays_and_goes(cluster, kube, a
 
 @pytest.mark.parametrize(("pods", "arm", "kept"), [(1, {}, 8), (3, {}, 0), (1, {"consul": "1.2.3"}, 0)])
 def test_an_unused_cluster_is_kept_unless_it_has_more_pods_or_another_arm(cluster, pods, arm, kept):
-    cluster.keep_pristine(pods)
+    cluster.mark_pristine(pods)
     assert fresh(cluster, **arm) == kept
 
 
 @pytest.mark.parametrize("stale", [{"gone": "failed"}, {"gone": "left"}, {"app-0-a1-0": "failed", "app-0-a1-1": "alive"}])
 def test_a_pool_that_remembers_departed_members_is_restarted(cluster, stale):
-    cluster.keep_pristine(1)
+    cluster.mark_pristine(1)
     cluster.stale = stale
     assert fresh(cluster) == 0
 
@@ -44,7 +44,7 @@ def test_a_pool_that_remembers_departed_members_is_restarted(cluster, stale):
     [({"app-0-a1-0": "failed"}, "4 alive, 1 missing"), ({"other": "alive"}, "1 unexpected"), ({"app-0-a1-1": "alive"}, "1 unexpected")],
 )
 def test_a_pool_that_may_still_correct_itself_is_waited_for(cluster, stale, cause):
-    cluster.keep_pristine(1)
+    cluster.mark_pristine(1)
     cluster.stale = stale
     with pytest.raises(Aborted, match=cause):
         fresh(cluster)

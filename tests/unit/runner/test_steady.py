@@ -3,7 +3,7 @@
 import pytest
 
 from lab.history.history import Event
-from lab.runner.steady import Gate
+from lab.runner.steady import SteadyStateCheck
 
 GOOD = {
     ("nodes_not_ready", "cluster"): [(95.0, 0.0), (99.0, 0.0)],
@@ -24,8 +24,8 @@ GOOD = {
     ],
 )
 def test_it_says_what_was_not_steady_within_its_window(changed, windows, wrong):
-    gate = Gate(pods=50)
+    gate = SteadyStateCheck(pods=50)
     for (series, target), values in (GOOD | changed).items():
         for at_s, value in values:
             gate.see(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
-    assert gate.wrong(100.0, windows) == wrong
+    assert gate.violations(100.0, windows) == wrong

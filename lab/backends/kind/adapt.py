@@ -1,0 +1,125 @@
+"""Calibrates the nodes, and corrects an experiment where this machine is too slow or too fast for it.
+
+Corrections are measured with the shape of `cascade`, never with the user's. Otherwise they would undo the change that the user is testing.
+"""
+
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from lab.backends.kind import prepare
+from lab.checkers import trust
+from lab.clusters.kind.cluster import KindCluster
+from lab.core import paths
+from lab.core.errors import Aborted
+from lab.core.progress import Progress
+from lab.experiments.experiment import Experiment, Shape
+from lab.experiments.load import load_experiment
+from lab.platform import calibrate, caps, node_check
+from lab.platform.calibrate import Calibration
+from lab.platform.overlays import Overlay
+from lab.platform.settle import until
+from lab.platform.sizing import Sizing, adapts, corrected
+from lab.workload.locust import Load, LoadSettings
+
+LOAD_ALLOWED_S = 600.0
+"""This covers a calibration of at most 80 s after each correction."""
+FIRST_REPLY_ALLOWED_S = 30.0
+"""On a busy host, Locust needs up to 12 s for its first request."""
+PERIOD, HOUSEKEEPING = "shape.cap_period_s", "shape.kubelet_housekeeping_s"
+STEPS = ((PERIOD, 0.75), (HOUSEKEEPING, 2.0), (PERIOD, 1.0), (HOUSEKEEPING, 1.0))
+"""These corrections are tried in order. The kernel favours the kubelet once in each period, and allows periods of at most 1 s. More
+frequent housekeeping gives the kubelet the periodic work of a node with more pods."""
+
+
+def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) -> Sizing:
+    """Start the experiment's workload, calibrate the nodes, and find the corrections. The pods keep running, without CPU caps.
+
+    Raises:
+        Aborted: the workload or the load does not start.
+    """
+    shape = load_experiment("cascade").shape
+    _start(progress, cluster, experiment)
+    with _under_load(progress, cluster, experiment):
+        sizing = Sizing(calibration=_calibrate(progress, cluster))
+        if not adapts(experiment):
+            return sizing
+        pods = caps.pods_that_fit(sizing.calibration.use, shape, len(cluster.app_nodes), cluster.cores, experiment.workload.pods)
+        if pods == experiment.workload.pods:
+            return _starve_more(progress, cluster, experiment, shape, sizing)
+    if "workload.pods" in experiment.user_set:
+        return sizing
+    requests_per_s = round(experiment.workload.requests_per_s * pods / experiment.workload.pods, 2)
+    fewer = {"workload.pods": pods, "workload.requests_per_s": requests_per_s}
+    reason = (
+        f"{pods} pods run instead of {experiment.workload.pods}, because an app node used {sizing.calibration.use_cores:.3f} cores, "
+        f"and this machine has only {cluster.cores} cores for all nodes"
+    )
+    smaller = corrected(experiment, fewer)
+    _start(progress, cluster, smaller)
+    with _under_load(progress, cluster, smaller):
+        return Sizing(calibration=_calibrate(progress, cluster), corrections=fewer, reasons=(reason,))
+
+
+def _starve_more(progress: Progress, cluster: KindCluster, experiment: Experiment, shape: Shape, sizing: Sizing) -> Sizing:
+    """Take the `STEPS` until the system services of a full node keep little enough of their CPU, or no step is left."""
+    calibration, changes = sizing.calibration, dict[str, float]()
+    first = share = _share(progress, cluster, shape, calibration)
+    for field, value in STEPS:
+        if share <= trust.SYSTEM_SHARE_MAX:
+            break
+        if field == HOUSEKEEPING and field in experiment.user_set:
+            continue
+        changes[field] = value
+        if field == PERIOD:
+            shape = shape.model_copy(update={"cap_period_s": value})
+        else:
+            cluster.set_housekeeping(value)
+            calibration = _calibrate(progress, cluster)
+        share = _share(progress, cluster, shape, calibration)
+    if not changes:
+        return sizing
+    settings = " and ".join(f"{field}={value:g}" for field, value in changes.items())
+    reason = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU; with {settings} they keep {share:.0%}"
+    return Sizing(calibration=calibration, corrections=changes, reasons=(reason,))
+
+
+def _share(progress: Progress, cluster: KindCluster, shape: Shape, calibration: Calibration) -> float:
+    try:
+        cluster.limit(caps.plan(calibration.use, shape, len(cluster.app_nodes), cluster.cores), shape)
+        return node_check.system_share(progress, cluster, calibration.system_cores)
+    finally:
+        cluster.uncap()
+
+
+def _start(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
+    """Start the workload without the changes that are compared under the same caps, such as components or Consul's version."""
+    prepare.reset_cluster(progress, cluster, experiment, Overlay.of_workload(experiment.workload))
+    if experiment.workload.agents_per_pod > 1:
+        calibrate.await_idle(cluster, progress)
+
+
+def _calibrate(progress: Progress, cluster: KindCluster) -> Calibration:
+    with progress.step("Measuring the steady CPU use of a node", calibrate.WINDOWS_MAX * calibrate.WINDOW_S) as step:
+        calibration = calibrate.measure(cluster)
+        step.say(f"{calibration.use_cores:.3f} cores")
+    return calibration
+
+
+@contextmanager
+def _under_load(progress: Progress, cluster: KindCluster, experiment: Experiment) -> Iterator[None]:
+    """Send the steady load during the block. It injects no fault, so the next run can use the same pods."""
+    folder = paths.STATE / "calibration"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    workload = experiment.workload.model_copy(update={"watches": 0})  # Blocking queries use CPU only for their first replies.
+    load = Load(LoadSettings.of(workload, folder, cluster.clock.now_s()))
+    load.start("steady", LOAD_ALLOWED_S)
+    try:
+        until(progress, cluster.clock, "the first replies to requests", lambda: load.problem() or load.unanswered(), FIRST_REPLY_ALLOWED_S)
+        yield
+        if problem := load.problem():
+            raise Aborted("measure a node under load", problem, "lab doctor; then lab calibrate")
+    finally:
+        load.stop()
+    cluster.mark_pristine(workload.pods)

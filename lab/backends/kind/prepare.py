@@ -1,0 +1,123 @@
+"""Prepares the kind cluster for an experiment: builds and loads its images, and starts its pods."""
+
+import contextlib
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+from tenacity import retry, retry_if_exception_type, stop_after_attempt
+
+from lab.adapters.clock import SystemClock
+from lab.clusters.kind import bring_up
+from lab.clusters.kind.cluster import KindCluster, open_all
+from lab.core import paths
+from lab.core.errors import LabError, Refused
+from lab.core.progress import Progress
+from lab.experiments.experiment import Experiment
+from lab.experiments.runtime import NodeRuntime, runtime_for
+from lab.experiments.shipper import RSYSLOG
+from lab.experiments.vault import DEFAULT_STORAGE
+from lab.images import versions
+from lab.images.build import build_missing, parts_on_request
+from lab.images.containers import image_id
+from lab.images.schedule import missing_parts
+from lab.images.table import by_part
+from lab.platform import components, reset
+from lab.platform.overlays import Overlay
+from lab.platform.recreate import needs_recreate, pause_unrecoverable
+from lab.runner.lock import run_lock
+
+
+def runtime_of(experiment: Experiment) -> NodeRuntime:
+    """Return the container runtime that the experiment needs on the app nodes."""
+    return runtime_for(experiment.shape.runtime, experiment.workload.shipper)
+
+
+def first_workload(experiment: Experiment) -> bring_up.FirstWorkload:
+    """Return what a new cluster should start with, so that the experiment needs no restart."""
+    workload = experiment.workload
+    overlay = Overlay(lines_per_request=workload.lines_per_request)
+    return bring_up.FirstWorkload(overlay, workload.pods if overlay == Overlay.of(experiment) else 1)
+
+
+def build_ahead(progress: Progress, experiments: Iterable[Experiment]) -> None:
+    """Build all images of a study before its first run. Later, the running cluster would slow down the compilers.
+
+    Raises:
+        Refused: no container engine is running, or a run is active.
+    """
+    cluster = open_all()[0]
+    with run_lock(paths.LOCK, SystemClock()):
+        for experiment in experiments:
+            build_images(progress, cluster, experiment)
+
+
+def build_images(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
+    """Build the experiment's images that are not part of the default set. The images of the user's components must exist."""
+    overlay = Overlay.of(experiment)
+    components.require_local_images(overlay)
+    for tag in components.user_images(overlay):
+        if image_id(tag) is None:
+            raise Refused(
+                f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
+            )
+    parts = parts_on_request(progress, overlay.consul, overlay.vault, overlay.shipper, runtime_of(experiment))
+    if missing_parts(parts):
+        with contextlib.closing(cluster.kube()) as kube:
+            pause_unrecoverable(cluster, kube)
+    build_missing(progress, parts)
+
+
+@retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
+def reset_cluster(
+    progress: Progress, cluster: KindCluster, experiment: Experiment, overlay: Overlay, neighbours: Sequence[KindCluster] = ()
+) -> None:
+    """Start the experiment's pods with this overlay, on restarted services and without CPU caps.
+
+    A damaged cluster is recreated, also in a second attempt if its services do not restart. Neighbours are created before the pods start,
+    because that needs CPU.
+    """
+    runtime = runtime_of(experiment)
+    with contextlib.closing(cluster.kube()) as kube:
+        why = bring_up.other_runtime(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False)
+    if why:
+        bring_up.recreate(progress, cluster, why, runtime, first_workload(experiment))
+    for number, neighbour in enumerate(neighbours):
+        if not neighbour.exists():
+            neighbour.create(progress)
+            with progress.step(f"Setting up the network of {neighbour.name}"):
+                neighbour.connect([cluster, *neighbours[:number]])
+    with contextlib.closing(cluster.kube()) as kube:
+        if images := images_to_load(overlay):
+            reset.clear(cluster, kube, progress)  # A busy gossip pool leaves the nodes no CPU to load images.
+        for tag, roles in images.items():
+            for target in (cluster, *neighbours):
+                target.load_image(progress, tag, roles, partial(_image_id, tag))
+        cluster.set_housekeeping(experiment.shape.kubelet_housekeeping_s)
+        reset.reset_platform(cluster, kube, progress, experiment.workload.pods, overlay)
+
+
+def remove_neighbours(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
+    """Remove the neighbour clusters that a run has left, and return whether there were any."""
+    main, *neighbours = clusters or open_all()
+    left = [cluster for cluster in neighbours if cluster.exists() or cluster.creating_pids()]
+    for cluster in left:
+        with progress.step(f"Removing {cluster.name}"):
+            cluster.remove()
+            with contextlib.suppress(LabError):  # Leftover routes are harmless, and go away with their nodes.
+                cluster.disconnect([main])
+    return bool(left)
+
+
+def images_to_load(overlay: Overlay) -> dict[str, list[str]]:
+    """Return the images that the overlay needs and the node images lack, each with the roles of the nodes that need it."""
+    needed = {
+        versions.CONSUL_RECIPES[overlay.consul]: overlay.consul != versions.CONSUL,
+        versions.VAULT_RAFT_RECIPE: overlay.vault != DEFAULT_STORAGE,
+        "rsyslog": overlay.shipper in RSYSLOG,
+    }
+    own = (by_part(part) for part, is_needed in needed.items() if is_needed)
+    return {image.tag: image.on.split() for image in own} | {tag: ["core", "app"] for tag in components.user_images(overlay)}
+
+
+def _image_id(tag: str) -> str:
+    return image_id(tag) or ""
