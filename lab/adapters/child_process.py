@@ -25,18 +25,26 @@ class ChildProcess:
         log: a file to append both output streams to. Without it, the caller reads standard output from `output`.
         env: variables that override the inherited ones.
         errors: file for standard error if there is no `log`; dropped by default.
+        pass_fds: file descriptors that the program inherits.
 
     Raises:
         Unavailable: the program cannot be started.
     """
 
     def __init__(
-        self, argv: Sequence[str], log: Path | None = None, env: Mapping[str, str] | None = None, errors: Path | None = None
+        self,
+        argv: Sequence[str],
+        log: Path | None = None,
+        env: Mapping[str, str] | None = None,
+        errors: Path | None = None,
+        pass_fds: Sequence[int] = (),
     ) -> None:
         try:
             with (log or errors or Path(os.devnull)).open("ab") as sink:
                 out, env = sink if log else subprocess.PIPE, {**os.environ, **(env or {})}
-                self._child = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=out, stderr=sink, env=env, start_new_session=True)
+                self._child = subprocess.Popen(
+                    argv, stdin=subprocess.PIPE, stdout=out, stderr=sink, env=env, start_new_session=True, pass_fds=pass_fds
+                )
         except OSError as error:
             raise Unavailable(f"run {shlex.join(argv)}", str(error)) from error
         assert self._child.stdin is not None

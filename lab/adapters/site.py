@@ -1,10 +1,10 @@
-"""The HTTP server of `lab serve`, from Python's standard library. Only listens on the loopback address.
+"""Serves read-only pages over HTTP on the loopback address, for `lab serve` and the live page of `lab run`.
 
-The standard library is enough for a few read-only pages, and saves a dependency. It is not hardened for use on a network.
+The standard library is enough for that, and saves a dependency. It is not hardened for use on a network.
 """
 
+import socket
 import sys
-import threading
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Protocol
@@ -16,7 +16,7 @@ _OWN_NAMES = {HOST, "localhost"}
 
 
 class ServedPage(Protocol):
-    """A page, as the server needs it."""
+    """The server needs these parts of a reply."""
 
     @property
     def status(self) -> int: ...
@@ -26,38 +26,41 @@ class ServedPage(Protocol):
     def body(self) -> bytes: ...
 
 
-class LocalSite:
-    """Serves the pages of `answer`, one request at a time.
-
-    Args:
-        answer: returns the page for `/path?query`; called by one thread at a time.
-        port: port on 127.0.0.1; 0 for a free one.
+def listen(port: int) -> socket.socket:
+    """Return a socket that listens on 127.0.0.1. Port 0 picks a free port.
 
     Raises:
         Refused: the port is in use.
     """
+    try:
+        return socket.create_server((HOST, port))
+    except OSError as error:
+        raise Refused(f"listen on {HOST}:{port}", error.strerror or str(error), "lab serve --port 8322") from error
 
-    def __init__(self, answer: Callable[[str], ServedPage], port: int) -> None:
-        lock = threading.Lock()
 
-        def one_at_a_time(address: str) -> ServedPage:
-            with lock:
-                return answer(address)
+def address_of(listener: socket.socket) -> str:
+    """Return the URL of the site on this socket."""
+    return f"http://{HOST}:{listener.getsockname()[1]}/"
 
-        handler = type("Handler", (_Handler,), {"answer": staticmethod(one_at_a_time)})
-        try:
-            self._server = _Server((HOST, port), handler)
-        except OSError as error:
-            raise Refused(f"listen on {HOST}:{port}", error.strerror or str(error), "lab serve --port 8322") from error
 
-    @property
-    def address(self) -> str:
-        """The URL of the site."""
-        return f"http://{HOST}:{self._server.server_address[1]}/"
+class LocalSite:
+    """Serves the pages of `answer`, with one thread per connection.
 
-    def serve(self) -> None:
-        """Serve requests until `close` or Ctrl-C."""
-        self._server.serve_forever(poll_interval=0.2)
+    Args:
+        answer: returns the page for `/path?query`. It must be thread-safe.
+        listener: the socket from `listen`. The site closes it.
+    """
+
+    def __init__(self, answer: Callable[[str], ServedPage], listener: socket.socket) -> None:
+        handler = type("Handler", (_Handler,), {"answer": staticmethod(answer)})
+        self._server = _Server(listener.getsockname(), handler, bind_and_activate=False)
+        self._server.socket.close()
+        self._server.socket = listener
+        self.address = address_of(listener)
+
+    def serve(self, close_within_s: float | None = 0.2) -> None:
+        """Serve requests until `close` or Ctrl-C. With None the server never wakes up to check for `close`."""
+        self._server.serve_forever(poll_interval=close_within_s or 3600)
 
     def close(self) -> None:
         """Stop the server and free the port."""
@@ -66,8 +69,6 @@ class LocalSite:
 
 
 class _Server(ThreadingHTTPServer):
-    """One thread per connection, so that an open connection of a browser does not block Prometheus. Pages are created one at a time."""
-
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Ignore clients that close the connection."""
         if not isinstance(sys.exception(), ConnectionError | TimeoutError):
@@ -77,23 +78,25 @@ class _Server(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     answer: Callable[[str], ServedPage]
     protocol_version = "HTTP/1.1"
+    wbufsize = -1
+    """Buffering sends the headers and a short body in one packet."""
     timeout = 30
-    """Seconds until an idle connection is closed. Chosen: two scrape intervals of Prometheus."""
+    """An idle connection is closed after this many seconds, which is two scrape intervals of Prometheus."""
 
     def version_string(self) -> str:
-        """The name of the server."""
+        """Return the name of the server."""
         return "cascade-lab"
 
-    def log_message(self, format: str, *args: Any) -> None:  # noqa: A002  # the name that the server uses
+    def log_message(self, format: str, *args: Any) -> None:  # noqa: A002  # The base class names the parameter.
         """Do not log requests on the terminal."""
 
     def do_GET(self) -> None:
         """Answer with the page."""
-        if not self._is_for_us():
+        if not self._has_local_host_header():
             self.send_error(403, "only for this machine")
             return
         page = self.answer(self.path)
-        self.send_response(page.status)
+        self.send_response_only(page.status)
         self.send_header("Content-Type", page.kind)
         self.send_header("Content-Length", str(len(page.body)))
         self.send_header("Cache-Control", "no-store")
@@ -102,9 +105,9 @@ class _Handler(BaseHTTPRequestHandler):
         if self.command == "GET":
             self.wfile.write(page.body)
 
-    do_HEAD = do_GET  # noqa: N815  # the name that the server calls
+    do_HEAD = do_GET  # noqa: N815  # The base class calls this name.
 
-    def _is_for_us(self) -> bool:
-        """Reject other host names, to prevent DNS rebinding attacks through a browser."""
+    def _has_local_host_header(self) -> bool:
+        """Check the Host header, to prevent DNS rebinding attacks through a browser."""
         host = self.headers.get("Host", "")
         return host in _OWN_NAMES or host.rpartition(":")[0] in _OWN_NAMES

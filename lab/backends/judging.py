@@ -75,7 +75,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the result of a run, without the pointers to other commands."""
     yield what_happened(history, verdict)
     yield from also(verdict)
-    yield from chain(verdict)
+    yield from chain(verdict, history.origin_s)
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # otherwise the reasons below have it
         yield f"  limit {limit.name}: {limit.status}{why}"
@@ -86,10 +86,10 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
         yield f"  warning: {warning}"
 
 
-def chain(verdict: Verdict) -> Iterator[str]:
-    """Yield one line for each link."""
+def chain(verdict: Verdict, origin_s: float = 0.0) -> Iterator[str]:
+    """Yield one line for each link. Times count from `origin_s` on the run clock."""
     for link in verdict.links:
-        when = f"fired at {link.fired_at_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
+        when = f"fired at {link.fired_at_s - origin_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
         yield f"  link {link.link:<3}{link.title:<34}{when}"
 
 

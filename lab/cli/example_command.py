@@ -8,6 +8,8 @@ from lab.adapters.clock import SystemClock
 from lab.backends.judging import judge_and_report, print_summary
 from lab.cli.help import command
 from lab.cli.output import path_option
+from lab.cli.reading_commands import serve
+from lab.cli.run_commands import Open
 from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
 
@@ -16,11 +18,12 @@ RECORDED = Path(__file__).parents[1] / "example"
 EXAMPLE = Path("runs/example")
 
 
-@command("lab example", see=("lab why", "lab watch", "lab diff", "lab serve"))
-def example(out: Annotated[Path, path_option("folder of the run")] = EXAMPLE) -> None:
+@command("lab example", "lab example --open", see=("lab why", "lab watch", "lab diff", "lab serve"))
+def example(out: Annotated[Path, path_option("folder of the run")] = EXAMPLE, open_page: Open = False) -> None:
     """Copy a recorded run of the cascade into runs/.
 
-    Writes its report too. All commands that read runs work with it. Needs no containers and no network.
+    Writes its report too. All commands that read runs work with it. Needs no containers and no network. `--open` replays the run
+    in the browser until Ctrl-C.
     """
     choose_folder("example", out, out.parent, SystemClock())
     make_folder(out)
@@ -28,4 +31,7 @@ def example(out: Annotated[Path, path_option("folder of the run")] = EXAMPLE) ->
         (out / file.name).write_bytes(file.read_bytes())
     console = terminal()
     print_summary(judge_and_report(out), console)
-    console.line(f"replay it: lab watch {quote(str(out))}")
+    console.line(f"replay it in the browser: lab serve --replay {quote(str(out))} --open")
+    console.line(f"replay it in the terminal: lab watch {quote(str(out))} --speed 5")
+    if open_page:
+        serve(replay=out, port=0, open_page=True)

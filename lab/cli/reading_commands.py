@@ -8,10 +8,11 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.site import LocalSite
+from lab.adapters.site import LocalSite, listen
 from lab.cli.help import command
 from lab.cli.output import path_option, write_output
-from lab.cli.run_commands import RunFolder
+from lab.cli.run_commands import Open, RunFolder
+from lab.cli.watch_command import active_runs
 from lab.core.errors import Refused
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE
@@ -23,8 +24,8 @@ from lab.report.exports.table import FORMATS, Format
 from lab.report.folder import read
 from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
-from lab.report.serve.routes import Site
-from lab.report.serve.run_index import RunIndex, display_name
+from lab.report.serve.routes import SPEED, SPEED_MAX, SPEED_MIN, Site
+from lab.report.serve.run_index import ListedRun, RunIndex, display_name, read_header
 
 RUNS = Path("runs")
 PORT = 8321
@@ -39,7 +40,8 @@ EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, 
 def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None) -> None:
     """Explain what caused an event of a stored run.
 
-    Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link.
+    Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. Seconds
+    count from the start of the steady phase.
     """
     history, verdict = read(run)
     say = terminal().line
@@ -50,7 +52,7 @@ def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVE
     if is_simulated(history):
         say("simulated: figures from a model")
     for answer in answers:
-        for text in causes.lines(answer):
+        for text in causes.lines(answer, history.origin_s):
             say(text)
     say(causes.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
 
@@ -98,21 +100,38 @@ def export(
         terminal().line(str(folder / name))
 
 
-@command("lab serve", "lab serve --runs elsewhere --port 9000", see=("lab report", "lab watch"))
+@command(
+    "lab serve",
+    "lab serve --replay runs/example --speed 10 --open",
+    "lab serve --runs elsewhere --port 9000",
+    see=("lab report", "lab watch"),
+)
 def serve(
     runs: Annotated[Path, path_option("folder with the runs")] = RUNS,
     port: Annotated[int, typer.Option(min=0, max=65535, help="port on 127.0.0.1; 0 for a free one")] = PORT,
+    replay: Annotated[Path | None, path_option("folder of a stored run to replay; the site then has the runs next to it")] = None,
+    speed: Annotated[float, typer.Option(min=SPEED_MIN, max=SPEED_MAX, help="speed of --replay, as a multiple of real time")] = SPEED,
+    open_page: Open = False,
 ) -> None:
-    """Show stored runs in the browser.
+    """Show runs in the browser: stored, in progress, or replayed.
 
     Also serves metrics of the active run for Prometheus (/metrics), and a Grafana dashboard for them (/dashboard.json).
-    Read-only, and only reachable on 127.0.0.1. Ctrl-C stops it.
+    The site is read-only, and only reachable on 127.0.0.1. Ctrl-C stops it.
     """
-    if runs != RUNS and not runs.is_dir():
+    if replay:
+        read_header(replay)
+        replay = Path(os.path.normpath(replay.absolute()))
+        runs = replay.parent
+    elif runs != RUNS and not runs.is_dir():
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
-    os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
-    site = LocalSite(Site(RunIndex(runs, SystemClock())).answer, port)
+    site = LocalSite(Site(RunIndex(runs, SystemClock(), active_runs)).answer, listen(port))
     terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
+    address = f"{site.address}runs/{ListedRun(replay.name).address}/replay?speed={speed:g}" if replay else site.address
+    if replay:
+        terminal().line(f"replay: {address}")
+    if open_page:
+        typer.launch(address)
+    os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     try:
         site.serve()
     except KeyboardInterrupt:

@@ -3,6 +3,8 @@
 import json
 import shlex
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -19,7 +21,8 @@ from lab.cli.help import JUDGED, command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment, read
-from lab.live.console import terminal
+from lab.live.console import LabConsole, terminal
+from lab.live.monitor import live_page
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -36,6 +39,7 @@ Arms = Annotated[
     list[str] | None,
     typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),
 ]
+Open = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
 World = Annotated[
     Literal["kind", "sim"],
     typer.Option(help=f"kind: containers on this machine; sim: the simulator, which takes seconds, the first time {COMPILING_TAKES} more"),
@@ -44,6 +48,7 @@ World = Annotated[
 
 @command(
     "lab run cascade",
+    "lab run cascade --open",
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
     "lab run ./mine.yaml",
@@ -72,14 +77,15 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     as_json: Annotated[
         bool, typer.Option("--json", help="print only the result, one line of JSON per run; everything else goes to standard error")
     ] = False,
+    open_page: Open = False,
     *,
     target: "RemoteTarget | None",
 ) -> None:
     """Run an experiment, judge it, and write its report.
 
-    Uses the lab's cluster, and starts it if needed. Phases: steady state, faults, flood, recovery. A terminal shows the run live (keys:
-    `lab watch --help`). The run's folder has experiment.json, history.jsonl, the users' requests, verdict.json and report.html. Ctrl-C
-    heals all faults, then stops.
+    Uses the lab's cluster, and starts it if needed. Phases: steady state, faults, flood, recovery. The first line has the address of a live
+    page, and a terminal shows the run too (keys: `lab watch --help`). The run's folder has experiment.json, history.jsonl, the users'
+    requests, verdict.json and report.html. Ctrl-C heals all faults, then stops.
     `--world sim` simulates the run without containers. With `--context` the lab checks that cluster, shows its plan, runs there, and
     leaves again, unless `lab up` has put it there.
     """
@@ -97,9 +103,12 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
 
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
-        done = dispatch.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
+        with _announced_page(console, open_page=open_page) if world == "kind" else nullcontext():
+            done = dispatch.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
+            judging.print_summary(done, console)
         verdicts = {done.folder: done.verdict}
-        judging.print_summary(done, console)
+    if open_page and world == "sim":
+        typer.launch((next(iter(verdicts)) / "report.html").absolute().as_uri())
     for folder, verdict in verdicts.items() if as_json else ():
         result = {"run": str(folder), "report": str(folder / "report.html"), "verdict": verdict.model_dump(mode="json")}
         typer.echo(json.dumps(result, ensure_ascii=False))
@@ -137,6 +146,16 @@ def exit_for(*verdicts: Verdict) -> None:
     for verdict in verdicts:
         if not verdict.as_expected:
             raise typer.Exit(UNKNOWN if verdict.verdict == "unknown" else NOT_EXPECTED)
+
+
+@contextmanager
+def _announced_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
+    """Serve the live page while the block runs, and print its address."""
+    with live_page() as address:
+        console.line(f"watch it in the browser: {address}" if address else "no port is free for the live page; the run goes on without it")
+        if address and open_page:
+            typer.launch(address)
+        yield
 
 
 def _refuse_options(world: str, repeat: int, *, dry_run: bool) -> None:

@@ -25,7 +25,7 @@ NICENESS = 10
 @command(
     "lab watch",
     "lab watch runs/20260101T120000Z-cascade --speed 20",
-    "lab watch runs/20260101T120000Z-cascade --at 240",
+    "lab watch runs/20260101T120000Z-cascade --second 120",
     see=("lab run", "lab serve"),
 )
 def watch(
@@ -38,7 +38,10 @@ def watch(
         ),
     ] = None,
     speed: Annotated[float | None, typer.Option(min=0.1, max=1000, help="replay a stored run, this many times as fast")] = None,
-    at: Annotated[float | None, typer.Option(min=0, help="print the state at this second of the run, then exit")] = None,
+    second: Annotated[float | None, typer.Option(min=0, help="print the state this long after the steady phase began, then exit")] = None,
+    at: Annotated[
+        float | None, typer.Option(min=0, help="like --second, but counted from the start of the preparation, as at_s in the files")
+    ] = None,
 ) -> None:
     """Show a run live, or replay a stored one.
 
@@ -48,28 +51,30 @@ def watch(
     """
     folder = run or _default_run()
     console = terminal()
-    if at is not None:
-        watching.print_state(folder, console.rich, at)
+    if at is not None and second is not None:
+        raise Refused("print the state of the run", "--second and --at both name a time", "remove one of them")
+    if at is not None or second is not None:
+        watching.print_state(folder, console.rich, at if second is None else second, from_steady=second is not None)
         return
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     try:
         if speed is not None:
             message = watching.replay(folder, console.rich, SystemClock(), speed)
         else:
-            message = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in _active())
+            message = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in active_runs())
     except KeyboardInterrupt:
         message = f"no longer watching {folder}"
     console.line(message)
 
 
-def _active() -> list[Path]:
+def active_runs() -> list[Path]:
     """Return the folders of the active runs, on this machine's cluster and on others."""
     return list(filter(None, map(running, (paths.LOCK, *paths.contexts().glob(f"*/{paths.LOCK.name}")))))
 
 
 def _default_run() -> Path:
     """Return the active run, otherwise the latest in this folder."""
-    now = next(iter(_active()), None)
+    now = next(iter(active_runs()), None)
     if now is not None and find_stored(now / HISTORY_FILE):
         return now
     for folder in reversed(list(folders_with(HISTORY_FILE, completion.RUNS))):

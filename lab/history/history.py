@@ -244,13 +244,18 @@ class History:
     """A history holds the events of a run, indexed by kind and series. `name` identifies it in messages."""
 
     def __init__(self, events: list[Event], name: str = "this history") -> None:
-        self.events = events
+        self.events: list[Event] = []
         self._name = name
         self._kinds: dict[str, list[Event]] = {}
+        self._series: dict[str, dict[str, list[Sample]]] = {}
+        self.extend(events)
+
+    def extend(self, events: Sequence[Event]) -> None:
+        """Append the new events of a run in progress."""
+        self.events += events
         for event in events:
             self._kinds.setdefault(event.kind, []).append(event)
-        self._series: dict[str, dict[str, list[Sample]]] = {}
-        self._index(self.of("sample"))
+        self._index(event for event in events if event.kind == "sample")
 
     def _index(self, samples: Iterable[Event]) -> None:
         for event in samples:
@@ -315,6 +320,12 @@ class History:
             return None
         end = self.first("phase", phase=name, state="end")
         return begin.at_s, end.at_s if end else self.end_s
+
+    @property
+    def origin_s(self) -> float:
+        """Return the start of the steady phase on the run clock, or 0 before it. Charts and messages count their seconds from here."""
+        steady = self.first("phase", phase="steady", state="begin")
+        return steady.at_s if steady else 0.0
 
     @property
     def end_s(self) -> float:

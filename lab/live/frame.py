@@ -32,7 +32,7 @@ LEGEND = (
     ("ready", "node Ready"),
     ("not_ready", "node not Ready: its kubelet said so"),
     ("unknown", "node not Ready: its kubelet is silent"),
-    ("fired", "link has fired, with its second on the run clock"),
+    ("fired", "link has fired, at this second since the steady phase began"),
     ("quiet", "link has not fired so far"),
     ("ahead", "still to come"),
 )
@@ -99,13 +99,13 @@ def _counts(snapshot: RunState, target: str, **series: str) -> str:
     return ", ".join(f"{count:.0f} {word}" for count, word in counts if count or (count == 0 and word == counts[0][1])) or "?"
 
 
-def fault(active: OpenFault, at_s: float) -> str:
+def fault(active: OpenFault, at_s: float, origin_s: float = 0.0) -> str:
     """Describe an active fault and when it will be healed."""
     if active.heal_at_s is None:
         return f"{active.name} {active.change}"
     left_s = active.heal_at_s - at_s
     when = f"heals in {seconds(left_s)}" if left_s > 0 else f"heal due {seconds(-left_s)} ago"
-    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + OVERDUE_S:.0f} s)"
+    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + OVERDUE_S - origin_s:.0f} s)"
 
 
 def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
@@ -116,8 +116,16 @@ def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
     dash = f" {canvas.glyphs.dash} "
     style = "bold" if not snapshot.ended else "bold yellow"
     if canvas.width >= WIDE:
-        return [[(title, style), (dash + dash.join(part for part in (where, left, f"at {snapshot.at_s:.0f} s") if part), "")]]
-    return [[(title, style), (f"{dash}at {snapshot.at_s:.0f} s", "")], [(dash.join(part for part in (where, left) if part), "")]]
+        return [
+            [
+                (title, style),
+                (dash + dash.join(part for part in (where, left, f"at {snapshot.at_s - snapshot.origin_s:.0f} s") if part), ""),
+            ]
+        ]
+    return [
+        [(title, style), (f"{dash}at {snapshot.at_s - snapshot.origin_s:.0f} s", "")],
+        [(dash.join(part for part in (where, left) if part), "")],
+    ]
 
 
 def _scale(snapshot: RunState, canvas: Canvas) -> Scale:
@@ -183,7 +191,7 @@ def _pods(snapshot: RunState, canvas: Canvas) -> list[Line]:
 
 
 def _faults(snapshot: RunState, canvas: Canvas) -> list[Line]:
-    texts = [(fault(entry, snapshot.at_s), "yellow") for entry in snapshot.faults.values()] or [("none open", "")]
+    texts = [(fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()] or [("none open", "")]
     width = LABEL if canvas.width >= WIDE else 6
     if canvas.width >= WIDE:
         return [[("faults".ljust(width) if number == 0 else " " * width, "dim"), entry] for number, entry in enumerate(texts)]
@@ -210,7 +218,7 @@ def _cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> Line:
     if link_status.fired_at_s is None:
         style = "" if link_status.link in snapshot.experiment.get("expected", {}).get("links", ()) else "dim"
         return [(f"{glyphs.quiet} {link_status.link} {name}"[: CELL - 1].ljust(CELL), style)]
-    when = f" {link_status.fired_at_s:.0f}s"
+    when = f" {link_status.fired_at_s - snapshot.origin_s:.0f}s"
     text = f"{glyphs.fired} {link_status.link} {name}"[: CELL - 1 - len(when)] + when
     return [(text.ljust(CELL), "bold red" if link_status.recovered_at_s is None else "yellow")]
 

@@ -17,7 +17,7 @@ from lab.core.errors import Unavailable
 from lab.history.history import Event
 from lab.live.frame import Canvas, figures, frame, pods
 from lab.live.keys import Keys, read_keys
-from lab.live.link_status import LightsProcess
+from lab.live.monitor import monitored
 from lab.live.printable import printable
 from lab.live.strips import ASCII, UNICODE
 from lab.report.run.state import LinkStatus, RunState, RunTracker
@@ -84,7 +84,9 @@ class PlainLines:
 
     def _line(self, at_s: float, text: str) -> None:
         with self._lock:
-            self._console.print(f"{at_s:6.0f} s  {printable(text)}", markup=False, highlight=False, soft_wrap=True)
+            self._console.print(
+                f"{at_s - self._model.state.origin_s:6.0f} s  {printable(text)}", markup=False, highlight=False, soft_wrap=True
+            )
 
 
 class LiveView:
@@ -93,7 +95,7 @@ class LiveView:
     def __init__(self, output: Screen | PlainLines, console: Console) -> None:
         self._output = output
         self._console = console
-        self._monitor: LightsProcess | None = None
+        self._monitoring = contextlib.ExitStack()
         self._failed = False
 
     @property
@@ -110,12 +112,11 @@ class LiveView:
     def opened(self, folder: Path) -> None:
         """Start judging the links of the run in `folder`. If that is not possible, the view goes on without them."""
         with contextlib.suppress(Unavailable):
-            self._monitor = LightsProcess(folder, self.judged)
+            self._monitoring.enter_context(monitored(folder, self.judged))
 
     def close(self) -> None:
         """Stop judging the links."""
-        if self._monitor is not None:
-            self._monitor.close()
+        self._monitoring.close()
 
     def _guarded(self, show: Callable[[], object]) -> None:
         """If showing something fails, report it once and show nothing more, so that the run can go on and heal."""

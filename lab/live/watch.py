@@ -8,12 +8,13 @@ from shlex import quote
 from rich.console import Console
 
 from lab.core.clock import Clock
-from lab.history.history import Event
+from lab.history.history import Event, History
 from lab.history.tail import HistoryTail
 from lab.live.keys import Keys
 from lab.live.link_status import judge_links
 from lab.live.view import PlainLines, Screen, display, draw
 from lab.report.run.state import RunTracker
+from lab.report.serve.growing_run import Replay
 
 TICK_S = 0.5
 """The history is read at this interval, which is half the refresh interval."""
@@ -21,8 +22,6 @@ CPU_SHARE = 0.01
 """Judging a run in progress may use this share of one core. It is low, because the machine is being measured."""
 CPU_SHARE_REPLAY = 0.05
 """Judging a replay may use this share of one core, so that links appear near their time even at 20 times the speed."""
-BEFORE_S = 1.0
-"""A replay starts this long before the steady phase, because nothing is drawn for the preparation."""
 
 
 class _Feeder:
@@ -74,35 +73,33 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
             if model.state.ended:
                 return f"the run has ended: {run}"
             if not written and not events:
-                return f"the run was killed: its history ends at {model.state.at_s:.0f} s; heal its faults with: lab heal"
+                return f"the run was killed: its history ends at {model.state.at_s - model.state.origin_s:.0f} s; heal its faults with: lab heal"
             if left.wait(TICK_S):
                 return f"stopped watching; the run continues. To watch again: lab watch {quote(str(run))}"
 
 
 def replay(run: Path, console: Console, clock: Clock, speed: float) -> str:
     """Replay a stored run at `speed` times its speed. Returns and raises like `follow`."""
-    events, model, left = HistoryTail.of(run).read(), RunTracker(), threading.Event()
-    begin_s = next((event.at_s for event in events if event.get("phase") == "steady"), 0.0) - BEFORE_S
+    source, model, left = Replay(HistoryTail.of(run).read(), clock, speed), RunTracker(), threading.Event()
     with display(model, console, Keys(leave=left.set)) as output:
         feeder = _Feeder(output, clock, CPU_SHARE_REPLAY)
-        started_s, shown = clock.now_s(), 0
-        while shown < len(events):
-            until_s = begin_s + (clock.now_s() - started_s) * speed
-            stop = next((number for number in range(shown, len(events)) if events[number].at_s > until_s), len(events))
-            feeder.show(events[shown:stop])
-            shown = stop
+        while not source.finished:
+            feeder.show(source.read())
             if left.wait(TICK_S):
                 return f"stopped watching {run}"
     return f"end of {run}"
 
 
-def print_state(run: Path, console: Console, at_s: float | None) -> None:
-    """Print the state of the run at `at_s` on its clock, or at its end.
+def print_state(run: Path, console: Console, at_s: float | None, *, from_steady: bool = False) -> None:
+    """Print the state of the run at `at_s`, or at its end. The time is on the run clock, unless `from_steady` is set.
 
     Raises:
         Refused: there is no history, or it is damaged.
     """
-    events = [event for event in HistoryTail.of(run).read() if at_s is None or event.at_s <= at_s]
+    events = HistoryTail.of(run).read()
+    if from_steady and at_s is not None:
+        at_s += History(events).origin_s
+    events = [event for event in events if at_s is None or event.at_s <= at_s]
     model = RunTracker()
     for event in events:
         model.see(event)

@@ -38,7 +38,7 @@ def _sample(event: Event) -> str:
 _BY_KIND: dict[str, Callable[[Event], str]] = {
     "run": lambda event: f"the run: {event.get('command') or event['experiment']['name']}",
     "phase": lambda event: f"phase {event['phase']} {'begins' if event['state'] == 'begin' else 'ends'}",
-    "step": lambda event: f"timeline step {event['step']} {'begins' if event['state'] == 'begin' else 'ends'}",
+    "step": lambda event: f"timeline step {event['step']} {'begins' if event['state'] == 'begin' else 'has been carried out'}",
     "fault": "fault {0[fault]} on {0[target]}: {0[change]}".format,
     "sample": _sample,
     "node": lambda event: f"node {short_node(event['node'])} {_READY.get(event['ready'], event['ready'])}",

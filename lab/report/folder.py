@@ -9,7 +9,10 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, folders_with
+from lab.core.words import counted
 from lab.history.history import HISTORY_FILE, History
+
+STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
 
 
 def read(folder: Path) -> tuple[History, Verdict]:
@@ -20,13 +23,25 @@ def read(folder: Path) -> tuple[History, Verdict]:
     Raises:
         Refused: the history is missing or damaged.
     """
-    if not find_stored(folder / HISTORY_FILE) and (runs := list(folders_with(HISTORY_FILE, folder))):
-        raise Refused(f"read a run in {folder}", f"it has {len(runs)} runs", f"choose one of them: lab judge {quote(str(runs[0]))}")
+    if not find_stored(folder / HISTORY_FILE):
+        _refuse_folder_of_runs(folder)
     history = History.read(folder / HISTORY_FILE)
     requests, problem = _requests(history, folder)
     verdict = judge(history, requests)
     history.add_samples(list(samples(requests or ())))
     return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
+
+
+def _refuse_folder_of_runs(folder: Path) -> None:
+    """Refuse the folder of a study, or a folder with runs in it, and say where to look instead."""
+    what = f"read a run in {folder}"
+    runs = list(folders_with(HISTORY_FILE, folder))
+    choose = [f"name the folder of one run, such as {quote(str(runs[-1]))}"] if runs else []
+    for name, study in STUDY_PAGES.items():
+        if (folder / name).is_file():
+            raise Refused(what, f"it is the folder of {study}", ", or ".join([f"open its page {quote(str(folder / name))}", *choose]))
+    if runs:
+        raise Refused(what, f"it is not a run, but has {counted(len(runs), 'run')} in it", choose[0])
 
 
 def _requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:

@@ -14,7 +14,7 @@ from lab.checkers.series import Series, asked, by_target, censored, peak, read, 
 from lab.core.series import TIMED_OUT_MS
 from lab.core.words import number, short_node, spread
 from lab.history.history import History, Sample
-from lab.report.thin import thin
+from lab.report.thin import Column, column, thin
 
 Style = Literal["line", "dash", "area", "dots", "rings"]
 
@@ -28,6 +28,8 @@ class Line:
     points: Series
     style: Style = "line"
     own: Series | None = None
+    windowed: bool = False
+    """Each point of a windowed line depends on earlier samples, so it cannot be computed from a batch of new ones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,22 +78,23 @@ def panels(history: History) -> list[Panel]:
 
 def figures(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
     """Return the steady range and the peak of each line as text, for readers who cannot see the chart."""
-    return [legend(line, panel.unit, times) for line in panel.lines] if times else []
+    return [legend(line, panel.unit, times) for line in panel.lines]
 
 
-def legend(line: Line, unit: str, times: RunTimes) -> dict[str, str]:
+def legend(line: Line, unit: str, times: RunTimes | None) -> dict[str, str]:
     """Return one row of `figures`."""
     shown = line.points if line.own is None else line.own
-    steady = spread(usual.low, usual.high, unit) if (usual := steady_range(shown, times)) else "-"
+    steady = spread(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""
     return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak(shown), unit) + gaps}
 
 
-def embedded(panel: Panel, begin_s: float, end_s: float) -> dict[str, Any]:
+def embedded(panel: Panel, begin_s: float, end_s: float, origin_s: float = 0.0) -> dict[str, Any]:
     """Return the data that the page's script draws. A chart whose values never change is drawn small."""
     lines: list[dict[str, Any]] = []
     for line in panel.lines:
         at_s, heights = thin(line.points, begin_s, end_s)
+        at_s = [round(time_s - origin_s, 2) for time_s in at_s]
         sampled = sum(begin_s <= point.at_s <= end_s for point in line.points)
         lines.append({"label": line.label, "tone": line.tone, "style": line.style, "n": sampled, "x": at_s, "y": heights})
     flat = len({value for line in lines for value in line["y"]}) <= 1
@@ -105,6 +108,17 @@ def embedded(panel: Panel, begin_s: float, end_s: float) -> dict[str, Any]:
         "title": panel.title,
         "lines": lines,
     }
+
+
+def new_points(batch: History, origin_s: float) -> dict[str, dict[str, Column]]:
+    """Return the points of a batch of new samples by chart and line. The live page appends them to its charts."""
+    points: dict[str, dict[str, Column]] = {}
+    for panel in panels(batch):
+        for line in panel.lines:
+            if not line.windowed:
+                at_s, values = column(line.points if line.own is None else line.own)
+                points.setdefault(panel.id, {})[line.label] = ([round(time_s - origin_s, 2) for time_s in at_s], values)
+    return points
 
 
 def line_of(history: History, name: str, label: str, tone: str, style: Style = "line") -> Line:
@@ -246,7 +260,10 @@ def _gossip(history: History) -> list[Panel]:
 
 
 def _consul(history: History) -> list[Panel]:
-    lines = [*_answers(history, "agent_read_ms", "each read"), Line("p99 over 20 s", "ink", sliding(waits(history, "agent_read_ms")))]
+    lines = [
+        *_answers(history, "agent_read_ms", "each read"),
+        Line("p99 over 20 s", "ink", sliding(waits(history, "agent_read_ms")), windowed=True),
+    ]
     servers = [Line("consistent read", "n1", waits(history, "consul_read_ms")), Line("write", "n2", waits(history, "consul_write_ms"))]
     return [
         Panel("agents", "Consul at the pods' agents", "ms", lines, LATENCY_NOTE, log=True, tall=True),

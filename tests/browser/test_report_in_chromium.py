@@ -77,11 +77,11 @@ def test_the_cursor_follows_the_keyboard_too(opened) -> None:
     opened.locator("#panel-agents .chart").focus()
     for _ in range(12):
         opened.keyboard.press("Shift+ArrowRight")
-    assert opened.locator(".clock").first.inner_text() == "at 125.0 s"
+    assert opened.locator(".clock").first.inner_text() == "at 120.0 s"
     running = opened.locator("#panel-pods .legend li", has_text="running").locator(".value")
     assert running.inner_text() == "14 pods"
     opened.keyboard.press("Escape")
-    assert opened.locator(".clock").first.inner_text() == "seconds on the run clock"
+    assert opened.locator(".clock").first.inner_text() == "seconds since steady state began"
 
 
 PAPER = 703
@@ -118,14 +118,14 @@ def visible_range(page) -> list[float]:
 
 def test_zoom_applies_to_charts_strips_and_ruler(opened) -> None:
     opened.get_by_role("button", name="flood", exact=True).click()
-    assert visible_range(opened) == [95, 170]
+    assert visible_range(opened) == [90, 165]
     assert opened.get_by_role("button", name="flood", exact=True).get_attribute("aria-pressed") == "true"
-    assert opened.evaluate("lab.charts.every(({plot}) => plot.scales.x.min === 95 && plot.scales.x.max === 170)")
+    assert opened.evaluate("lab.charts.every(({plot}) => plot.scales.x.min === 90 && plot.scales.x.max === 165)")
     strip, lost = (opened.locator(f".strips li:nth-child(3) {part}").bounding_box() for part in (".strip", ".ready-Unknown"))
     assert (lost["x"] - strip["x"]) / strip["width"] == pytest.approx((112 - 95) / 75, abs=0.01)
-    assert opened.locator(".zooms .ruler .at").first.inner_text() == "100 s"
+    assert opened.locator(".zooms .ruler .at").first.inner_text() == "90 s"
     opened.get_by_role("button", name="all", exact=True).click()
-    assert visible_range(opened) == [5, 290]
+    assert visible_range(opened) == [0, 285]
 
 
 def test_dragging_over_a_chart_zooms_and_a_double_click_shows_all_again(opened) -> None:
@@ -137,10 +137,10 @@ def test_dragging_over_a_chart_zooms_and_a_double_click_shows_all_again(opened) 
     opened.mouse.move(box["x"] + box["width"] / 2, box["y"] + 30, steps=4)
     opened.mouse.up()
     begin_s, end_s = visible_range(opened)
-    assert begin_s == pytest.approx(5 + 285 / 4, abs=1)
-    assert end_s == pytest.approx(5 + 285 / 2, abs=1)
+    assert begin_s == pytest.approx(285 / 4, abs=1)
+    assert end_s == pytest.approx(285 / 2, abs=1)
     over.dblclick()
-    assert visible_range(opened) == [5, 290]
+    assert visible_range(opened) == [0, 285]
 
 
 def test_a_chart_is_zoomed_by_keys_and_says_what_it_shows(opened) -> None:
@@ -148,14 +148,14 @@ def test_a_chart_is_zoomed_by_keys_and_says_what_it_shows(opened) -> None:
     chart.focus()
     for key in ("Home", "Shift+ArrowRight", "+"):
         opened.keyboard.press(key)
-    assert visible_range(opened) == [10, 152.5]
-    assert chart.get_attribute("aria-valuenow") == "15.0"
+    assert visible_range(opened) == [5, 147.5]
+    assert chart.get_attribute("aria-valuenow") == "10.0"
     assert (
         chart.get_attribute("aria-valuetext")
-        == "at 15.0 s: alive 53 members, failed 0 members, left 0 members, marked as failed, but running 0 members"
+        == "at 10.0 s: alive 53 members, failed 0 members, left 0 members, marked as failed, but running 0 members"
     )
     opened.keyboard.press("Escape")
-    assert visible_range(opened) == [5, 290]
+    assert visible_range(opened) == [0, 285]
 
 
 def test_a_name_switches_its_line_off_and_on_and_the_stack_closes(opened) -> None:
@@ -179,13 +179,13 @@ def test_raw_numbers_are_one_click_away_and_can_be_saved(opened) -> None:
         "running (pods)",
         "evicted so far (pods)",
     ]
-    row = table.locator('tbody tr:has(td:first-child:text-is("150")) td').all_inner_texts()
-    assert row == ["150", "20", "26", "14", "20"]
+    row = table.locator('tbody tr:has(td:first-child:text-is("145")) td').all_inner_texts()
+    assert row == ["145", "20", "26", "14", "20"]
     with opened.expect_download() as saved:
         opened.get_by_role("button", name="Save as CSV").click()
     lines = Path(saved.value.path()).read_text(encoding="utf-8").splitlines()
     assert lines[0].startswith('"at_s","terminating (pods)"')
-    assert "150,20,26,14,20" in lines
+    assert "145,20,26,14,20" in lines
 
 
 def test_event_log_moves_the_cursor_and_filters_by_text_and_time(opened) -> None:
@@ -194,7 +194,7 @@ def test_event_log_moves_the_cursor_and_filters_by_text_and_time(opened) -> None
     opened.locator(".find input").fill("nodenotready worker2")
     assert rows.count() == 1
     rows.get_by_role("button").click()
-    assert opened.locator(".clock").first.inner_text() == "at 112.1 s"
+    assert opened.locator(".clock").first.inner_text() == "at 107.1 s"
     assert opened.locator(".log .near").count() == 1
     opened.locator(".find input").fill("")
     opened.get_by_role("button", name="recovery", exact=True).click()

@@ -1,7 +1,7 @@
 """Lays out the causal timeline, the nodes' strips and the shaded periods, in percent of the time axis."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.links import metastable
@@ -9,12 +9,12 @@ from lab.checkers.links.log_flood import flood_at_s
 from lab.checkers.links.nodes_not_ready import stretches
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.verdict import Verdict
 from lab.core.words import number, short_node
 from lab.faults.table import ACTS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded, tone_of
 
+CLOCK = "seconds since steady state began"
 ROW = 38
 """A link's row is this many pixels high, enough for a line of text and a bar."""
 STRIPS_MAX = 24
@@ -23,10 +23,11 @@ STRIPS_MAX = 24
 
 @dataclass(frozen=True, slots=True)
 class TimeAxis:
-    """Converts seconds on the run clock to percent of the width."""
+    """Converts seconds on the run clock to percent of the width. Labels count their seconds from `origin_s`."""
 
     begin_s: float
     end_s: float
+    origin_s: float = 0.0
 
     def at(self, at_s: float) -> float:
         """Return the position of a time in percent, clamped to 0..100."""
@@ -39,13 +40,14 @@ class TimeAxis:
 
     def span(self, begin_s: float, end_s: float) -> dict[str, Any]:
         """Return a period in seconds and in percent."""
-        return {"begin_s": round(begin_s, 2), "end_s": round(end_s, 2), "x": self.at(begin_s), "width": self.width(begin_s, end_s)}
+        shown = {"begin_s": round(begin_s - self.origin_s, 2), "end_s": round(end_s - self.origin_s, 2)}
+        return {**shown, "x": self.at(begin_s), "width": self.width(begin_s, end_s)}
 
     def ticks(self) -> list[tuple[float, str]]:
         """Return at most twelve round times with their labels."""
         step = next((step for step in (5, 10, 20, 30, 60, 120, 300, 600, 1800) if (self.end_s - self.begin_s) / step <= 12), 3600)
-        first = int(-(-self.begin_s // step) * step)
-        return [(self.at(at_s), f"{at_s} s") for at_s in range(first, int(self.end_s) + 1, step)]
+        first = int(-(-(self.begin_s - self.origin_s) // step) * step)
+        return [(self.at(self.origin_s + at_s), f"{at_s} s") for at_s in range(first, int(self.end_s - self.origin_s) + 1, step)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,24 +64,33 @@ class Mark:
 
 def axis(history: History, times: RunTimes | None) -> TimeAxis:
     """Return the axis from the start of the steady phase to the end of the run."""
-    return TimeAxis(times.begin_s, times.end_s) if times else TimeAxis(0.0, max(history.end_s, 1.0))
+    return TimeAxis(history.origin_s, times.end_s if times else max(history.end_s, history.origin_s + 1), history.origin_s)
 
 
-def marks(verdict: Verdict, time: TimeAxis) -> list[Mark]:
-    """Return one row per link, in order of cause."""
-    rows = [result.link for result in verdict.links]
-    return [_mark(result, rows, time) for result in verdict.links]
+def marks(links: Sequence[LinkResult], time: TimeAxis, until_s: float | None = None) -> list[Mark]:
+    """Return one row per link, in order of cause. `until_s` is the present time of a run in progress."""
+    return [_mark(result, links, time, until_s) for result in links]
 
 
-def _mark(result: LinkResult, rows: list[int], time: TimeAxis) -> Mark:
+def _mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, until_s: float | None) -> Mark:
     at_s = result.fired_at_s
     if at_s is None:
-        return Mark(result, {"unknown": "not judged", "unmeasured": "not measured"}.get(result.status, "did not fire"))
-    width = time.width(at_s, time.end_s if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
+        texts = {"unknown": "not judged", "quiet": "did not fire"} if until_s is None else {}
+        return Mark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))
+    width = time.width(at_s, (until_s or time.end_s) if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
+    text = f"{at_s - time.origin_s:.0f} s"
     if result.after is None or result.lag_s is None or result.link == metastable.NUMBER:
-        return Mark(result, f"{at_s:.0f} s", time.at(at_s), width)
-    text = f"{at_s:.0f} s, {result.lag_s:+.0f} s after {result.after}"
-    return Mark(result, text, time.at(at_s), width, rows.index(result.after), time.at(at_s - result.lag_s))
+        return Mark(result, text, time.at(at_s), width)
+    text += f", {result.lag_s:+.0f} s after {lag_reference(result, links)}"
+    return Mark(result, text, time.at(at_s), width, [link.link for link in links].index(result.after), time.at(at_s - result.lag_s))
+
+
+def lag_reference(result: LinkResult, links: Sequence[LinkResult]) -> str:
+    """Name what a link's lag counts from. That is its cause, or the flood if the cause is a backlog that Kafka's return released."""
+    cause = next((link for link in links if link.link == result.after), None)
+    flood_s = cause.evidence.get("flood_at_s") if cause else None
+    from_flood = flood_s is not None and flood_s <= (result.fired_at_s or 0)
+    return f"the flood of link {result.after}" if from_flood else f"link {result.after}"
 
 
 def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
@@ -101,15 +112,17 @@ def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: f
     return [{"label": label, "kind": kind, **time.span(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
 
 
-def strips(history: History, time: TimeAxis) -> list[dict[str, Any]]:
+def strips(history: History, time: TimeAxis, until_s: float | None = None) -> list[dict[str, Any]]:
     """Return one strip per node with its Ready states. Nodes beyond `STRIPS_MAX` are summarized in one row."""
-    by_node = stretches(history, time.end_s)
+    by_node = stretches(history, until_s or time.end_s)
     shown = sorted(by_node)[:STRIPS_MAX]
     rows = []
     for node in shown:
         states = by_node[node]
         bad_s = sum(s.end_s - max(s.begin_s, time.begin_s) for s in states if s.ready != "True" and s.end_s > time.begin_s)
-        parts = [time.span(s.begin_s, s.end_s) | asdict(s) for s in states if time.width(s.begin_s, s.end_s) > 0]
+        parts = [
+            {**time.span(max(s.begin_s, time.begin_s), s.end_s), "ready": s.ready} for s in states if time.width(s.begin_s, s.end_s) > 0
+        ]
         words = "always Ready" if bad_s == 0 else f"not Ready for {number(bad_s, 's')}"
         rows.append({"node": short_node(node), "tone": tone_of(node, shown), "parts": parts, "words": words})
     if others := [states for node, states in by_node.items() if node not in shown]:
@@ -130,9 +143,9 @@ def phases(history: History, time: TimeAxis, origin_s: float = 0.0) -> list[dict
 def chart_data(time: TimeAxis, clock: str, shaded: Sequence[dict[str, Any]], charts: Iterable[Panel]) -> dict[str, Any]:
     """Return the data that the scripts of a page draw. `clock` is the label of the time axis."""
     return {
-        "begin_s": time.begin_s,
-        "end_s": time.end_s,
+        "begin_s": time.begin_s - time.origin_s,
+        "end_s": time.end_s - time.origin_s,
         "rest": clock,
         "shades": [{name: shade[name] for name in ("kind", "begin_s", "end_s")} for shade in shaded],
-        "panels": [embedded(panel, time.begin_s, time.end_s) for panel in charts],
+        "panels": [embedded(panel, time.begin_s, time.end_s, time.origin_s) for panel in charts],
     }

@@ -1,5 +1,6 @@
 """Finds the control of a run: the same workload on the same nodes, without a fault. Only the pair shows what the fault did."""
 
+import math
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -17,6 +18,8 @@ from lab.report.serve.run_index import display_name, read_header
 
 TIME_APART_S_MAX = 24 * 3600.0
 """A control must be at most this far away in time, because a machine may be faster or slower on another day."""
+CAPS_TOLERANCE = 0.05
+"""The measured CPU caps of a control may differ by this share, because no two calibrations give exactly the same result."""
 SHARED_SETTINGS = ("workload", "shape", "consul", "vault", "neighbour", "components")
 """A control must share these settings. A field that only one run has comes from another version of the lab and is ignored."""
 
@@ -48,13 +51,23 @@ def control_of(folder: Path, history: History) -> Control | None:
         with suppress(LabError):
             if _is_control(header := read_header(other), history.header.fields) and (other / "verdict.json").is_file():
                 apart_s[other] = _apart_s(header, history.header.fields)
-    nearest = min(apart_s, key=lambda other: apart_s[other], default=None)
-    if nearest is None or apart_s[nearest] > TIME_APART_S_MAX:
-        return None
-    try:
-        return Control(display_name(nearest.name), read(nearest)[1])  # judged again, as another version may have judged it
-    except LabError:
-        return None
+    for other in sorted((other for other in apart_s if apart_s[other] <= TIME_APART_S_MAX), key=apart_s.__getitem__):
+        with suppress(LabError):
+            other_history, verdict = read(other)  # It is judged again, because another version may have written its verdict.
+            if _same_caps(_caps(history), _caps(other_history)):
+                return Control(display_name(other.name), verdict)
+    return None
+
+
+def _caps(history: History) -> dict[str, float]:
+    """Return the CPU caps that the run had, in cores. The preparation measures them, so it overrides the first event."""
+    recorded = [(event.get("settings") or {}).get("caps") for event in (history.header, *history.of("phase"))]
+    caps = next((caps for caps in reversed(recorded) if isinstance(caps, Mapping)), {})
+    return {name: value for name, value in caps.items() if name.endswith("_cores") and isinstance(value, int | float) and value}
+
+
+def _same_caps(own: Mapping[str, float], other: Mapping[str, float]) -> bool:
+    return own.keys() == other.keys() and all(math.isclose(own[name], other[name], rel_tol=CAPS_TOLERANCE) for name in own)
 
 
 def _is_control(header: Mapping[str, Any], run: Mapping[str, Any]) -> bool:

@@ -14,7 +14,7 @@ MESSAGE_MAX = 160
 
 @dataclass(frozen=True, slots=True)
 class LogRow:
-    """A row shows one event. `node` is the short name of its node, or empty if that is unknown."""
+    """A row shows one event, with its time from the axis' origin. `node` is the short name of its node, or empty if that is unknown."""
 
     at_s: float
     reason: str
@@ -35,7 +35,7 @@ def rows(history: History, time: TimeAxis) -> list[LogRow]:
             node = name if kind == "Node" else node_of.get(name, "")
             message = event["message"].replace("\n", " ")
             short = message if len(message) <= MESSAGE_MAX else message[: MESSAGE_MAX - 4].rstrip() + " ..."
-            log.append(LogRow(event.at_s, event["reason"], f"{kind} {short_node(name)}", short_node(node), short))
+            log.append(LogRow(round(event.at_s - time.origin_s, 4), event["reason"], f"{kind} {short_node(name)}", short_node(node), short))
     return log
 
 
@@ -44,7 +44,9 @@ def marks(log: list[LogRow], time: TimeAxis) -> dict[str, list[tuple[float, str]
     by_node: dict[str, dict[float, list[str]]] = {}
     for row in log:
         if row.node:
-            by_node.setdefault(row.node, {}).setdefault(round(4 * time.at(row.at_s)) / 4, []).append(f"{row.reason} {row.about}")
+            by_node.setdefault(row.node, {}).setdefault(round(4 * time.at(time.origin_s + row.at_s)) / 4, []).append(
+                f"{row.reason} {row.about}"
+            )
     return {node: [(x, _summary(texts)) for x, texts in sorted(places.items())] for node, places in by_node.items()}
 
 

@@ -1,7 +1,9 @@
 """Renders the report of a run as one HTML page. Styles, scripts and data are embedded, so it works offline."""
 
+import zlib
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
 from lab.checkers.links import metastable
@@ -15,11 +17,15 @@ from lab.report.events import describe
 from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
 from lab.report.run import chain, kube_log
 from lab.report.run import why as causes
+from lab.report.run.board import board
 from lab.report.run.control import Control
 from lab.report.run.sentence import also, what_happened
+from lab.report.run.state import RunState, RunTracker
 from lab.report.template import fill
 
 _SHOWN_ELSEWHERE = ("experiment", "fidelity", "cause")
+SHORT_TILES = ("nodes NotReady", "of the pods evicted", "Consul read p99", "gossip churn")
+"""The large screen has these labels for the figures of `tiles`."""
 
 
 def render(history: History, verdict: Verdict, control: Control | None = None) -> str:
@@ -32,38 +38,119 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     time = chain.axis(history, times)
     neighbour = verdict.evidence.neighbour
     charts, neighbour_charts = panels(history), _neighbour_panels(history) if neighbour else []
-    shades = chain.shades(history, times, time)
+    timeline = _timeline(history, verdict.links, time)
     log = kube_log.rows(history, time)
+    sentence, key_figures = what_happened(history, verdict), tiles(verdict)
     return fill(
         "page.html.j2",
-        chain.chart_data(time, "seconds on the run clock", shades, [*charts, *neighbour_charts]),
+        chain.chart_data(time, chain.CLOCK, timeline["shades"], [*charts, *neighbour_charts]),
+        live=None,
         run=history.header,
         experiment=history.header["experiment"],
         verdict=verdict,
-        sentence=what_happened(history, verdict),
+        sentence=sentence,
         also=also(verdict),
-        tiles=tiles(verdict),
+        tiles=key_figures,
+        board=board(history, _final_state(history, time.end_s), verdict.links),
+        result={
+            "verdict": verdict,
+            "sentence": sentence,
+            "figures": list(zip((tile[0] for tile in key_figures), SHORT_TILES, strict=False)),
+        },
         control=control,
-        ticks=time.ticks(),
-        phases=chain.phases(history, time),
-        shades=shades,
-        marks=chain.marks(verdict, time),
-        row_px=chain.ROW,
-        strips=chain.strips(history, time),
+        timeline=timeline,
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
         event_marks=kube_log.marks(log, time),
         charts=[(panel, figures(panel, times)) for panel in charts],
         neighbour=neighbour,
         neighbour_charts=[(panel, figures(panel, times)) for panel in neighbour_charts],
-        neighbour_links=[_row(result, ()) for result in neighbour.links] if neighbour else [],
-        links=[_row(result, causes.of_link(history, verdict, result.link).path) for result in verdict.links],
+        neighbour_links=[_row(result, neighbour.links, (), time) for result in neighbour.links] if neighbour else [],
+        links=[_row(result, verdict.links, causes.of_link(history, verdict, result.link).path, time) for result in verdict.links],
         caveat=causes.CAVEAT,
         logs=log_parts(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
         settings=settings(history),
         fidelity=[verdict.fidelity] if isinstance(verdict.fidelity, str) else verdict.fidelity,
     )
+
+
+@dataclass(frozen=True)
+class RunSoFar:
+    """Holds what is known of a run in progress. `label` says on the page whether it is live or replayed."""
+
+    history: History
+    state: RunState
+    links: Sequence[LinkResult]
+    label: str
+
+    @cached_property
+    def axis(self) -> chain.TimeAxis | None:
+        """Return the axis up to the planned end, so that the charts fill from left to right. There is none before the steady phase."""
+        phases, end_s = self.state.plan()
+        origin_s = self.state.origin_s
+        return chain.TimeAxis(origin_s, origin_s + max(round(end_s - origin_s), 1), origin_s) if phases else None
+
+    @cached_property
+    def context(self) -> dict[str, Any]:
+        """Return the template variables of the parts that change every second."""
+        timeline = _timeline(self.history, self.links, self.axis, self.state.at_s) if self.axis else None
+        if timeline and self.axis:
+            phases, end_s = self.state.plan()
+            ends = [*(begin_s for _, begin_s in phases[1:]), end_s]
+            timeline["phases"] = [{"name": name, **self.axis.span(at_s, to_s)} for (name, at_s), to_s in zip(phases, ends, strict=True)]
+        experiment = {"name": "", "title": "Waiting for the run", **self.state.experiment}
+        return {"board": board(self.history, self.state, self.links), "timeline": timeline, "experiment": experiment}
+
+    @property
+    def shades(self) -> list[dict[str, Any]]:
+        """Return the shaded periods of the charts."""
+        return self.context["timeline"]["shades"] if self.axis else []
+
+
+def render_live(run: RunSoFar, version: str) -> str:
+    """Render the same page for a run in progress. The parts that need a verdict are left out."""
+    charts = panels(run.history) if run.axis else []
+    header = run.history.first("run") or {}
+    times = RunTimes.of(run.history)
+    # A browser can update its page in place for as long as the layout stays the same.
+    layout = repr((header.get("started_utc"), run.axis, [(panel.id, [line.label for line in panel.lines]) for panel in charts]))
+    return fill(
+        "page.html.j2",
+        chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), chain.CLOCK, run.shades, charts),
+        live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
+        run=header,
+        charts=[(panel, figures(panel, times)) for panel in charts],
+        **dict.fromkeys(("result", "tiles", "control", "log", "event_marks")),
+        **run.context,
+    )
+
+
+def render_live_parts(run: RunSoFar) -> str:
+    """Render only the parts of the live page that change every second."""
+    return fill("live_parts.html.j2", None, **run.context)
+
+
+def _timeline(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
+    """Return the graphics that are drawn without a script. `until_s` is the present time of a run in progress."""
+    return {
+        "clock": chain.CLOCK,
+        "ticks": time.ticks(),
+        "phases": chain.phases(history, time),
+        "shades": chain.shades(history, RunTimes.of(history), time),
+        "marks": chain.marks(links, time, until_s),
+        "row_px": chain.ROW,
+        "strips": chain.strips(history, time, until_s),
+    }
+
+
+def _final_state(history: History, end_s: float) -> RunState:
+    """Return the state at the end of the judged time, before the lab healed and cleaned up."""
+    tracker = RunTracker()
+    for event in (history.header, *history.of("phase"), *history.of("node")):
+        if event.at_s <= end_s:
+            tracker.see(event)
+    return tracker.snapshot(end_s)
 
 
 def _neighbour_panels(history: History) -> list[Panel]:
@@ -138,21 +225,28 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:
     return rows
 
 
-def _row(result: LinkResult, path: Sequence[Event]) -> dict[str, Any]:
+def _row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event], time: chain.TimeAxis) -> dict[str, Any]:
+    def when(at_s: float | None) -> str:
+        return words.seconds(None if at_s is None else at_s - time.origin_s)
+
     unit = result.unit
     steady = result.steady
-    lag = f"{result.lag_s:+.1f} s after {result.after}" if result.lag_s is not None and result.link != metastable.NUMBER else "-"
-    back = "not seen" if result.status == "fired" and result.recovered_at_s is None else words.seconds(result.recovered_at_s)
+    lag = (
+        f"{result.lag_s:+.1f} s after {chain.lag_reference(result, links)}"
+        if result.lag_s is not None and result.link != metastable.NUMBER
+        else "-"
+    )
+    back = "not seen" if result.status == "fired" and result.recovered_at_s is None else when(result.recovered_at_s)
     return {
         "link": str(result.link),
         "title": result.title,
         "status": result.status,
-        "fired": words.seconds(result.fired_at_s),
+        "fired": when(result.fired_at_s),
         "lag": lag,
         "steady": words.spread(steady.low, steady.high, unit) if steady else "-",
         "n": f"n {steady.n}" if steady else "",
         "peak": words.number(result.peak, unit),
         "back": back,
         "reason": result.reason.replace("cascade-lab-", ""),
-        "path": [(event.seq, words.seconds(event.at_s), describe(event)) for event in path],
+        "path": [(event.seq, when(event.at_s), describe(event)) for event in path],
     }

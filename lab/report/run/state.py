@@ -90,6 +90,11 @@ class RunState:
     links: Sequence[LinkStatus] | None = None
 
     @property
+    def origin_s(self) -> float:
+        """Return the start of the steady phase, or 0 before it. The views count their seconds from here."""
+        return self.begun.get("steady", 0.0)
+
+    @property
     def phase_s(self) -> float:
         """Return the seconds since the phase began."""
         return self.at_s - self.begun.get(self.phase, 0.0)
@@ -164,7 +169,7 @@ class RunTracker:
         fired = sorted(
             (link_status.fired_at_s, link_status.link, link_status.title) for link_status in links if link_status.fired_at_s is not None
         )
-        return [f"link {link} ({title}) fired at {at_s:.0f} s" for at_s, link, title in fired if link not in before]
+        return [f"link {link} ({title}) fired at {at_s - self.state.origin_s:.0f} s" for at_s, link, title in fired if link not in before]
 
     def snapshot(self, now_s: float) -> RunState:
         """Return a copy of the state at `now_s` on the run clock, or at the newest event, if that is later."""

@@ -18,6 +18,7 @@ from lab.core.errors import Refused
 from lab.core.words import seconds, short_node
 from lab.history.history import Event, History
 from lab.report.events import describe
+from lab.report.run.chain import lag_reference
 
 REPORTED_WITHIN_S = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""
@@ -106,8 +107,13 @@ def of_link(history: History, verdict: Verdict, number: int) -> Explanation:
     if result.fired_at_s is None:
         return Explanation(question, f"{'not judged' if result.status == 'unknown' else 'did not fire'}: {result.reason}", ())
     shown = evidence_event(history, result) or _evidence_of_cause(history, verdict, result)
-    after = "" if result.after is None else f", {result.lag_s or 0:+.1f} s after link {result.after} ({verdict.link(result.after).title})"
-    return Explanation(question, f"fired at {seconds(result.fired_at_s)}{after}: {result.reason}", path(history, shown) if shown else ())
+    answer = f"fired at {seconds(result.fired_at_s - history.origin_s)}"
+    if result.after is not None:
+        answer += f", {result.lag_s or 0:+.1f} s after {lag_reference(result, verdict.links)} ({verdict.link(result.after).title})"
+    answer += f": {result.reason}"
+    if shown and (late_s := shown.at_s - result.fired_at_s) > REPORTED_WITHIN_S:
+        answer += f". A link dates from the start of its condition; the first sample that proves it came {seconds(late_s)} later"
+    return Explanation(question, answer, path(history, shown) if shown else ())
 
 
 def why(history: History, verdict: Verdict, question: str) -> Explanation:
@@ -129,11 +135,11 @@ def why(history: History, verdict: Verdict, question: str) -> Explanation:
     return Explanation(f"the first problem of {question}", "", path(history, event))
 
 
-def lines(answer: Explanation) -> list[str]:
-    """Format the explanation as text, each event with its cause below it."""
+def lines(answer: Explanation, origin_s: float) -> list[str]:
+    """Format the explanation as text, each event with its cause below it. Times count from `origin_s`."""
     width = max((len(str(event.seq)) for event in answer.path), default=0)
     head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
-    rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s:9.1f} s  {describe(event)}" for event in answer.path]
+    rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s - origin_s:9.1f} s  {describe(event)}" for event in answer.path]
     return [*head, *(rows or ["  (no event of the history shows it)"])]
 
 

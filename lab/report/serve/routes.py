@@ -1,81 +1,110 @@
-"""The pages of `lab serve` by address. The HTTP server is in `lab.adapters.site`."""
+"""Maps the addresses of `lab serve` to pages. The HTTP server is in `lab.adapters.site`."""
 
+import math
+import threading
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import parse_qs, unquote, urlsplit
+from urllib.parse import parse_qsl, unquote, urlsplit
 
-from lab.core.errors import LabError
+from lab.core.clock import Clock
+from lab.core.errors import LabError, Refused
 from lab.core.stored import find_stored, open_stored
+from lab.history.history import HISTORY_FILE, History
+from lab.history.tail import HistoryTail
 from lab.report.diff import page as diff
 from lab.report.diff.sides import side
 from lab.report.exports.openmetrics import plain
 from lab.report.folder import read
 from lab.report.run import page
 from lab.report.run.control import control_of
+from lab.report.serve.growing_run import REPLAY_CPU_FACTOR, GrowingRun, Replay
 from lab.report.serve.live_metrics import none_running
+from lab.report.serve.live_page import HTML, JSON, LivePage, Reply
 from lab.report.serve.run_index import FILES, RunIndex, display_name
 from lab.report.template import FOLDER, fill
 
-HTML = "text/html; charset=utf-8"
 METRICS = "text/plain; version=0.0.4; charset=utf-8"
-
-
-@dataclass(frozen=True, slots=True)
-class Reply:
-    """Status, type and content of one page."""
-
-    status: int
-    kind: str
-    body: bytes
+SPEED, SPEED_MIN, SPEED_MAX = 5.0, 0.1, 1000.0
+"""At the default speed, the replay of a cascade takes about a minute."""
+LIVE_PAGES_MAX = 4
+"""Each live page holds a history in memory, so only this many are kept."""
 
 
 class Site:
-    """Answers all requests of the site from the stored runs."""
+    """Answers all requests of the site from the runs in a folder. It is thread-safe, and makes one stored page at a time."""
 
     def __init__(self, index: RunIndex) -> None:
         self._index = index
+        self._clock: Clock = index.clock
+        self._lock = threading.Lock()
+        self._live: dict[tuple[str, float | None], tuple[LivePage, Replay | None]] = {}
 
     def answer(self, address: str) -> Reply:
-        """The page at `/path?query`; an unknown path gives 404 with a link to the runs."""
+        """Return the page at `/path?query`. An unknown path gives 404 with a link to the runs."""
         try:
-            return self._page(address)
+            parts = urlsplit(address)
+            query = dict(parse_qsl(parts.query))
+            with self._lock:
+                found = self._route(parts.path, query)
+            return found.answer(query) if isinstance(found, LivePage) else found  # A long poll must not hold the lock.
         except LabError as error:
             return _error_page(str(error))
-        except Exception as error:  # noqa: BLE001  # one damaged run must not stop the site
+        except Exception as error:  # noqa: BLE001  # One damaged run must not stop the site.
             return _error_page(f"This page cannot be created: {type(error).__name__}: {error}", status=500)
 
-    def _page(self, address: str) -> Reply:
-        parts = urlsplit(address)
-        query = {name: values[-1] for name, values in parse_qs(parts.query).items()}
-        match [unquote(step, errors="surrogateescape") for step in parts.path.split("/")[1:]]:
+    def _route(self, path: str, query: Mapping[str, str]) -> Reply | LivePage:  # noqa: PLR0911  # Each route returns.
+        match [unquote(step, errors="surrogateescape") for step in path.split("/")[1:]]:
             case [""]:
                 return Reply(200, HTML, fill("site.html.j2", None, entries=self._index.entries()).encode())
             case ["metrics"]:
-                live_metrics = self._index.live_metrics()
-                return Reply(200, METRICS, plain(live_metrics.families() if live_metrics else none_running()))
+                metrics = self._index.live_metrics()
+                return Reply(200, METRICS, plain(metrics.families() if metrics else none_running()))
             case ["dashboard.json"]:
-                return Reply(200, "application/json", (FOLDER / "dashboard.json").read_bytes())
+                return Reply(200, JSON, (FOLDER / "dashboard.json").read_bytes())
             case ["diff"]:
                 return self._diff(query)
-            case ["runs", name, file]:
-                return self._file(name, file)
+            case ["runs", name, "replay"]:
+                return self._replay(name, _speed(query), is_poll="have" in query)
+            case ["runs", name, "report.html"] if "have" in query or self._index.is_in_progress(name):
+                return self._follow(name)
+            case ["runs", name, file] if file in FILES:
+                return Reply(200, FILES[file], _stored_file(self._folder(name), file))
             case _:
-                return _error_page(f"There is no page {parts.path}.")
+                return _error_page(f"There is no page {path}.")
 
-    def _file(self, name: str, file: str) -> Reply:
-        folder = self._index.folder_of(name)
-        if folder is None or file not in FILES:
-            return _error_page(f"There is no {file} of a run {name}.")
-        if find_stored(folder / file):
-            with open_stored(folder / file) as stored:
-                return Reply(200, FILES[file], stored.read())
-        return self._report(folder) if file == "report.html" else _error_page(f"The run {name} has no {file}.")
+    def _folder(self, name: str) -> Path:
+        if (folder := self._index.folder_of(name)) is None:
+            raise Refused(f"show the run {name}", "there is no such run", "choose one from the list")
+        return folder
 
-    def _report(self, folder: Path) -> Reply:
-        """Render the report of a run without one, such as an active run."""
-        history, verdict = read(folder)
-        return Reply(200, HTML, page.render(history, verdict, control_of(folder, history)).encode())
+    def _follow(self, name: str) -> LivePage:
+        """Return the page of a run in progress. It becomes the report when the run has ended or was killed."""
+        if (name, None) not in self._live:
+            folder = self._folder(name)
+            run = GrowingRun(HistoryTail.of(folder).read, self._clock)
+            live = LivePage(run, lambda: None if self._index.is_in_progress(name) else _stored_file(folder, "report.html"))
+            self._keep((name, None), live, None)
+        return self._live[name, None][0]
+
+    def _replay(self, name: str, speed: float, *, is_poll: bool) -> LivePage:
+        """Return the replay that all viewers at this speed share. Loading the page after its end starts it again."""
+        live, replay = self._live.get((name, speed), (None, None))
+        if live and replay and not is_poll:
+            live.answer({})  # A replay only advances when it is asked, so it may have ended unwatched.
+        if live and replay and (is_poll or not replay.finished):
+            return live
+        folder = self._folder(name)
+        started = Replay(History.read(folder / HISTORY_FILE).events, self._clock, speed)
+        run = GrowingRun(started.read, self._clock, REPLAY_CPU_FACTOR)
+        live = LivePage(run, lambda: _stored_file(folder, "report.html") if started.finished else None, f"replay, {speed:g}\u00d7")
+        self._keep((name, speed), live, started)
+        return live
+
+    def _keep(self, key: tuple[str, float | None], live: LivePage, replay: Replay | None) -> None:
+        self._live.pop(key, None)
+        self._live[key] = (live, replay)
+        if len(self._live) > LIVE_PAGES_MAX:
+            del self._live[next(iter(self._live))]
 
     def _diff(self, query: Mapping[str, str]) -> Reply:
         sides = []
@@ -84,6 +113,27 @@ class Site:
                 return _error_page("To compare two runs use /diff?a=RUN&b=RUN.")
             sides.append(side(letter, display_name(folder.name), *read(folder)))
         return Reply(200, HTML, diff.render(*sides).encode())
+
+
+def _stored_file(folder: Path, file: str) -> bytes:
+    """Return a file of a run. A missing report is rendered."""
+    if find_stored(folder / file):
+        with open_stored(folder / file) as stored:
+            return stored.read()
+    if file != "report.html":
+        raise Refused(f"show {file}", f"the run {display_name(folder.name)} has no such file", "choose one from the list")
+    history, verdict = read(folder)
+    return page.render(history, verdict, control_of(folder, history)).encode()
+
+
+def _speed(query: Mapping[str, str]) -> float:
+    try:
+        speed = float(query.get("speed", SPEED))
+    except ValueError:
+        speed = math.nan
+    if not SPEED_MIN <= speed <= SPEED_MAX:
+        raise Refused("replay the run", f"speed must be a number from {SPEED_MIN:g} to {SPEED_MAX:g}", f"replay?speed={SPEED:g}")
+    return speed
 
 
 def _error_page(why: str, status: int = 404) -> Reply:

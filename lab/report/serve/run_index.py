@@ -1,6 +1,7 @@
 """Lists the stored runs in a folder, latest first, and the active run."""
 
 import os
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -74,17 +75,34 @@ def read_header(folder: Path) -> dict[str, Any]:
 
 
 class RunIndex:
-    """Reads the folder again for each request. Not thread-safe; the site uses one thread."""
+    """Lists the runs in a folder, which it reads again for each request. Only `live_metrics` is not thread-safe.
 
-    def __init__(self, folder: Path, clock: Clock) -> None:
+    Args:
+        folder: has the runs.
+        clock: tells how old a history is.
+        locked_runs: returns the folders of the runs that hold a lock. Such a run is active even while it writes nothing.
+    """
+
+    def __init__(self, folder: Path, clock: Clock, locked_runs: Callable[[], Collection[Path]] = tuple) -> None:
         self._folder = folder
-        self._clock = clock
+        self.clock = clock
+        self._locked_runs = locked_runs
         self._followed: tuple[str, HistoryTail, LiveMetrics] | None = None
 
     def entries(self) -> list[ListedRun]:
-        """Return all runs, latest first (folder names start with the time)."""
-        now = self._current()
-        return [self._entry(folder, folder.name == now) for folder in reversed(self._runs())]
+        """Return the runs in progress, then the others, latest first. Folder names start with the time."""
+        entries = [self._entry(folder, self.is_in_progress(folder.name)) for folder in reversed(self._runs())]
+        return sorted(entries, key=lambda entry: not entry.in_progress)
+
+    def is_in_progress(self, name: str) -> bool:
+        """Return whether the run is being written and has no report yet."""
+        folder = self._folder / name
+        with suppress(OSError, ValueError):
+            if (folder / "report.html").exists():
+                return False
+            age_s = self.clock.utc().timestamp() - (folder / HISTORY_FILE).stat().st_mtime
+            return age_s <= FRESH_S or folder.absolute() in self._locked_runs()
+        return False
 
     def folder_of(self, name: str) -> Path | None:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
@@ -110,7 +128,7 @@ class RunIndex:
 
     def _current(self) -> str | None:
         """Return the name of the active run. Unreadable runs are skipped."""
-        now_s = self._clock.utc().timestamp()
+        now_s = self.clock.utc().timestamp()
         fresh = []
         for folder in self._runs():
             with suppress(OSError, LabError):  # a compressed history is complete

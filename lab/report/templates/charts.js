@@ -1,13 +1,16 @@
 "use strict";
-// Draws the charts and keeps them at the same stretch of time and at the same moment. The other scripts use `lab`.
-const lab = (() => {
-  const told = JSON.parse(document.getElementById("chart-data").textContent);
+// Draws the charts, and keeps their time range and their cursor in step. The other scripts use `lab`.
+// It is a `var`, because the live page runs this script again when it replaces its document.
+var lab = (() => {
+  const config = JSON.parse(document.getElementById("chart-data").textContent);
   const root = document.documentElement;
+  const isLarge = () => location.hash === "#large" && document.getElementById("board") !== null;
+  root.classList.toggle("large", isLarge());
   const tone = (name) => getComputedStyle(root).getPropertyValue("--" + name).trim();
   const pixels = (name) => parseFloat(tone(name));
-  const whole = [told.begin_s, told.end_s];
-  const least = Math.min(2, whole[1] - whole[0]); // seconds: nothing is sampled more often than once in half a second
-  const listeners = { at: [], view: [] };
+  const whole = [config.begin_s, config.end_s];
+  const least = Math.min(2, whole[1] - whole[0]); // The zoom stops at 2 s, because no probe samples more than twice a second.
+  const listeners = { at: [], view: [], ruler: [] };
   const charts = [];
   let view = whole;
 
@@ -29,12 +32,12 @@ const lab = (() => {
     if (unit === "share") return Math.round(100 * value) + " %";
     return unit ? short(value) + " " + (value === 1 && one[unit] || unit) : short(value);
   };
-  const tickWords = (value, unit) => {
+  const formatTick = (value, unit) => {
     if (unit === "ms" || unit === "B" || unit === "share") return words(value, unit);
     return value >= 10000 ? short(value / 1000) + " k" : short(value);
   };
 
-  // The sample of one line that is nearest to a moment, if one is near.
+  // Returns the value of a line that is nearest to a time, or null if none is near.
   const nearest = (line, at) => {
     let low = 0;
     let high = line.x.length - 1;
@@ -46,16 +49,16 @@ const lab = (() => {
     const place = low > 0 && at - line.x[low - 1] < line.x[low] - at ? low - 1 : low;
     return Math.abs(line.x[place] - at) <= 6 ? line.y[place] : null;
   };
-  // What a line itself shows: of a stacked area its height, not its top.
-  const shows = (line) => (line.own ? { x: line.x, y: line.own } : line);
-  // The area that lies right under one in the stack: the next that is switched on.
-  const under = (panel, index) => {
+  // Returns a line's own values. For a stacked area these are its heights, not its tops.
+  const ownValues = (line) => (line.own ? { x: line.x, y: line.own } : line);
+  // Returns the index of the next visible area below this one in the stack, or -1.
+  const areaBelow = (panel, index) => {
     const place = panel.lines.findIndex((line, other) => other > index && line.style === "area" && !line.hidden);
     return panel.lines[index].style === "area" && place > 0 ? place : -1;
   };
   // Stacked areas come with their tops, the highest first.
   const unstack = (panel) => panel.lines.forEach((line, index) => {
-    const floor = under(panel, index);
+    const floor = areaBelow(panel, index);
     if (line.style === "area") line.own = line.y.map((top, place) => (top === null || floor < 0 ? top : top - (panel.lines[floor].y[place] || 0)));
   });
   const stack = (panel) => [...panel.lines].reverse().reduce((floor, line) => {
@@ -70,7 +73,7 @@ const lab = (() => {
     plot.ctx.beginPath();
     plot.ctx.rect(left, top, width, height);
     plot.ctx.clip();
-    for (const span of told.shades) {
+    for (const span of config.shades) {
       const from = plot.valToPos(span.begin_s, "x", true);
       plot.ctx.fillStyle = tone(span.kind + "-shade");
       plot.ctx.fillRect(from, top, plot.valToPos(span.end_s, "x", true) - from, height);
@@ -92,7 +95,7 @@ const lab = (() => {
   };
 
   // A sample between two gaps would not show as a line: it is drawn as a point.
-  const alone = (plot, series) => {
+  const isolatedPoints = (plot, series) => {
     const known = plot.data[series];
     const found = [];
     let before = null;
@@ -110,25 +113,25 @@ const lab = (() => {
     if (waiting >= 0) found.push(waiting);
     return found;
   };
-  const seriesOf = (panel) => (line, index) => {
-    const last = under(panel, index) < 0;
+  const seriesOf = (panel, scale) => (line, index) => {
+    const last = areaBelow(panel, index) < 0;
     const colour = tone(line.tone);
     const show = !line.hidden;
-    if (line.style === "dots") return { show, stroke: colour, paths: () => null, points: { show: true, size: 3.5, width: 0, fill: colour } };
+    if (line.style === "dots") return { show, stroke: colour, paths: () => null, points: { show: true, size: 3.5 * scale, width: 0, fill: colour } };
     if (line.style === "rings") return { show, stroke: colour, paths: () => null, points: { show: true, size: 8, width: 1.5, fill: "transparent" } };
     const area = line.style === "area";
     const dash = line.style === "dash" ? [4, 3] : undefined;
     const fill = area && last ? tone(line.tone) + "8c" : undefined;
-    return { show, stroke: colour, width: area ? 1 : 1.4, fill, dash, points: { show: true, size: 4, width: 0, fill: colour, filter: alone } };
+    return { show, stroke: colour, width: (area ? 1 : 1.4) * scale, fill, dash, points: { show: true, size: 4, width: 0, fill: colour, filter: isolatedPoints } };
   };
 
   // Each stacked area is filled down to the one under it; the last one to zero.
   const areas = (panel) => panel.lines.flatMap((line, index) => {
-    const floor = under(panel, index);
+    const floor = areaBelow(panel, index);
     return floor < 0 || line.hidden ? [] : [{ series: [index + 1, floor + 1], fill: tone(line.tone) + "8c" }];
   });
 
-  // The range of what is shown: lines that are switched on, within the stretch of time.
+  // Returns the value range of the visible lines within the visible time range.
   const yRange = (panel) => () => {
     let top = panel.bound || 0;
     let bottom = Infinity;
@@ -152,7 +155,7 @@ const lab = (() => {
 
   const percent = (at) => 100 * (at - whole[0]) / (whole[1] - whole[0]);
   const showAt = (at) => {
-    for (const clock of document.querySelectorAll(".clock")) clock.textContent = at === null ? told.rest : "at " + at.toFixed(1) + " s";
+    for (const clock of document.querySelectorAll(".clock")) clock.textContent = at === null ? config.rest : "at " + at.toFixed(1) + " s";
     for (const line of document.querySelectorAll(".now")) {
       line.hidden = at === null;
       if (at !== null) line.style.setProperty("--x", percent(at));
@@ -161,8 +164,8 @@ const lab = (() => {
       values.forEach((place, index) => {
         if (!place) return;
         if (!place.dataset.rest) place.dataset.rest = place.textContent || " ";
-        const value = at === null ? null : nearest(shows(panel.lines[index]), at);
-        place.textContent = at === null ? place.dataset.rest.trim() : value === null ? "no sample" : (panel.lines.length > 4 ? tickWords : words)(value, panel.unit);
+        const value = at === null ? null : nearest(ownValues(panel.lines[index]), at);
+        place.textContent = at === null ? place.dataset.rest.trim() : value === null ? "no sample" : (panel.lines.length > 4 ? formatTick : words)(value, panel.unit);
         place.classList.toggle("live", at !== null);
       });
     }
@@ -179,16 +182,17 @@ const lab = (() => {
     if (width > 4) setView(plot.posToVal(left, "x"), plot.posToVal(left + width, "x"));
   };
   const shared = new Set(["mousemove", "mouseenter", "mouseleave"]);
+  const joined = (panel) => uPlot.join(panel.lines.map((line) => [line.x, panel.log ? line.y.map((value) => (value !== null && value <= 0 ? null : value)) : line.y]));
   const build = (holder, panel) => {
-    const tables = panel.lines.map((line) => [line.x, panel.log ? line.y.map((value) => (value !== null && value <= 0 ? null : value)) : line.y]);
+    const scale = isLarge() ? parseFloat(getComputedStyle(holder).fontSize) / 16 : 1;
     const phone = holder.clientWidth < 560;
-    const height = panel.height > 100 && phone ? panel.height - 14 : panel.height;
+    const height = isLarge() ? holder.clientHeight : panel.height > 100 && phone ? panel.height - 14 : panel.height;
     const grid = { stroke: tone("grid"), width: 1 };
     const options = {
       width: holder.clientWidth,
       height,
       legend: { show: false },
-      padding: [6, pixels("right"), 4, 0],
+      padding: [6 * scale, pixels("right"), isLarge() ? 6 * scale : 4, 0],
       cursor: {
         y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 4 },
         sync: { key: "run", filters: { pub: (type) => shared.has(type) } },
@@ -198,11 +202,11 @@ const lab = (() => {
       axes: [
         { show: false },
         {
-          size: pixels("gutter"), gap: 4, stroke: tone("soft"), font: "11px system-ui, sans-serif", grid, ticks: { show: false },
-          values: (plot, ticks) => ticks.map((value) => tickWords(value, panel.unit)), space: 28, ...(panel.log ? { splits: decades, filter: (plot, ticks) => ticks } : {}),
+          size: pixels("gutter") * scale, gap: 4, stroke: tone("soft"), font: Math.round(11 * scale) + "px system-ui, sans-serif", grid, ticks: { show: false },
+          values: (plot, ticks) => ticks.map((value) => formatTick(value, panel.unit)), space: 28 * scale, ...(panel.log ? { splits: decades, filter: (plot, ticks) => ticks } : {}),
         },
       ],
-      series: [{}, ...panel.lines.map(seriesOf(panel))],
+      series: [{}, ...panel.lines.map(seriesOf(panel, scale))],
       bands: areas(panel),
       hooks: {
         drawClear: [shade],
@@ -211,7 +215,7 @@ const lab = (() => {
         setCursor: [(plot) => { if (plot.over.matches(":hover")) showAt(plot.cursor.left >= 0 ? plot.posToVal(plot.cursor.left, "x") : null); }],
       },
     };
-    const plot = new uPlot(options, uPlot.join(tables), holder);
+    const plot = new uPlot(options, joined(panel), holder);
     plot.over.addEventListener("mouseleave", () => showAt(null));
     return plot;
   };
@@ -222,7 +226,7 @@ const lab = (() => {
   };
   const drawAll = () => charts.forEach(draw);
 
-  // The stretch of time shown by everything in a section of class `zooms`.
+  // Sets the time range of everything in a section of class `zooms`.
   const setView = (from, to) => {
     const begin = Math.max(whole[0], Math.min(from, whole[1] - least));
     view = [begin, Math.min(whole[1], Math.max(to, begin + least))];
@@ -234,12 +238,62 @@ const lab = (() => {
     for (const listener of listeners.view) listener(view);
   };
 
-  for (const panel of told.panels) {
+  // The live page calls the next three functions. `load` takes the data of a newer page that has the same charts.
+  const load = (page) => {
+    JSON.parse(page.getElementById("chart-data").textContent).panels.forEach((panel, place) => {
+      const chart = charts[place];
+      unstack(panel);
+      panel.lines.forEach((line, index) => Object.assign(chart.panel.lines[index], line));
+      page.querySelectorAll("#panel-" + panel.id + " .value").forEach((value, index) => {
+        chart.values[index].dataset.rest = value.textContent || " ";
+        if (!chart.values[index].matches(".live")) chart.values[index].textContent = value.textContent;
+      });
+      chart.stale = true;
+    });
+  };
+  // Adds a batch of points, which is keyed by chart and line. A slow answer can arrive after a later one.
+  const append = (batch) => {
+    for (const chart of charts) {
+      for (const line of chart.panel.lines) {
+        const [times, values] = batch[chart.panel.id]?.[line.label] ?? [[], []];
+        times.forEach((at, index) => {
+          const place = line.x.findLastIndex((other) => other <= at) + 1;
+          line.x.splice(place, 0, at);
+          (line.own ?? line.y).splice(place, 0, values[index]);
+          chart.stale = true;
+        });
+      }
+    }
+  };
+  // Only charts on the screen are redrawn, because the browser usually shares the CPU with the run.
+  const drawStale = () => {
+    for (const chart of charts.filter(({ stale }) => stale)) {
+      const { top, bottom, width } = chart.holder.getBoundingClientRect();
+      if (width === 0 || bottom < 0 || top > innerHeight) continue;
+      chart.stale = false;
+      stack(chart.panel);
+      chart.plot.setData(joined(chart.panel));
+    }
+  };
+  const refresh = (shades) => {
+    config.shades = shades;
+    drawStale();
+    if (view[0] > whole[0] || view[1] < whole[1]) for (const listener of listeners.ruler) listener();
+  };
+  addEventListener("scroll", drawStale, { passive: true });
+  addEventListener("hashchange", () => {
+    if (root.classList.contains("large") === isLarge()) return;
+    root.classList.toggle("large");
+    drawAll();
+  });
+  document.querySelector(".mode")?.addEventListener("click", () => { location.hash = isLarge() ? "" : "large"; });
+
+  for (const panel of config.panels) {
     unstack(panel);
     const figure = document.getElementById("panel-" + panel.id);
     const values = panel.lines.map((line, index) => figure.querySelector('[data-line="' + index + '"] .value'));
     charts.push({ panel, figure, values, holder: figure.querySelector(".chart"), plot: null });
   }
   drawAll();
-  return { charts, words, nearest, shows, showAt, pointAt, setView, draw, drawAll, percent, whole, view: () => view, on: (what, listener) => listeners[what].push(listener) };
+  return { charts, load, append, refresh, words, nearest, ownValues, showAt, pointAt, setView, draw, drawAll, percent, whole, view: () => view, on: (what, listener) => listeners[what].push(listener) };
 })();

@@ -1,9 +1,9 @@
 "use strict";
-// What a reader can press: stretches of time, lines on and off, keys in a chart; and drawing again when the page changes its width or colours.
+// Handles the buttons and keys of the charts, and redraws them when the page changes its width or colours.
 (() => {
   const { charts, whole } = lab;
 
-  // Keys in a chart. It is a slider over time to those who do not see it.
+  // A chart takes keys. To a screen reader it is a slider over time.
   for (const chart of charts) {
     const { holder, panel } = chart;
     let at = whole[0];
@@ -16,7 +16,7 @@
       lab.pointAt(at);
       holder.setAttribute("aria-valuenow", at.toFixed(1));
       const said = panel.lines.map((line, index) => {
-        const value = line.hidden ? undefined : lab.nearest(lab.shows(line), at);
+        const value = line.hidden ? undefined : lab.nearest(lab.ownValues(line), at);
         return value === undefined ? "" : line.label + " " + (value === null ? "no sample" : lab.words(value, panel.unit));
       });
       holder.setAttribute("aria-valuetext", "at " + at.toFixed(1) + " s: " + said.filter(Boolean).join(", "));
@@ -46,7 +46,7 @@
     holder.addEventListener("blur", () => lab.showAt(null));
   }
 
-  // Lines on and off.
+  // A name in the legend shows or hides its line.
   for (const chart of charts) {
     chart.panel.lines.forEach((line, index) => {
       const button = chart.figure.querySelector('[data-line="' + index + '"] .toggle');
@@ -58,12 +58,12 @@
     });
   }
 
-  // Stretches of time.
+  // The buttons above the charts choose a time range.
   const buttons = [...document.querySelectorAll(".tools button")];
   const span = (button) => (button.dataset.from === "" ? whole : [Number(button.dataset.from), Number(button.dataset.to)]);
   for (const button of buttons) button.addEventListener("click", () => lab.setView(...span(button)));
   const steps = [0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600];
-  const ruled = () => {
+  const drawRuler = () => {
     const [from, to] = lab.view();
     const step = steps.find((each) => (to - from) / each <= 12) || 7200;
     const marks = [];
@@ -85,6 +85,7 @@
       });
     }
   };
+  lab.on("ruler", drawRuler);
   lab.on("view", ([from, to]) => {
     const near = (one, other) => Math.abs(one - other) < 0.1;
     for (const button of buttons) {
@@ -93,10 +94,10 @@
       button.setAttribute("aria-pressed", String(fits));
     }
     document.getElementById("shown").textContent = "shown: " + from.toFixed(0) + " s to " + to.toFixed(0) + " s";
-    ruled();
+    drawRuler();
   });
 
-  // Drawing again.
+  // The charts are redrawn after a resize, a change of colours, and for printing.
   const root = document.documentElement;
   let waiting = 0;
   let width = innerWidth;

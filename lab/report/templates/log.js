@@ -1,5 +1,5 @@
 "use strict";
-// The log of Kubernetes' events: its times move the cursor, the cursor moves it, and words narrow it down.
+// Links the log of Kubernetes events to the charts' cursor, and filters it by text and by time.
 (() => {
   const log = document.querySelector(".row.log");
   if (!log) return;

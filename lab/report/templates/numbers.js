@@ -1,11 +1,11 @@
 "use strict";
-// The numbers behind a chart, as a table and as a file, made when they are asked for.
+// Shows the numbers behind a chart on demand, as a table and as a CSV file.
 (() => {
   const heads = (panel) => panel.lines.map((line) => line.label + (panel.unit ? " (" + panel.unit + ")" : ""));
 
-  // Rows of [seconds, value or null or undefined ...]: null was asked and not answered, undefined was not asked at that moment.
+  // Returns rows of a time and a value per line. A missing sample is null; a line without a sample at that time has undefined.
   const rowsOf = (panel) => {
-    const [moments, ...lines] = uPlot.join(panel.lines.map(lab.shows).map((line) => [line.x, line.y]));
+    const [moments, ...lines] = uPlot.join(panel.lines.map(lab.ownValues).map((line) => [line.x, line.y]));
     return moments.map((at, place) => [at, ...lines.map((line) => (typeof line[place] === "number" ? Number(line[place].toPrecision(6)) : line[place]))]);
   };
   const note = (panel, shown, all) => {

@@ -10,13 +10,13 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from lab.adapters.site import HOST, LocalSite
+from lab.adapters.site import HOST, LocalSite, listen
 from lab.core.errors import Refused
 
 
 @pytest.fixture
 def port():
-    site = LocalSite(lambda address: SimpleNamespace(status=200, kind="text/plain", body=address.encode()), 0)
+    site = LocalSite(lambda address: SimpleNamespace(status=200, kind="text/plain", body=address.encode()), listen(0))
     assert site.address.startswith("http://127.0.0.1:")
     threading.Thread(target=site.serve).start()
     yield urlsplit(site.address).port
@@ -46,7 +46,7 @@ def test_post_and_foreign_host_headers_are_rejected(port, method, host, status):
 
 def test_a_taken_port_is_refused_with_what_to_do(port):
     with pytest.raises(Refused, match="lab serve --port"):
-        LocalSite(str, port)
+        listen(port)
 
 
 def test_client_disconnect_prints_nothing(port, capsys):

@@ -25,7 +25,7 @@ def many_nodes(count: int) -> list[Event]:
 
 def test_80_by_24_terminal_shows_everything() -> None:
     assert lines(STORY, 79, 22) == [
-        "cascade · outage 15 s of 40 s · 2 min 40 s left · at 77 s",
+        "cascade · outage 15 s of 40 s · 2 min 40 s left · at 56 s",
         "         ▏steady▏outage ▏flood  ▏recovery",
         "w2       ───────────······························",
         "w3       ──────────▒······························ not Ready 1 s",
@@ -33,15 +33,15 @@ def test_80_by_24_terminal_shows_everything() -> None:
         "members       █    ▇······························ 44 alive, 9 failed",
         "backlog            ▁······························ 12.3 kB in fullest pod",
         "pods     41 running, 9 evicted",
-        "faults   pause-broker injected, heals in 25 s (watchdog at 132 s)",
-        "● 0 Kafka away 64s  ● 1 log flood 70s   ○ 3 NotReady        ○ 10 no calm",
+        "faults   pause-broker injected, heals in 25 s (watchdog at 111 s)",
+        "● 0 Kafka away 43s  ● 1 log flood 49s   ○ 3 NotReady        ○ 10 no calm",
         KEYS,
     ]
 
 
 def test_40_columns_show_everything_abbreviated() -> None:
     assert lines(STORY, 39, 22) == [
-        "cascade · at 77 s",
+        "cascade · at 56 s",
         "outage 15 s of 40 s · 2 min 40 s left",
         "              ▏ste▏outa▏floo▏recovery",
         "w2            ───────··················",
@@ -51,8 +51,8 @@ def test_40_columns_show_everything_abbreviated() -> None:
         "backlog 12.3k       ▁··················",
         "pods  41 running, 9 evicted",
         "fault pause-broker injected",
-        "      heals in 25 s (watchdog at 132 s)",
-        "● 0 Kafka away 64s  ● 1 log flood 70s",
+        "      heals in 25 s (watchdog at 111 s)",
+        "● 0 Kafka away 43s  ● 1 log flood 49s",
         "○ 3 NotReady        ○ 10 no calm",
         KEYS,
     ]
@@ -85,7 +85,7 @@ def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list
 @pytest.mark.parametrize(("width", "height"), [(79, 22), (39, 23)])
 def test_seven_nodes_and_eleven_links_fit_where_they_must(width: int, height: int) -> None:
     shown = "\n".join(lines(many_nodes(5), width, height, ALL))
-    assert all(f"● {number} {link.short} {100 + number}s" in shown for number, link in LINKS.items())
+    assert all(f"● {number} {link.short} {100 - 21 + number}s" in shown for number, link in LINKS.items())
     assert all(f"\n{node} " in shown for node in ("w2", "w3", "n0", "n4"))
     assert "pause-broker" in shown
     assert shown.endswith(KEYS)
@@ -123,7 +123,7 @@ def test_simulated_run_is_labelled_in_the_header() -> None:
 
 def test_ended_run_shows_its_status() -> None:
     ended = [*STORY, event(90, "end", status="aborted", reason="the disk is full")]
-    assert lines(ended, 79, 22, now_s=500)[0] == "cascade · aborted: the disk is full · at 90 s"
+    assert lines(ended, 79, 22, now_s=500)[0] == "cascade · aborted: the disk is full · at 69 s"
 
 
 def test_overdue_heal_is_shown() -> None:

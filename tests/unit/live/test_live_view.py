@@ -49,7 +49,7 @@ def test_without_a_terminal_there_is_a_line_for_each_change_and_one_every_10_s()
         "node w3: not Ready (Unknown)",
         "run completed",
     ]
-    assert [line.split(" s")[0].strip() for line in lines if "|" in line] == ["21", "50", "61", "77", "87", "97"]
+    assert [line.split(" s")[0].strip() for line in lines if "|" in line] == ["0", "29", "40", "56", "66", "76"]
 
 
 def test_status_line_has_the_same_facts_as_the_screen() -> None:

@@ -37,3 +37,14 @@ def test_the_control_is_the_nearest_run_with_the_same_workload_and_no_fault(tmp_
         ("nodes NotReady after the release", "4", "0"),
     ]
     assert "Its control, calm" in render(asked, verdict, found)
+
+
+def test_a_run_with_other_measured_caps_is_no_control(tmp_path: Path) -> None:
+    def capped(story: histories.Story, cores: float) -> histories.Story:
+        return story.add(4, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": cores}})
+
+    run = stored(tmp_path, capped(cascade(), 0.15), "cascade", [{"fault": "pause-broker"}], day=15)
+    stored(tmp_path, capped(baseline(), 0.19), "more-cpu", [], day=15)
+    assert control_of(tmp_path / "cascade", run) is None
+    stored(tmp_path, capped(baseline(), 0.152), "same-cpu", [], day=16)
+    assert control_of(tmp_path / "cascade", run).name == "same-cpu"

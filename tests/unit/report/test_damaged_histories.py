@@ -79,7 +79,7 @@ def use(folder: Path) -> None:
     page.render(history, verdict).encode()
     for result in verdict.links:
         if result.status == "fired":
-            why.lines(why.of_link(history, verdict, result.link))
+            why.lines(why.of_link(history, verdict, result.link), history.origin_s)
     sides = [side(letter, "run", history, verdict) for letter in "AB"]
     diff.lines(*sides)
     diff.render(*sides).encode()

@@ -95,7 +95,7 @@ def test_settings_from_the_preparation_override_the_header() -> None:
 
 def test_fault_and_flood_are_shaded_where_they_were() -> None:
     spans = drawn(rendered("cascade")[2])["shades"]
-    assert [(span["kind"], span["begin_s"], span["end_s"]) for span in spans] == [("fault", 50.2, 95.3), ("flood", 95, 170)]
+    assert [(span["kind"], span["begin_s"], span["end_s"]) for span in spans] == [("fault", 45.2, 90.3), ("flood", 90, 165)]
     assert drawn(rendered("baseline")[2])["shades"] == []
 
 
@@ -123,11 +123,11 @@ def test_answers_of_the_same_moment_are_all_kept() -> None:
 
 def test_the_timeline_draws_each_link_after_its_cause() -> None:
     history, verdict, _ = rendered("cascade")
-    marks = chain.marks(verdict, chain.axis(history, RunTimes.of(history)))
+    marks = chain.marks(verdict.links, chain.axis(history, RunTimes.of(history)))
     assert [mark.text for mark in marks[7:10]] == ["not measured"] * 3
     assert all(mark.from_row is None or (mark.from_row < row and mark.from_x <= mark.x) for row, mark in enumerate(marks))
     assert all(0 <= mark.x <= mark.x + mark.width <= 100.01 for mark in marks)
-    assert marks[4].text == "122 s, +10 s after 3"
+    assert marks[4].text == "117 s, +10 s after link 3"
 
 
 def test_strips_cover_the_time_of_every_node() -> None:

@@ -11,6 +11,7 @@ from lab.core.errors import Refused
 from lab.core.words import GAP
 from lab.history.history import Event, History
 from lab.report.events import describe
+from lab.report.folder import read
 from lab.report.run import chain
 from lab.report.run.why import lines, of_link, path, why
 from tests import histories
@@ -55,6 +56,7 @@ def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one 
     assert verdict.link(link).status == "fired"
     assert said in describe(answer.path[0]).replace(GAP, " ")
     assert answer.path[-1].kind == "step"
+    assert ("the first sample that proves it came" in answer.answer) == (answer.path[0].at_s > verdict.link(link).fired_at_s + 1)
 
 
 def test_every_link_that_fired_leads_to_a_step() -> None:
@@ -80,6 +82,7 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
     ]
     assert [event.kind for event in of_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
+    assert "+5.2 s after the flood of link 1" in of_link(history, verdict, 2).answer
     assert [shade["label"] for shade in chain.shades(history, RunTimes.of(history), chain.axis(history, None))] == [
         "Kafka away",
         "Log flood",
@@ -90,7 +93,7 @@ def test_a_link_that_did_not_fire_is_said_to_be_quiet() -> None:
     answer = of_link(*run("baseline"), 3)
     assert answer.path == ()
     assert answer.answer.startswith("did not fire: all 7 nodes stayed Ready")
-    assert "no event of the history shows it" in lines(answer)[1]
+    assert "no event of the history shows it" in lines(answer, 0)[1]
 
 
 def test_a_node_is_asked_about_by_either_of_its_names() -> None:
@@ -106,7 +109,7 @@ def test_an_event_is_asked_about_by_its_number() -> None:
     assert why(history, verdict, f"#{event.seq}").path[0] == event
 
 
-@pytest.mark.parametrize("asked", ["9999999", "link99", "nobody"])
+@pytest.mark.parametrize("question", ["9999999", "link99", "nobody"])
 def test_unknown_event_link_or_object_is_refused(question: str) -> None:
     with pytest.raises(Refused, match="could not explain"):
         why(*run("cascade"), question)
@@ -118,8 +121,9 @@ def test_cycle_of_causes_terminates() -> None:
 
 
 def test_the_text_names_each_event_with_its_number_and_time() -> None:
-    text = lines(of_link(*run("cascade"), 3))
-    assert text[0].startswith("link 3, Nodes NotReady: fired at 112.0")
+    text = lines(of_link(*run("cascade"), 3), histories.STEADY)
+    assert text[0].startswith("link 3, Nodes NotReady: fired at 107.0")
+    assert " 107.0 s " in text[1]
     assert text[1].endswith("node worker2 was lost: Ready became Unknown")
     assert text[-1].endswith("begins")
 
@@ -130,3 +134,14 @@ def test_every_event_has_a_description() -> None:
         assert words
         assert "{" not in words
         assert "None" not in words
+
+
+@pytest.mark.parametrize(
+    ("file", "message"),
+    [("edge.html", "edge search.*edge.html"), ("sweep.html", "a sweep.*sweep.html"), ("a/history.jsonl", "has 1 run in it.*/a")],
+)
+def test_folder_of_a_study_or_of_runs_is_refused_with_where_to_look(tmp_path, file: str, message: str) -> None:
+    (tmp_path / file).parent.mkdir(exist_ok=True)
+    (tmp_path / file).touch()
+    with pytest.raises(Refused, match=f"(?s){message}"):
+        read(tmp_path)

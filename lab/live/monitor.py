@@ -1,0 +1,167 @@
+"""Runs the monitor: a child process that judges the links of a run in progress and serves its live page.
+
+It is a separate process, because computing between the probes' threads would distort the latencies that they measure. The terminal and
+the page show the same judgement.
+
+`python -m lab.live.monitor [SOCKET]` reads two lines from standard input: the run's folder as JSON, and an empty line when the run is
+over. Between them it prints a line of JSON whenever a link changes. It serves the page on the inherited socket until its input closes.
+"""
+
+import contextlib
+import json
+import os
+import socket
+import sys
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import asdict
+from pathlib import Path
+from select import select
+from urllib.parse import parse_qsl, urlsplit
+
+from lab.adapters.child_process import ChildProcess
+from lab.adapters.clock import SystemClock
+from lab.adapters.site import LocalSite, address_of, listen
+from lab.checkers.result import LinkResult
+from lab.core.errors import LabError
+from lab.history.tail import HistoryTail
+from lab.live.link_status import statuses
+from lab.report.run.state import LinkStatus
+from lab.report.serve.growing_run import GrowingRun
+from lab.report.serve.live_page import LivePage, Reply
+
+PORT = 8320
+"""The page prefers this port, next to that of `lab serve`, so that a bookmark works for the next run too."""
+NICENESS = 19
+"""The monitor has the lowest priority, so that probes, nodes and load go first."""
+END_WITHIN_S = 10.0
+"""At the lowest priority, a process needs seconds to end on a busy machine."""
+LINGER_S = 3.0
+"""If the page has viewers, the monitor serves for this long after the run, so that each of them gets the final report."""
+
+_serving: ContextVar["Monitor | None"] = ContextVar("serving", default=None)
+
+
+class Monitor:
+    """Starts and controls the child process. If the child fails, the run goes on without links and page.
+
+    Raises:
+        Unavailable: the process cannot be started.
+    """
+
+    def __init__(self, listener: socket.socket | None = None) -> None:
+        descriptors = [listener.fileno()] if listener else []
+        self._child = ChildProcess([sys.executable, "-m", "lab.live.monitor", *map(str, descriptors)], pass_fds=descriptors)
+        self._reader: threading.Thread | None = None
+
+    @contextlib.contextmanager
+    def following(self, run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
+        """Follow the run in this folder while the block runs. Another thread calls `on_change` whenever a link has changed."""
+        self._reader = threading.Thread(target=self._read, args=(on_change,), name="links", daemon=True)
+        self._reader.start()
+        self._child.send(json.dumps(str(run.absolute())).encode() + b"\n")
+        try:
+            yield
+        finally:
+            self._child.send(b"\n")
+            self._reader.join(END_WITHIN_S)
+
+    def close(self) -> None:
+        """End the process. If it has followed a run, it first gets the time to hand the report to its viewers."""
+        if self._reader:
+            self._child.release(END_WITHIN_S)
+        self._child.end(END_WITHIN_S)
+        if self._reader:
+            self._reader.join(END_WITHIN_S)
+        self._child.output.close()
+
+    def _read(self, on_change: Callable[[list[LinkStatus]], None]) -> None:
+        for line in self._child.output:
+            with contextlib.suppress(ValueError, TypeError):  # The last line is cut off if the process was killed.
+                on_change([LinkStatus(**fields) for fields in json.loads(line)])
+
+
+@contextlib.contextmanager
+def live_page() -> Iterator[str | None]:
+    """Serve the page of the one run that starts within the block. Yield its address, or None if it cannot be served."""
+    for port in (PORT, 0):
+        try:
+            with listen(port) as listener:
+                address, monitor = address_of(listener), Monitor(listener)
+            break
+        except LabError:
+            continue
+    else:
+        yield None
+        return
+    token = _serving.set(monitor)
+    try:
+        yield address
+    finally:
+        _serving.reset(token)
+        monitor.close()
+
+
+@contextlib.contextmanager
+def monitored(run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
+    """Follow a run with the monitor of the enclosing `live_page`, or else with a new one that serves no page.
+
+    Raises:
+        Unavailable: the process cannot be started.
+    """
+    with contextlib.ExitStack() as stack:
+        monitor = _serving.get() or stack.enter_context(contextlib.closing(Monitor()))
+        with monitor.following(run, on_change):
+            yield
+
+
+class _Child:
+    """Implements the child's side."""
+
+    def __init__(self) -> None:
+        self._clock = SystemClock()
+        self._run = GrowingRun(tuple, self._clock, on_judged=self._print_changes)
+        self._page = LivePage(self._run, self._final_report)
+        self._folder: Path | None = None
+        self._printed: list[LinkStatus] = []
+
+    def main(self, arguments: Sequence[str]) -> None:
+        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+        if arguments:
+            site = LocalSite(self._answer, socket.socket(fileno=int(arguments[0])))
+            threading.Thread(target=site.serve, args=(None,), daemon=True).start()
+        with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as commands:  # A buffer would hide the second line from `select`.
+            self._folder = Path(json.loads(commands.readline()))
+            self._run.read_events = HistoryTail.of(self._folder).read
+            while not select([commands], [], [], self._run.update())[0]:
+                pass
+            with self._run.lock:
+                self._run.update(force=True)
+                os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # The parent waits for the end of this output.
+            commands.read()
+        if self._page.polled_at_s is not None and self._clock.now_s() - self._page.polled_at_s < LINGER_S:
+            self._clock.sleep(LINGER_S)
+
+    def _answer(self, address: str) -> Reply:
+        parts = urlsplit(address)
+        if parts.path != "/":
+            return Reply(404, "text/plain; charset=utf-8", b"This server only has the page of the current run, at /.\n")
+        return self._page.answer(dict(parse_qsl(parts.query)))
+
+    def _final_report(self) -> bytes | None:
+        report = self._folder / "report.html" if self._folder else None
+        return report.read_bytes() if report and report.is_file() else None
+
+    def _print_changes(self, results: Sequence[LinkResult]) -> None:
+        if (links := statuses(results)) != self._printed:
+            self._printed = links
+            sys.stdout.write(json.dumps([asdict(link) for link in links]) + "\n")
+            sys.stdout.flush()
+
+
+if __name__ == "__main__":
+    try:
+        _Child().main(sys.argv[1:])
+    except (LabError, OSError, ValueError):
+        sys.exit(1)

@@ -1,0 +1,100 @@
+"""Follows a run whose history is still growing, or a stored run that is replayed, and judges its links as it goes."""
+
+import threading
+import time
+from collections.abc import Callable, Sequence
+
+from lab.checkers.judge import check_all
+from lab.checkers.result import LinkResult
+from lab.checkers.run_times import RunTimes
+from lab.core.clock import Clock
+from lab.history.history import Event, History
+from lab.report.run.state import RunTracker
+
+JUDGING_CPU_SHARE = 0.005
+"""Judging may use this share of one core, a tenth of the lab's own budget. A higher share shows links sooner but disturbs the probes."""
+JUDGING_PAUSE_S_MIN = 2.0
+"""Most probes write every two seconds, so judging more often would find little that is new."""
+REPLAY_CPU_FACTOR = 20.0
+"""A replay measures nothing, so it may use this many times the CPU. Its links then appear on time even at a high speed."""
+
+
+class GrowingRun:
+    """Holds the events of a run so far, its current state and its links. Other threads must hold `lock` while they read these.
+
+    Args:
+        read_events: returns the events that are new since its last call.
+        clock: paces the judging.
+        cpu_factor: multiplies every CPU budget.
+        on_judged: receives the links after each judgement.
+    """
+
+    def __init__(
+        self,
+        read_events: Callable[[], Sequence[Event]],
+        clock: Clock,
+        cpu_factor: float = 1.0,
+        on_judged: Callable[[Sequence[LinkResult]], None] = lambda _: None,
+    ) -> None:
+        self.read_events = read_events
+        self.clock = clock
+        self.cpu_factor = cpu_factor
+        self.lock = threading.RLock()
+        self.history = History([])
+        self.tracker = RunTracker()
+        self.links = check_all(self.history, None)
+        self._on_judged = on_judged
+        self._judged_events = 0
+        self._judge_at_s = clock.now_s()
+
+    def update(self, *, force: bool = False) -> float:
+        """Read the new events, and judge the links if the CPU budget allows it or `force` is set.
+
+        Returns:
+            The seconds until the next judgement is due.
+
+        Raises:
+            Refused: the history cannot be read.
+        """
+        with self.lock:
+            events = self.read_events()
+            self.history.extend(events)
+            for event in events:
+                self.tracker.see(event)
+            now_s = self.clock.now_s()
+            if force or now_s >= self._judge_at_s:
+                started_s = time.thread_time()
+                self._judge()
+                self._judge_at_s = now_s + max(JUDGING_PAUSE_S_MIN, (time.thread_time() - started_s) / JUDGING_CPU_SHARE) / self.cpu_factor
+            return self._judge_at_s - now_s
+
+    def _judge(self) -> None:
+        if len(self.history.events) > self._judged_events:
+            self._judged_events = len(self.history.events)
+            self.links = check_all(self.history, RunTimes.of(self.history))
+            self._on_judged(self.links)
+
+
+class Replay:
+    """Hands out the events of a stored run at `speed` times their real pace. It skips to the start of the steady phase."""
+
+    def __init__(self, events: Sequence[Event], clock: Clock, speed: float) -> None:
+        self._events = events
+        self._clock = clock
+        self._speed = speed
+        self._origin_s = next((event.at_s for event in events if event.get("phase") == "steady"), 0.0)
+        self._started_s = clock.now_s()
+        self._position = 0
+
+    @property
+    def finished(self) -> bool:
+        """Return whether all events have been handed out."""
+        return self._position == len(self._events)
+
+    def read(self) -> Sequence[Event]:
+        """Return the events that have become due since the last call."""
+        until_s = self._origin_s + (self._clock.now_s() - self._started_s) * self._speed
+        start = self._position
+        while not self.finished and self._events[self._position].at_s <= until_s:
+            self._position += 1
+        return self._events[start : self._position]

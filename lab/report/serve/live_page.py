@@ -1,0 +1,109 @@
+"""Serves the report of a growing run. All work is done once for all viewers, and only when one of them asks.
+
+A viewer loads the page and then long-polls for updates, which come once a second. An update has the board, the timeline and the samples
+since the page was last rendered in full. It also has that page, if the viewer's is older. So the server keeps nothing per viewer, and a
+viewer that comes late or reconnects needs one request to catch up. The last update is the stored report.
+"""
+
+import json
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from lab.history.history import History
+from lab.report.panels import new_points
+from lab.report.run import page
+from lab.report.serve.growing_run import GrowingRun
+
+RENDERING_CPU_SHARE = 0.003
+"""Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""
+HTML = "text/html; charset=utf-8"
+JSON = "application/json"
+
+
+@dataclass(frozen=True, slots=True)
+class Reply:
+    """A reply has an HTTP status, a content type and a body."""
+
+    status: int
+    kind: str
+    body: bytes
+
+
+class LivePage:
+    """Answers the requests of all viewers of one run. It is thread-safe.
+
+    Args:
+        run: the run that is shown.
+        final_report: returns the stored report once the run is over, and None until then.
+        label: says on the page what is shown, such as `live`.
+    """
+
+    def __init__(self, run: GrowingRun, final_report: Callable[[], bytes | None], label: str = "live") -> None:
+        self._run = run
+        self._final_report = final_report
+        self._label = label
+        self._second: int | None = None
+        self._report: bytes | None = None
+        self._page = self._page_json = self._update = b""
+        self._version = ""
+        self._axis: object = None
+        self._render_at_s = 0.0
+        self._charted_events = 0
+        self._batches: list[str] = []
+        self.polled_at_s: float | None = None
+
+    def answer(self, query: Mapping[str, str]) -> Reply:
+        """Return the page, or an update if the query has `have`, the viewer's version. With `wait`, wait for the next second first.
+
+        Raises:
+            Refused: the history cannot be read.
+        """
+        clock = self._run.clock
+        if "wait" in query:
+            clock.sleep(1 - clock.now_s() % 1)
+        with self._run.lock:
+            self._refresh(clock.now_s())
+            if "have" not in query:
+                return Reply(200, HTML, self._report or self._page)
+            self.polled_at_s = clock.now_s()
+            full_page = b"null" if query["have"] == self._version and not self._report else self._page_json
+            return Reply(200, JSON, b'{"page":%b,%b}' % (full_page, self._update))
+
+    def _refresh(self, now_s: float) -> None:
+        """Bring the page and the update up to date, at most once a second."""
+        if self._report or int(now_s) == self._second:
+            return
+        run = self._run
+        run.update()
+        if report := self._final_report():
+            self._report, self._update = report, b'"ended":true'
+            self._page_json = json.dumps(report.decode(errors="replace")).encode()
+            return
+        view = page.RunSoFar(run.history, run.tracker.snapshot(0.0), run.links, self._label)
+        if now_s >= self._render_at_s or view.axis != self._axis:
+            self._render(view, now_s)
+        else:
+            self._append_samples(view)
+        parts, shades = json.dumps(page.render_live_parts(view)), json.dumps(view.shades)
+        self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
+        self._second = int(now_s)
+
+    def _render(self, view: page.RunSoFar, now_s: float) -> None:
+        started_s = time.thread_time()
+        self._version = f"{now_s:.3f}"
+        html = page.render_live(view, self._version)
+        self._page, self._page_json = html.encode(errors="replace"), json.dumps(html).encode()
+        self._axis, self._charted_events, self._batches = view.axis, len(view.history.events), []
+        self._render_at_s = now_s + (time.thread_time() - started_s) / (RENDERING_CPU_SHARE * self._run.cpu_factor)
+
+    def _append_samples(self, view: page.RunSoFar) -> None:
+        """Chart the new events. The samples of the newest moment wait, because a sum over all nodes needs every one of them."""
+        events = view.history.events
+        end = len(events)
+        while end > self._charted_events and events[end - 1].at_s == events[-1].at_s:
+            end -= 1
+        if samples := [event for event in events[self._charted_events : end] if event.kind == "sample"]:
+            batch = History([view.history.header, *samples])
+            self._batches.append(json.dumps(new_points(batch, view.history.origin_s), separators=(",", ":")))
+        self._charted_events = end

@@ -1,0 +1,90 @@
+"""Follows a replayed run in Chromium, through the real server. The test sets the replay's clock, so nothing waits for real time."""
+
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from lab.adapters.site import LocalSite, listen
+from lab.backends.judging import judge_and_report
+from lab.report.serve.routes import Site
+from lab.report.serve.run_index import RunIndex
+from tests import histories
+from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
+from tests.fakes import FakeClock
+
+pytestmark = NEEDS_CHROMIUM
+LAST_POINT = "Math.max(...lab.charts.find(({panel}) => panel.id === 'backlog').panel.lines[0].x)"
+MAIN_TEXT = "document.querySelector('main').innerText"
+
+
+class SteppedClock(FakeClock):
+    """Stands still until the test moves it. A long poll waits briefly for that."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._moved = threading.Event()
+
+    def sleep(self, seconds: float) -> None:
+        self._moved.wait(0.5)
+        self._moved.clear()
+
+    def advance(self, seconds: float) -> None:
+        super().sleep(seconds)
+        self._moved.set()
+
+
+@pytest.fixture
+def replay(tmp_path: Path) -> Iterator[tuple[str, SteppedClock, Path]]:
+    story = histories.cascade().asking(title="<img src=x onerror=alert(1)>")
+    folder = judge_and_report(histories.store(story.history(), tmp_path / "run")).folder
+    clock = SteppedClock()
+    site = LocalSite(Site(RunIndex(tmp_path, clock)).answer, listen(0))
+    threading.Thread(target=site.serve).start()
+    yield f"{site.address}runs/run/replay?speed=1", clock, folder / "report.html"
+    site.close()
+
+
+def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(browser, replay) -> None:
+    address, clock, report = replay
+    with open_page(browser, address) as page:
+        clock.advance(20)
+        page.wait_for_function(f"() => lab.charts.length > 12 && {LAST_POINT} >= 17")
+        assert page.locator(".big strong").first.inner_text() == "Steady state"
+        assert page.locator("h1").inner_text() == "<img src=x onerror=alert(1)>"
+        assert page.locator(".link-list li:not(.waiting), .box.down").count() == 0
+
+        clock.advance(55)
+        page.locator("#link-0.active").wait_for()
+        assert "Kafka away" in page.locator(".fault-chip").inner_text()
+        assert page.locator("#link-3.waiting").count() == 1
+        assert page.console_messages == []
+
+        page.context.set_offline(True)
+        page.locator("#connection").wait_for()
+        clock.advance(55)
+        page.context.set_offline(False)
+        page.locator("#link-3.active").wait_for()
+        assert page.locator("#connection").is_hidden()
+        assert page.locator(".box.down .terminating").count() > 0
+        assert page.evaluate(LAST_POINT) >= 127
+        assert accessibility_violations(page) == []
+
+        page.set_viewport_size({"width": 390, "height": 844})
+        page.wait_for_function("() => document.documentElement.scrollWidth <= innerWidth")
+        page.set_viewport_size({"width": 1280, "height": 720})
+        page.get_by_role("button", name="Large screen").click()
+        page.locator("html.large").wait_for()
+        for last in (".link-list li:last-child", "#panel-agents canvas"):
+            box = page.locator(last).bounding_box()
+            assert 360 < box["y"] + box["height"] <= 720
+        page.get_by_role("button", name="Full page").click()
+
+        clock.advance(200)
+        page.locator("#links").wait_for()
+        assert all(url.startswith(address) for url in page.requested_urls)
+        assert [message for message in page.console_messages if "ERR_INTERNET_DISCONNECTED" not in message] == []
+        assert page.locator(".chart canvas").count() == page.locator(".chart").count()
+        with open_page(browser, report.as_uri()) as stored:
+            assert page.evaluate(MAIN_TEXT) == stored.evaluate(MAIN_TEXT)

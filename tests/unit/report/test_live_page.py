@@ -1,0 +1,116 @@
+"""Tests the live page and the replay without a browser."""
+
+import itertools
+import json
+import os
+import re
+from pathlib import Path
+
+import pytest
+
+from lab.history.history import HISTORY_FILE
+from lab.report.run import page
+from lab.report.serve.growing_run import JUDGING_CPU_SHARE, GrowingRun, Replay
+from lab.report.serve.live_page import LivePage
+from lab.report.serve.routes import Site
+from lab.report.serve.run_index import FRESH_S, RunIndex
+from tests import histories
+from tests.fakes import FakeClock
+
+CASCADE = histories.cascade().history()
+
+
+@pytest.fixture(autouse=True)
+def _each_computation_costs_100_ms(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("time.thread_time", itertools.count(step=0.1).__next__)
+
+
+def replayed(history=CASCADE, after_s: float = 0.0) -> tuple[LivePage, FakeClock]:
+    clock = FakeClock()
+    live = LivePage(GrowingRun(Replay(history.events, clock, 1).read, clock), lambda: None)
+    clock.sleep(after_s)
+    return live, clock
+
+
+def text(html: str) -> str:
+    return " ".join(re.sub(r"<[^>]*>|&nbsp;", " ", html).split())
+
+
+def update(live: LivePage, have: str = "none") -> dict:
+    return json.loads(live.answer({"have": have}).body)
+
+
+def test_board_shows_phase_time_left_fault_and_a_sentence_for_a_fired_link() -> None:
+    board = text(update(replayed(after_s=65)[0])["parts"])
+    assert "Phase Outage" in board
+    assert "Time left" in board
+    assert "Kafka away. The broker did not answer for up to" in board
+    assert "No active fault" not in board
+    assert "NotReady worker" not in board
+
+
+def test_evicted_pods_are_drawn_on_their_lost_node() -> None:
+    parts = update(replayed(after_s=120)[0])["parts"]
+    lost = re.search(r'<li class="box down"><p class="box-name"><b>worker2</b>.*?</li>', parts, re.DOTALL)
+    assert lost
+    assert 'class="terminating" title="app-00"' in lost[0]
+
+
+def test_ten_viewers_share_one_rendering_and_charts_grow_between_renderings(monkeypatch: pytest.MonkeyPatch) -> None:
+    live, clock = replayed(after_s=20)
+    version = update(live)["version"]
+    rendered = []
+    original = page.render_live_parts
+    monkeypatch.setattr(page, "render_live_parts", lambda run: rendered.append(run) or original(run))
+    clock.sleep(5)
+    assert rendered == []
+    updates = [update(live, version) for _ in range(10)]
+    assert len(rendered) == 1
+    assert updates[9]["page"] is None
+    assert updates[9]["samples"][0]["kafka"]["metadata request"][0] == [21, 22, 23, 24]
+
+
+def test_judging_is_paced_by_its_cost() -> None:
+    clock, judged = FakeClock(), []
+    run = GrowingRun(Replay(CASCADE.events, clock, 1).read, clock, on_judged=judged.append)
+    assert run.update() == pytest.approx(0.1 / JUDGING_CPU_SHARE)
+    for wait_s, count in ((19, 1), (2, 2)):
+        clock.sleep(wait_s)
+        run.update()
+        assert len(judged) == count
+
+
+def test_text_of_experiments_and_pods_is_escaped() -> None:
+    story = histories.baseline().asking(title="<img src=x>", hypothesis="</script><img src=y>")
+    story.add(6, "pod", pod='"><img src=z>', node=histories.APP_NODES[0], change="running")
+    answer = update(replayed(story.history(), 10)[0])
+    assert "<img" not in answer["page"] + answer["parts"]
+    assert "&lt;img src=z&gt;" in answer["parts"]
+
+
+def test_replay_is_shared_ends_with_the_report_and_starts_again(tmp_path: Path) -> None:
+    (histories.store(CASCADE, tmp_path / "run") / "report.html").write_text("the report")
+    clock = FakeClock()
+    site = Site(RunIndex(tmp_path, clock))
+    assert b"<strong>Steady state" in site.answer("/runs/run/replay?speed=10").body
+    clock.sleep(6)
+    assert b"<strong>Outage" in site.answer("/runs/run/replay?speed=10&have=none").body
+    clock.sleep(60)
+    assert json.loads(site.answer("/runs/run/replay?speed=10&have=old").body) == {"page": "the report", "ended": True}
+    assert b"<strong>Steady state" in site.answer("/runs/run/replay?speed=10").body
+    for speed in ("0", "nan", "fast"):
+        assert b"speed must be a number" in site.answer(f"/runs/run/replay?speed={speed}").body
+
+
+def test_run_in_progress_is_listed_first_and_a_killed_one_becomes_a_report(tmp_path: Path) -> None:
+    clock = FakeClock()
+    for name, age_s in (("a-running", 0), ("z-old", 3600)):
+        folder = histories.store(histories.cascade().stop(60).drop_kind("end").history(), tmp_path / name)
+        os.utime(folder / HISTORY_FILE, (clock.utc().timestamp() - age_s,) * 2)
+    site = Site(RunIndex(tmp_path, clock))
+    assert re.findall(r'href="/runs/([^/"]+)/report.html"', site.answer("/").body.decode()) == ["a-running", "z-old"]
+    assert b'class="is-live"' in site.answer("/runs/a-running/report.html").body
+    os.utime(tmp_path / "a-running" / HISTORY_FILE, (clock.utc().timestamp() - FRESH_S - 1,) * 2)
+    clock.sleep(1)
+    assert "Links of the chain</h2>" in json.loads(site.answer("/runs/a-running/report.html?have=old").body)["page"]
+    assert RunIndex(tmp_path, clock, lambda: [tmp_path / "a-running"]).is_in_progress("a-running")
