@@ -4,7 +4,7 @@ import csv
 from typing import Final
 
 from lab.adapters import plain_http
-from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
+from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
 CANARY: Final = ("198.19.192.90", 8090)
@@ -22,7 +22,7 @@ class Balancer:
         timeout_s: time until the first byte of an answer.
     """
 
-    def __init__(self, endpoints: Endpoints = DEFAULT_ENDPOINTS, *, timeout_s: float = 5.0) -> None:
+    def __init__(self, endpoints: Endpoints, *, timeout_s: float = 5.0) -> None:
         self._endpoints = endpoints
         self._timeout_s = timeout_s
 

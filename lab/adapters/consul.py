@@ -13,7 +13,7 @@ from consul.exceptions import ConsulException
 
 from lab.adapters.consul_http import PlainHttp
 from lab.adapters.plain_http import as_unavailable
-from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST
+from lab.core.endpoints import HOST
 from lab.core.errors import Unavailable
 
 STATES: Final[Mapping[int, str]] = {0: "none", 1: "alive", 2: "leaving", 3: "left", 4: "failed"}
@@ -60,7 +60,7 @@ class Consul:
             a new connection, and threads can share the client.
     """
 
-    def __init__(self, port: int = DEFAULT_ENDPOINTS.consul_servers, *, timeout_s: float = 5.0, keep: bool = True) -> None:
+    def __init__(self, port: int, *, timeout_s: float = 5.0, keep: bool = True) -> None:
         self._port = port
         self._timeout_s = timeout_s
         self._client = _Client(PlainHttp(HOST, port, timeout_s, keep=keep))

@@ -12,7 +12,7 @@ from pydantic import SecretStr
 
 from lab.adapters import plain_http
 from lab.adapters.secrets import Deployer, VaultKeys
-from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
+from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
 ROLE: Final = "auth/approle/role/deployer"
@@ -44,7 +44,7 @@ class Vault:
         timeout_s: time until the first byte of an answer.
     """
 
-    def __init__(self, number: int, endpoints: Endpoints = DEFAULT_ENDPOINTS, *, timeout_s: float = 5.0) -> None:
+    def __init__(self, number: int, endpoints: Endpoints, *, timeout_s: float = 5.0) -> None:
         self.name = f"vault-{number}"
         self._port = endpoints.vaults[number]
         self._timeout_s = timeout_s

@@ -13,6 +13,7 @@ from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube
 from lab.core.clock import Clock
 from lab.core.cluster import Cluster
+from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.core.files import write_whole
 from lab.core.nodes import CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
@@ -54,10 +55,12 @@ class PlatformCluster(Cluster):
         clock: for all durations.
 
     Attributes:
+        endpoints: the local ports of the cluster's services.
         state: the folder on this machine with the cluster's ledger, lock and keys.
     """
 
     state = STATE
+    endpoints = DEFAULT_ENDPOINTS
 
     def __init__(self, name: str, kubeconfig: Path, roles: Mapping[str, Role], nodes: Nodes, clock: Clock) -> None:
         self.name = name
@@ -106,15 +109,15 @@ class PlatformCluster(Cluster):
 
     def consul(self) -> Consul:
         """Return a client of the Consul servers that makes a new connection for each request."""
-        return Consul(keep=False)
+        return Consul(self.endpoints.consul_servers, keep=False)
 
     def balancer(self) -> Balancer:
         """Return a client of the load balancer that makes a new connection for each request."""
-        return Balancer()
+        return Balancer(self.endpoints)
 
     def broker_answers(self, timeout_s: float) -> bool:
         """Return whether Kafka answers a metadata request within `timeout_s`."""
-        broker = Broker(self.clock)
+        broker = Broker(self.clock, port=self.endpoints.kafka)
         try:
             return broker.answers(timeout_s)
         finally:
@@ -161,7 +164,7 @@ class PlatformCluster(Cluster):
 
     def open_vault(self, progress: Progress, storage: Storage) -> None:
         """Initialise Vault and unseal all instances of this storage. Idempotent."""
-        vault.ensure(progress, self.clock, vault.instances(storage), self.state / VAULT_KEYS.name)
+        vault.ensure(progress, self.clock, vault.instances(storage, self.endpoints), self.state / VAULT_KEYS.name)
 
     def pristine_pods(self) -> int | None:
         """Return the number of pods if no run has used the cluster, and otherwise None."""

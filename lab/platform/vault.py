@@ -10,6 +10,7 @@ from pathlib import Path
 from lab.adapters.secrets import VaultKeys
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock
+from lab.core.endpoints import Endpoints
 from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.experiments.vault import ACTIVE, INSTANCES, Storage
@@ -21,9 +22,9 @@ REQUEST_TIMEOUT_S = 30.0
 """The time-out is long because an initialisation cannot be repeated if its answer is lost."""
 
 
-def instances(storage: Storage) -> list[Vault]:
+def instances(storage: Storage, endpoints: Endpoints) -> list[Vault]:
     """Clients of all instances for this storage, with time-outs for operator requests."""
-    return [Vault(number, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCES[storage])]
+    return [Vault(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCES[storage])]
 
 
 def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file: Path) -> None:

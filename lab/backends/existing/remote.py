@@ -13,7 +13,7 @@ from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import ScopedKube
 from lab.backends.existing.plan import Plan, describe, make_plan, print_checks
 from lab.clusters.existing import checks, install
-from lab.clusters.existing.cluster import PORTS, ExistingCluster
+from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.existing.objects import Installation, adapt
 from lab.clusters.kind import engine
 from lab.clusters.kind.leftovers import Status
@@ -69,7 +69,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
     """
     with connect(target.context, console) as kube:
         plan = _show_plan(kube, target, experiments, console, runs)
-        if taken := [port for port in PORTS if not forwarder.is_free(port)]:
+        if taken := [port for port in ExistingCluster.endpoints.services if not forwarder.is_free(port)]:
             advice = "stop that program; if it is the local kind cluster: lab down (without --context)"
             raise Refused(f"use the port {taken[0]} of 127.0.0.1", "another lab or program on this machine listens there", advice)
         if not target.confirm():

@@ -3,7 +3,7 @@
 import contextlib
 import json
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 
 from lab.adapters import forwarder
@@ -20,17 +20,6 @@ from lab.core.nodes import Nodes, in_parallel
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
-
-PORTS: Mapping[int, str] = {
-    18500: "consul-external:8500",
-    18501: "agent:8500",
-    18080: "app:8080",
-    18090: "balancer-external:8080",
-    18404: "balancer-external:8404",
-    **{18200 + number: f"vault-{number}-external:8200" for number in range(3)},
-    19092: "kafka-external:19092",
-}
-"""Maps each port of 127.0.0.1 to the service behind it. The ports are the same as in kind-config.yaml."""
 
 
 class ExistingCluster(PlatformCluster):
@@ -82,19 +71,20 @@ class ExistingCluster(PlatformCluster):
 
     @contextlib.contextmanager
     def forward_ports(self) -> Iterator[None]:
-        """Forward `PORTS` to the services in the cluster until the context manager exits.
+        """Forward the ports of `endpoints` to the services in the cluster until the context manager exits.
 
         Raises:
             Unavailable: the ports did not open in time.
         """
-        routes = [f"{port}:{service}" for port, service in PORTS.items()]
+        ports = self.endpoints.services
+        routes = [f"{port}:{service}" for port, service in ports.items()]
         tunnel_command = in_pod(self.context, COORDINATOR, ["python3", "-S", "-m", "agent.tunnel", *routes])
         log = self.state / "kubectl.log"
         local_forwarder = ChildProcess(
-            [sys.executable, "-m", forwarder.MODULE, forwarder.LEASHED, json.dumps(tunnel_command), *map(str, PORTS)], log, self.context.env
+            [sys.executable, "-m", forwarder.MODULE, forwarder.LEASHED, json.dumps(tunnel_command), *map(str, ports)], log, self.context.env
         )
         try:
-            forwarder.await_port(self.name, list(PORTS)[-1], SystemClock(), log)
+            forwarder.await_port(self.name, list(ports)[-1], SystemClock(), log)
             yield
         finally:
             local_forwarder.end(1.0)

@@ -16,6 +16,7 @@ from lab.adapters.kube import Kube, labelled
 from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
+from lab.core.endpoints import HOST
 from lab.core.errors import Aborted, LabError
 from lab.core.files import write_whole
 from lab.core.progress import Progress
@@ -34,12 +35,12 @@ PRIORITY_SHARES = 8 * USUAL_SHARES
 """The nodes whose pods `lab up` waits for get this CPU weight."""
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 ENDPOINTS = {
-    "Consul (API and UI)": "http://127.0.0.1:18500/ui/",
-    "a pod's Consul agent": "http://127.0.0.1:18501/v1/agent/self",
-    "the app": "http://127.0.0.1:18080/",
-    "the app via HAProxy": "http://127.0.0.1:18090/",
-    "Vault": "http://127.0.0.1:18200/v1/sys/health",
-    "Kafka": "127.0.0.1:19092",
+    "Consul (API and UI)": f"http://{HOST}:{KindCluster.endpoints.consul_servers}/ui/",
+    "a pod's Consul agent": f"http://{HOST}:{KindCluster.endpoints.consul_agents}/v1/agent/self",
+    "the app": f"http://{HOST}:{KindCluster.endpoints.app}/",
+    "the app via HAProxy": f"http://{HOST}:{KindCluster.endpoints.balancer}/",
+    "Vault": f"http://{HOST}:{KindCluster.endpoints.vaults[0]}/v1/sys/health",
+    "Kafka": f"{HOST}:{KindCluster.endpoints.kafka}",
     "Kubernetes": f"KUBECONFIG={paths.KUBECONFIG}",
 }
 

@@ -7,9 +7,9 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.clusters.existing import manifests
-from lab.clusters.existing.cluster import PORTS
 from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt
 from lab.clusters.kind import config
+from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.platform.components import all_containers, pod_template
@@ -83,5 +83,5 @@ def test_each_port_leads_to_the_same_service_as_on_kind():
         for port in item["spec"]["ports"]
         if "nodePort" in port
     }
-    assert behind.items() <= PORTS.items()
-    assert PORTS.keys() == set(config.main().ports.values())
+    assert behind.items() <= DEFAULT_ENDPOINTS.services.items()
+    assert DEFAULT_ENDPOINTS.services.keys() == set(config.main().ports.values())
