@@ -33,7 +33,7 @@ class VaultKeys(Strict):
         write_whole(path, json.dumps(self.model_dump(), default=SecretStr.get_secret_value), mode=0o600)
 
     @classmethod
-    def recall(cls, path: Path) -> "VaultKeys | None":
+    def load(cls, path: Path) -> "VaultKeys | None":
         """Read the keys from a file, or return None if it does not exist.
 
         Raises:

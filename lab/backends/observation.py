@@ -46,5 +46,5 @@ def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> 
 
 def _deployer(cluster: PlatformCluster) -> Deployer | None:
     """Return the deployer's credentials, if it was set up."""
-    keys = VaultKeys.recall(cluster.state / paths.VAULT_KEYS.name)
+    keys = VaultKeys.load(cluster.state / paths.VAULT_KEYS.name)
     return keys.deployer if keys else None

@@ -73,7 +73,7 @@ def _keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:
         new_keys = vaults[0].init()
         new_keys.save(keys_file)
         return new_keys
-    keys = VaultKeys.recall(keys_file)
+    keys = VaultKeys.load(keys_file)
     if keys is None:
         raise Refused("unseal Vault", f"it is initialised, but its keys are not in {keys_file}", "lab down && lab up")
     return keys

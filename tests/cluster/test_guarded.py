@@ -117,7 +117,7 @@ def test_three_vaults_are_up_and_every_login_succeeds(guarded: WatchedRun) -> No
 
 def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun) -> None:
     """All Consul servers are paused; a Vault with Consul storage would not answer a login."""
-    cluster, keys = open_main(), VaultKeys.recall(paths.VAULT_KEYS)
+    cluster, keys = open_main(), VaultKeys.load(paths.VAULT_KEYS)
     assert keys is not None
     assert keys.deployer is not None
     vault = next(one for one in (Vault(number, DEFAULT_ENDPOINTS) for number in range(INSTANCES["raft"])) if one.health().status == ACTIVE)

@@ -59,7 +59,7 @@ def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
 
 def _secrets() -> tuple[bytes, ...]:
     """Empty until Vault was set up; keys of gossip as far as there are any."""
-    keys = VaultKeys.recall(paths.VAULT_KEYS)
+    keys = VaultKeys.load(paths.VAULT_KEYS)
     if keys is None or keys.deployer is None:
         return ()
     hidden = [keys.unseal_key, keys.root_token, keys.deployer.role_id, keys.deployer.secret_id]

@@ -22,10 +22,10 @@ def test_no_form_of_a_key_shows_it(shown):
 
 def test_keys_round_trip_through_a_file_with_mode_0600(tmp_path):
     place = tmp_path / "vault.json"
-    assert VaultKeys.recall(place) is None
+    assert VaultKeys.load(place) is None
     place.touch(0o644)
     KEYS.save(place)
-    assert VaultKeys.recall(place) == KEYS
+    assert VaultKeys.load(place) == KEYS
     assert stat.S_IMODE(place.stat().st_mode) == 0o600
     assert [leaf.name for leaf in tmp_path.iterdir()] == ["vault.json"]
 
@@ -35,6 +35,6 @@ def test_a_broken_file_is_refused_without_quoting_it(tmp_path, text):
     place = tmp_path / "vault.json"
     place.write_text(text)
     with pytest.raises(Refused) as refused:
-        VaultKeys.recall(place)
+        VaultKeys.load(place)
     assert "the-key" not in f"{refused.value}{refused.value!r}"
     assert refused.value.__cause__ is None
