@@ -3,6 +3,7 @@
 import copy
 import difflib
 import functools
+import re
 import tempfile
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -22,6 +23,8 @@ from lab.platform.overlays import Overlay
 RENDER_TIMEOUT_S = 60.0
 """Kustomize needs less than a second on an idle machine, and up to ten on a busy one."""
 ERROR_LENGTH_MAX = 600
+KUSTOMIZE_NOISE = re.compile(r'''^.*accumulateDirectory: |recursed accumulation of path '[^']*': |^error: |\\*"''', re.MULTILINE)
+"""Matches the call chain and the nested quotes that kustomize puts around the cause of an error."""
 ADVICE = {
     "expected kind 'Component'": "begin its kustomization.yaml with: apiVersion: kustomize.config.k8s.io/v1alpha1, kind: Component",
     "[noNs]": f"add `namespace: {NAMESPACE}` to the metadata of the patch",
@@ -138,7 +141,7 @@ def _render_cached(overlay: Overlay, _fingerprint: str) -> list[Object]:
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
         result = shell.attempt([kubectl(), "kustomize", str(overlays.write(overlay, 0, Path(folder)))], timeout_s=RENDER_TIMEOUT_S)
     if result.code:
-        cause = result.err.strip().removeprefix("error: ")
+        cause = KUSTOMIZE_NOISE.sub("", result.err).strip()
         advice = next((text for part, text in ADVICE.items() if part in cause), "compare it with manifests/mitigations/sidecar-limit")
         tried = f"use the component {overlay.components[-1]}" if overlay.components else "render the lab's manifests"
         raise Refused(tried, f"kustomize: {cause[-ERROR_LENGTH_MAX:]}", advice)

@@ -140,4 +140,4 @@ def _image_source(plan: Plan, image: str) -> str:
         return f"{name}: will be pushed from {image} in the local Docker"
     if image in plan.installation.digests:
         return f"{name}: pushed from this machine, pulled by digest"
-    return f"{name}: must be there already, because this machine will not push {image}; not verified"
+    return f"{name}: must be there already; not pushed from this machine, and not verified"
