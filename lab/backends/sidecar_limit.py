@@ -31,7 +31,7 @@ def sidecar_cores(component: str) -> float | None:
     objects = components.render(overlay)
     loggers = (container for container in components.all_containers(objects) if container.get("name") == "logger")
     limits = [logger.get("resources", {}).get("limits", {}).pop("cpu", None) for logger in loggers]
-    return _cores(limits[0]) if objects == components.render(Overlay()) else None
+    return _cores(limits[0]) if components.are_equivalent(objects, components.render(Overlay())) else None
 
 
 def find_kustomization(component: str) -> Path:

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from ruamel.yaml import YAML
 
@@ -65,7 +66,7 @@ def validate(overlay: Overlay) -> None:
     objects = render(replace(overlay, components=()))
     for count, component in enumerate(overlay.components, 1):
         before, objects = objects, render(replace(overlay, components=overlay.components[:count]))
-        if objects == before:
+        if are_equivalent(objects, before):
             raise Refused(
                 f"use the component {component}",
                 "it changes nothing: no patch matches an object, or the manifests already have its values",
@@ -73,6 +74,11 @@ def validate(overlay: Overlay) -> None:
             )
     for item in objects:
         _require_images(item)
+
+
+def are_equivalent(first: list[Object], second: list[Object]) -> bool:
+    """Return whether two renderings differ at most in the order of named entries. A patch moves the entries that it names to the front."""
+    return bool(_sort_named_entries(first) == _sort_named_entries(second))
 
 
 def user_images(overlay: Overlay) -> list[str]:
@@ -123,6 +129,17 @@ def all_containers(objects: Iterable[Object]) -> Iterator[Object]:
     """Yield the init containers and the containers of all pods and pod templates in these objects."""
     for pod in filter(None, map(pod_template, objects)):
         yield from (*(pod["spec"].get("initContainers") or ()), *(pod["spec"].get("containers") or ()))
+
+
+def _sort_named_entries(value: Any) -> Any:
+    if isinstance(value, dict):  # Init containers run in their order, so that order is kept.
+        return {
+            key: [*map(_sort_named_entries, part or ())] if key == "initContainers" else _sort_named_entries(part)
+            for key, part in value.items()
+        }
+    if isinstance(value, list):
+        return sorted(map(_sort_named_entries, value), key=lambda entry: str(entry.get("name")) if isinstance(entry, dict) else "")
+    return value
 
 
 def _require_images(item: Object) -> None:

@@ -11,7 +11,7 @@ from lab.adapters.kube import NAME_LABEL
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.platform import gossip_key, overlays
-from lab.platform.cluster import PlatformCluster
+from lab.platform.cluster import ManagedCluster
 from lab.platform.redeploy import APP
 from tests.fakes import FakeAgent, FakeClock
 
@@ -98,7 +98,7 @@ class FakeKube:
         self.merge(NAMESPACE, json.loads(kustomization["patches"][0]["patch"]))
 
 
-class FakePlatform(PlatformCluster):
+class FakePlatform(ManagedCluster):
     """Also its own Consul and balancer. Until its servers restart, the pool has the members of `stale` too."""
 
     def __init__(self):

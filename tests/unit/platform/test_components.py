@@ -69,6 +69,11 @@ def test_a_mistake_is_refused_with_advice_and_never_simulated(tmp_path, monkeypa
     assert sidecar_cores(str(tmp_path)) is None
 
 
+def test_a_patch_that_only_reorders_the_containers_is_refused(tmp_path):
+    with pytest.raises(Refused, match="changes nothing"):
+        components.validate(component(tmp_path, patches=[patch({"name": "logger", "resources": {"requests": {"cpu": "5m"}}})]))
+
+
 def test_a_component_that_only_repeats_an_earlier_one_is_refused(tmp_path):
     component(tmp_path, patches=[patch(LIMIT)])
     with pytest.raises(Refused, match=f"(?s){tmp_path}.*changes nothing"):
@@ -87,6 +92,7 @@ def test_the_simulator_finds_a_limit_in_a_json_patch(tmp_path):
     assert sidecar_cores(str(tmp_path)) == 0.02
 
 
-def test_the_simulator_finds_a_plain_limit_without_kubectl(monkeypatch):
-    monkeypatch.setattr(components, "can_render", lambda: False)
+@pytest.mark.parametrize("has_kubectl", [True, False])
+def test_the_simulator_finds_a_plain_limit_with_and_without_kubectl(monkeypatch, has_kubectl):
+    monkeypatch.setattr(components, "can_render", lambda: has_kubectl)
     assert sidecar_cores("manifests/mitigations/sidecar-limit") == 0.01
