@@ -38,9 +38,9 @@ from lab.report.sweep.tables import Simulated
 from lab.runner.folder import make_folder, run_folder, write_experiment
 from lab.sim import COMPILING_TAKES, compiled
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.world import Passed, simulate
+from lab.sim.chain.world import ProgressCallback, simulate
 from lab.sim.constants import Rules
-from lab.sim.fit.kept import newest
+from lab.sim.fit.store import newest
 from lab.sim.gossip.pool import GossipPool, Size
 
 COMPILE_ALLOWED_S = 600.0
@@ -108,23 +108,23 @@ def _verdict(job: Job, folder: Path) -> Verdict:
 
 def compile_first(console: LabConsole) -> None:
     """Compile the gossip pool, which every simulation needs, and say if the next run has to do it again."""
-    if problem := compiled.not_kept():
+    if problem := compiled.cache_problem():
         console.line(f"The gossip pool is compiled for this run only: {problem}")
     with console.step(f"Getting the compiled gossip pool (compiled once per version, {COMPILING_TAKES})", COMPILE_ALLOWED_S):
         warm()
 
 
-def _reporter(step: Step, clock: Clock) -> Passed:
+def _reporter(step: Step, clock: Clock) -> ProgressCallback:
     """Return a callback that shows the progress of the simulation and stops it if it takes too long."""
     started_s = clock.now_s()
 
-    def passed(at_s: int, end_s: int) -> None:
+    def on_progress(at_s: int, end_s: int) -> None:
         step.say(f"{at_s} of {end_s} simulated seconds")
         if clock.now_s() - started_s > RUN_ALLOWED_S:
             saw = f"{at_s} of {end_s} simulated seconds finished within {RUN_ALLOWED_S:.0f} s"
             raise Aborted("simulate the experiment", saw, FEWER_AGENTS_HINT)
 
-    return passed
+    return on_progress
 
 
 def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
@@ -136,13 +136,13 @@ def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
 
 
 @gc_disabled()
-def make(job: Job, folder: Path, passed: Passed | None = None) -> Judged:
+def make(job: Job, folder: Path, on_progress: ProgressCallback | None = None) -> Judged:
     """Simulate the run, judge it and write its files into `folder`.
 
     Raises:
         Refused: the simulator does not support a fault, or the pool has too many events.
     """
-    _simulate_into(folder, job, passed)
+    _simulate_into(folder, job, on_progress)
     return judge_and_report(folder)
 
 
@@ -187,8 +187,8 @@ def _job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> 
     return Job(experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code())
 
 
-def _simulate_into(folder: Path, job: Job, passed: Passed | None = None) -> None:
-    outcome = simulate(job.experiment, job.costs, job.header, passed)  # An error here leaves no folder.
+def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None = None) -> None:
+    outcome = simulate(job.experiment, job.costs, job.header, on_progress)  # An error here leaves no folder.
     make_folder(folder)
     write_experiment(folder, job.experiment)
     write_whole(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")

@@ -55,7 +55,7 @@ class Pool(VerdictPart):
     last_kill_at_s: float
     watched_s: float = Field(description="duration of the run after the last kill")
     calm_after_s: float | None = Field(
-        description="seconds from the last kill until the pool was calm: as few members change or are false_positives marked as failed "
+        description="seconds from the last kill until the pool was calm: as few members change or are wrongly marked as failed "
         "as in the steady state, and at least nine tenths are present; null if it was never calm for 30 s"
     )
     restless_until_s: float | None = Field(

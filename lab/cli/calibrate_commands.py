@@ -28,11 +28,11 @@ from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit.by_simulation import fit_dynamics, measure
 from lab.sim.fit.equations import Estimate, fit
-from lab.sim.fit.kept import OWN, Fit, FittedRun, newest
 from lab.sim.fit.observed import observe
+from lab.sim.fit.store import OWN, Fit, FittedRun, newest
 
 READ_ALLOWED_S, SOLVE_ALLOWED_S, SIMULATE_ALLOWED_S = 300.0, 120.0, 3600.0
-"""Time limits. Chosen: several times the duration on two cores."""
+"""These time limits are several times the duration on two cores."""
 
 
 @command(
@@ -73,12 +73,13 @@ def _measure_node(pods: int, requests_per_s: float) -> None:
     console = terminal()
     measured = runner.size(experiment, console).calibration
     console.line(
-        f"An app node uses {measured.use_cores:.3f} cores without faults (maximum {measured.use_cores_max:.3f}, {measured.window_s:.0f} s, {pods} pods, {requests_per_s:g} requests/s)."
+        f"An app node uses {measured.use_cores:.3f} cores without faults "
+        f"(maximum {measured.use_cores_max:.3f}, {measured.window_s:.0f} s, {pods} pods, {requests_per_s:g} requests/s)."
     )
 
 
 def experiment_of(folder: Path) -> Experiment:
-    """The experiment of a run without its seed, for comparing runs of the same experiment.
+    """Return the experiment of a run without its seed, for comparing runs of the same experiment.
 
     Raises:
         Refused: the file is missing.
@@ -116,12 +117,12 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
 def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str, Estimate], seeds: int) -> dict[str, Estimate]:
     """Fit the parameters that need simulations, using the runs with a fault."""
     compile_first(console)
-    injured = [(folder, experiment) for folder in folders if (experiment := experiment_of(folder)).faults]
-    if not injured:
+    with_faults = [(folder, experiment) for folder in folders if (experiment := experiment_of(folder)).faults]
+    if not with_faults:
         console.line("no run has a fault, so the cost of replacements and the waiting time of agents keep their defaults")
         return {}
-    first = injured[0][1]
-    alike = [folder for folder, experiment in injured if experiment == first]
+    first = with_faults[0][1]
+    alike = [folder for folder, experiment in with_faults if experiment == first]
     costs = Fit(estimates, [], {}).costs()
     with console.step(f"Simulating {first.name} until it matches {len(alike)} runs", SIMULATE_ALLOWED_S) as step:
         real = [measure(History.read(folder / HISTORY_FILE)) for folder in alike]
@@ -177,7 +178,10 @@ def _facts(runs: list[Path], calibration: Fit, place: Path, seeds: int) -> list[
     seen = [folder.resolve().name for folder in runs if calibration.used(digest(folder))]
     fitted = f"NOT an independent test: the simulator was fitted to {', '.join(seen)}."
     return [
-        f"Lab: {len(runs)} runs on containers ({', '.join(folder.resolve().name for folder in runs)}). Simulator: {seeds} seeds, parameters of {place.name} fitted to {len(calibration.runs)} runs.",
+        (
+            f"Lab: {len(runs)} runs on containers ({', '.join(folder.resolve().name for folder in runs)}). "
+            f"Simulator: {seeds} seeds, parameters of {place.name} fitted to {len(calibration.runs)} runs."
+        ),
         "Times are in seconds after the steady phase, when the outage starts.",
         fitted if seen else "Independent test: the simulator was not fitted to these runs.",
     ]

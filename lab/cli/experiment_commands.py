@@ -37,8 +37,8 @@ Changes = Annotated[
 ]
 AsJson = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
-ONE_LINE = 10_000
-"""Width of the output in a pipe. Chosen: keeps each field on one line for grep."""
+PIPE_WIDTH = 10_000
+"""Output into a pipe is this wide, which keeps each field on one line for grep."""
 
 group = typer.Typer(
     help="List, show, create and check experiments.\n\n"
@@ -71,18 +71,18 @@ def list_command(as_json: AsJson = False) -> None:
 
     Shows the expected result of each, and its duration after the pods are ready.
     """
-    shipped = {name: load_experiment(name) for name in EXPERIMENTS}
+    builtins = {name: load_experiment(name) for name in EXPERIMENTS}
     console = terminal()
     if as_json:
         rows = [
-            {"name": name, "title": entry.title, "expected": entry.expected.model_dump(), "lasts_s": _lasts_s(entry)}
-            for name, entry in shipped.items()
+            {"name": name, "title": entry.title, "expected": entry.expected.model_dump(), "lasts_s": _duration_s(entry)}
+            for name, entry in builtins.items()
         ]
         console.rich.print_json(data=rows)
         return
-    width = max(map(len, shipped))
-    for name, entry in shipped.items():
-        console.line(f"{name:<{width}}  {entry.title}; links that fire: {_expected(entry)}; {_lasts_s(entry):.0f} s")
+    width = max(map(len, builtins))
+    for name, entry in builtins.items():
+        console.line(f"{name:<{width}}  {entry.title}; links that fire: {_expected(entry)}; {_duration_s(entry):.0f} s")
 
 
 @group.command(
@@ -160,7 +160,7 @@ def validate(
             console.error(error)
             continue
         console.line(
-            f"{name}: valid ({chosen.name}, {len(chosen.faults)} faults, {_lasts_s(chosen):.0f} s, links that fire: {_expected(chosen)})"
+            f"{name}: valid ({chosen.name}, {len(chosen.faults)} faults, {_duration_s(chosen):.0f} s, links that fire: {_expected(chosen)})"
         )
     if wrong:
         raise typer.Exit(Refused.exit_code)
@@ -174,13 +174,13 @@ def fields_command(as_json: AsJson = False) -> None:
     """
     console = terminal()
     if as_json:
-        console.rich.print_json(data=[_plain(field) for _, part in _parts() for field in part])
+        console.rich.print_json(data=[_plain(field) for _, part in _sections() for field in part])
         return
     table = Table("field", "allowed", "default", "description", box=None, pad_edge=False)
     table.columns[0].no_wrap = True
     for column in table.columns[1:]:
         column.overflow = "fold"
-    for heading, part in _parts():
+    for heading, part in _sections():
         if heading:
             table.add_section()
             table.add_row(*heading, style="bold")
@@ -189,12 +189,12 @@ def fields_command(as_json: AsJson = False) -> None:
     if console.rich.is_interactive:
         console.rich.print(table, soft_wrap=False)
         return
-    for line in console.rich.render_lines(table, console.rich.options.update(width=ONE_LINE), pad=False):
+    for line in console.rich.render_lines(table, console.rich.options.update(width=PIPE_WIDTH), pad=False):
         console.line("".join(segment.text for segment in line).rstrip())
 
 
-def _parts() -> Iterator[tuple[tuple[str, ...], list[FieldWords]]]:
-    """All fields, then those of each fault, each remedy and a limit, with headings."""
+def _sections() -> Iterator[tuple[tuple[str, ...], list[FieldWords]]]:
+    """Yield all fields, then those of each fault, each remedy and a limit, with headings."""
     yield (), fields()
     for fault, spec in FAULTS.items():
         yield (fault, "", "", spec.__doc__ or ""), [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
@@ -212,7 +212,7 @@ def schema() -> None:
     terminal().line(schema_text().rstrip("\n"))
 
 
-def _lasts_s(experiment: Experiment) -> float:
+def _duration_s(experiment: Experiment) -> float:
     return experiment.steady_s + end_s(experiment)
 
 

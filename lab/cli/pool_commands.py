@@ -1,4 +1,4 @@
-"""The simulated gossip pool alone: `lab pool` shows it in a cascade, `lab validate` compares it with published results."""
+"""Runs the simulated gossip pool alone: `lab pool` shows it in a cascade, and `lab validate` compares it with published results."""
 
 from functools import partial
 from itertools import product
@@ -17,22 +17,22 @@ from lab.report.simulator.validation import render_page
 from lab.report.template import fill
 from lab.sim import study
 from lab.sim import validate as validation
-from lab.sim.fit.kept import newest
+from lab.sim.fit.store import newest
 from lab.sim.validate import CONFIGURATIONS, GRID, Row, Tally
 
 ALLOWED_S = 1800.0
-"""Time limit. Chosen: several times the duration on two cores."""
-FEWER = "fewer agents: lab pool --agents 1000"
+"""`lab pool` may take this long, which is several times its duration on two cores."""
+FEWER_AGENTS_HINT = "fewer agents: lab pool --agents 1000"
 
 AGENTS_MAX = 41_000
-"""Chosen: the size of the pool in the incident."""
+"""The pool in the incident had this many agents."""
 QUICK_SEEDS = 3
 SHORT_SEEDS = 10
-"""Number of seeds. Chosen: ten give narrow intervals in a minute, three are enough for a quick check."""
-PART = 24
-"""Grid cells per job. Chosen: enough jobs to show progress and use all cores."""
+"""Ten seeds give narrow intervals in a minute, and three are enough for a quick check."""
+CELLS_PER_JOB = 24
+"""A job has this many grid cells, which gives enough jobs to show progress and use all cores."""
 SHORT_ALLOWED_S, GRID_ALLOWED_S = 900.0, 3600.0
-"""Time limits. Chosen: several times the duration on two cores."""
+"""These time limits are several times the duration on two cores."""
 
 
 @command("lab pool --agents 200", "lab pool --agents 1000 --out pool.html", see=("lab validate",))
@@ -49,7 +49,9 @@ def pool(
     costs = newest(paths.cache())[0].costs()
     compile_first(console)
     jobs = {arm.name: partial(study.study, agents, arm, seed, costs) for arm in study.ARMS}
-    findings = list(on_all_cores(jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", ALLOWED_S, FEWER).values())
+    findings = list(
+        on_all_cores(jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", ALLOWED_S, FEWER_AGENTS_HINT).values()
+    )
     opening, limits = study.scenario(agents), study.limits(agents)
     heads, rows = list(findings[0]), [list(finding.values()) for finding in findings]
     for line in (opening, *map(" | ".join, [heads, *rows]), *limits):
@@ -100,9 +102,9 @@ def validate(
 
 
 def _grid(console: LabConsole, seeds: int) -> dict[str, list[Tally]]:
-    """The interval experiment on all cores."""
+    """Run the interval experiment on all cores."""
     size = len(GRID)
-    parts = [range(begin, min(begin + PART, size)) for begin in range(0, size, PART)]
+    parts = [range(begin, min(begin + CELLS_PER_JOB, size)) for begin in range(0, size, CELLS_PER_JOB)]
     jobs = {job: partial(validation.interval_experiment, *job) for job in product(CONFIGURATIONS, range(seeds), parts)}
     title = f"Lifeguard's interval experiment: {size} anomalies, {len(jobs) // len(parts)} times"
     tallies = on_all_cores(jobs, console, title, GRID_ALLOWED_S, "lab validate --quick")

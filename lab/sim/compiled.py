@@ -1,7 +1,7 @@
-"""Typed wrappers around Numba, so that mypy still checks the compiled functions.
+"""Wraps Numba with types, so that mypy still checks the compiled functions.
 
-Compiling takes longer than a run, so the machine code is cached, in a folder that only this user can enter. The folder's name contains a hash of
-all compiled source files. So a changed file is always compiled again, and checkouts with the same files share the code.
+Compiling takes longer than a run, so the machine code is cached, in a folder that only this user can enter. The folder's name contains a
+hash of all compiled source files. So a changed file is always compiled again, and checkouts with the same files share the code.
 """
 
 import atexit
@@ -23,21 +23,21 @@ F = TypeVar("F", bound=Callable[..., Any])
 _njit: Any = numba.njit
 _unliteral: Any = types.unliteral
 _config: Any = numba.config
-ELSEWHERE = "try: set CASCADE_LAB_CACHE to a folder of yours"
+CACHE_HINT = "try: set CASCADE_LAB_CACHE to a folder of yours"
 INHERITED = "CASCADE_LAB_COMPILED"
-"""Names the temporary folder to the processes that this one starts, so that they need not compile again."""
+"""This variable names the temporary folder to child processes, so that they need not compile again."""
 
 
 def compiled(function: F) -> F:
     """Compile `function` to machine code when it is first needed. Only compiled code can call it.
 
-    No fast-math, so that a seed gives the same result on every machine. Without wrappers for Python, compiling takes a fifth less time.
+    Fast-math is off, so that a seed gives the same result on every machine. Without wrappers for Python, compiling takes a fifth less time.
     """
     return cast("F", _dispatcher(function, no_cpython_wrapper=True, no_cfunc_wrapper=True, cache=False))
 
 
 def entry(function: F) -> F:
-    """Like `compiled`, but Python can call it too, and the machine code is cached for the next process."""
+    """Compile like `compiled`, but let Python call the function too, and cache the machine code for the next process."""
     return cast("F", _dispatcher(function, no_cfunc_wrapper=True, cache=True))
 
 
@@ -58,21 +58,21 @@ def _widened(args: Sequence[Any]) -> tuple[Any, ...]:
 
 
 class CacheLocator(UserProvidedCacheLocator):
-    """Numba's locator, without the source's location in the name of the subfolder: the hash already identifies the source."""
+    """Locates Numba's cache without the source's path in the name of the subfolder, because the hash already identifies the source."""
 
     @classmethod
     def get_suitable_cache_subpath(cls, py_file: str) -> str:
-        """The name of the source's package."""
+        """Return the name of the source's package."""
         return Path(py_file).parent.name
 
 
 def folder() -> Path:
-    """Where the compiled code is."""
+    """Return the folder of the compiled code."""
     return _FOLDER
 
 
-def not_kept() -> str:
-    """Why the compiled code is lost when this process ends; empty if it is kept."""
+def cache_problem() -> str | None:
+    """Return why the compiled code is lost when this process ends, or None if it is cached."""
     return _PROBLEM
 
 
@@ -84,29 +84,31 @@ def _cached() -> Path:
     return cache() / "simulator" / digest.hexdigest()[:16]
 
 
-def _problem(folder: Path) -> str:
-    """Why the folder cannot be used; creates it if it is missing."""
+def _problem(folder: Path) -> str | None:
+    """Create the folder if it is missing. Return why it cannot be used, or None if it can."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         TemporaryFile(dir=folder).close()
         status = folder.lstat()
     except OSError as error:
-        return f"{folder} cannot be written ({error.strerror}); {ELSEWHERE}"
+        return f"{folder} cannot be written ({error.strerror}); {CACHE_HINT}"
     if status.st_uid != os.getuid():
-        return f"{folder} belongs to another user; {ELSEWHERE}"
-    return f"other users can enter {folder}; try: rm -r {folder}" if status.st_mode & 0o077 else ""
+        return f"{folder} belongs to another user; {CACHE_HINT}"
+    return f"other users can enter {folder}; try: rm -r {folder}" if status.st_mode & 0o077 else None
 
 
-def _choose() -> tuple[Path, str]:
-    """The cache, or if it cannot be used, a temporary folder for this process and those that it starts; and why."""
+def _choose() -> tuple[Path, str | None]:
+    """Return the cache folder and None. If it cannot be used, return a temporary folder for this process and its children, and the
+    reason.
+    """
     inherited = os.environ.get(INHERITED)
     if inherited and not _problem(Path(inherited)):
-        return Path(inherited), ""
+        return Path(inherited), None
     if problem := _problem(_cached()):
         os.environ[INHERITED] = mkdtemp(prefix="cascade-lab-compiled-")
         atexit.register(shutil.rmtree, os.environ[INHERITED], ignore_errors=True)
         return Path(os.environ[INHERITED]), problem
-    return _cached(), ""
+    return _cached(), None
 
 
 _FOLDER, _PROBLEM = _choose()

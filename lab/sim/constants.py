@@ -1,46 +1,46 @@
-"""Constants of memberlist and serf, each with its source. Times are integer milliseconds, the simulator's time step.
+"""Holds the constants of memberlist and serf, each with its source. Times are integer milliseconds, the simulator's time step.
 
-Sources refer to memberlist 1b4c746, serf a24f620 and consul 1332f72. "Derived" values are calculated here; "chosen" ones are the lab's own.
+Sources refer to memberlist 1b4c746, serf a24f620 and consul 1332f72.
 """
 
 from dataclasses import dataclass, field
 
 UDP_BUFFER_BYTES = 1400
-"""Largest packet. Source: memberlist config.go UDPBufferSize."""
+"""A packet is at most this large (memberlist config.go UDPBufferSize)."""
 COMPOUND_HEADER_BYTES = 2
-"""Source: memberlist net.go compoundHeaderOverhead."""
+"""A compound message has a header of this size (memberlist net.go compoundHeaderOverhead)."""
 COMPOUND_MESSAGE_BYTES = 2
-"""Added to each message of a compound. Source: memberlist net.go compoundOverhead."""
+"""Each message of a compound takes this many extra bytes (memberlist net.go compoundOverhead)."""
 COMPOUND_MESSAGES_MAX = 255
 """The number of messages is sent as one byte. Source: memberlist net.go."""
 ENCRYPTION_BYTES = 29
-"""Added to each packet: version 1, nonce 12, tag 16. Source: memberlist security.go encryptOverhead."""
+"""Encryption adds 1 byte of version, 12 of nonce and 16 of tag to each packet (memberlist security.go encryptOverhead)."""
 INDIRECT_NODES_MAX = 4
-"""Most relays that the arrays have room for; the largest default is 3."""
+"""The arrays have room for this many relays; the largest default is 3."""
 TIMEOUT_SCALE_MAX = 8
 """The health score is 0 to 7. Source: memberlist config.go AwarenessMaxMultiplier."""
 
 ALIVE_BYTES, ACCUSATION_BYTES, PING_BYTES, ACK_BYTES, INDIRECT_BYTES, NACK_BYTES = 217, 75, 42, 130, 72, 12
-"""Message sizes for a Consul client whose name has 24 characters.
+"""These are the message sizes for a Consul client whose name has 24 characters.
 
-Derived from msgpack: one type byte, a map of field names and values. Alive: with 123 bytes of tags. Accusation: suspect and dead. Ping {SeqNo, Node}.
-Ack {SeqNo, Payload}: 110 of its bytes are serf's coordinate."""
+Derived from msgpack: one type byte, a map of field names and values. Alive: with 123 bytes of tags. Accusation: suspect and dead. Ping
+{SeqNo, Node}. Ack {SeqNo, Payload}: 110 of its bytes are serf's coordinate."""
 
 MESSAGES_PER_MS = 50
-"""Messages that an agent reads from its socket in a millisecond. Chosen, as there are no published figures: 20 us each for decoding and a lock."""
+"""An agent reads this many messages from its socket in a millisecond. There are no published figures, so 20 us each is assumed."""
 SOCKET_BYTES = 425_984
-"""Receive buffer. Chosen: Linux' default maximum of 212,992, which the kernel doubles for its own accounting."""
+"""The receive buffer is Linux' default maximum of 212,992 bytes, which the kernel doubles for its own accounting."""
 PACKET_CHARGE_BYTES = 768
-"""What the kernel charges for one packet in addition to its payload. Chosen: the smallest accounted size of a datagram."""
+"""The kernel charges this much for a packet in addition to its payload; it is the smallest accounted size of a datagram."""
 ENTRY_US = 20
-"""Time to process one entry of a push/pull, sent or received. Chosen: as for a message."""
+"""One entry of a push/pull, sent or received, is assumed to take as long as a message."""
 RELAY_DELAY_MS = 2
-"""Extra time for an indirect ping and its nack. Chosen: two hops, so that a nack sent after 500 ms misses a deadline of 1 s."""
+"""An indirect ping and its nack take two extra hops, so that a nack sent after 500 ms misses a deadline of 1 s."""
 
 
 @dataclass(frozen=True, slots=True)
-class Dials:
-    """memberlist's and serf's timing, in ms unless the name says otherwise.
+class Timing:
+    """Holds the timing of memberlist and serf, in ms unless the name says otherwise.
 
     The defaults are those of a LAN, which Consul does not change. Source: memberlist config.go:302-341 DefaultLANConfig.
 
@@ -77,11 +77,12 @@ class Dials:
 
 @dataclass(frozen=True, slots=True)
 class Lifeguard:
-    """The three parts of Lifeguard (arXiv 1707.00788), each of which can be turned off. With all off, memberlist behaves as before Lifeguard (SWIM).
+    """Switches the three parts of Lifeguard (arXiv 1707.00788). With all off, memberlist behaves like SWIM.
 
     Args:
         probe: LHA-Probe: a bad health score makes the probe interval longer, and relays send nacks.
-        suspicion: LHA-Suspicion: a suspicion starts at its longest and gets shorter with each confirmation. If off, it always has the shortest length.
+        suspicion: LHA-Suspicion: a suspicion starts at its longest and gets shorter with each confirmation. If off, it always has the
+            shortest length.
         buddy: a ping to a suspected member also tells it that it is suspected.
     """
 
@@ -93,14 +94,14 @@ class Lifeguard:
 SWIM = Lifeguard(probe=False, suspicion=False, buddy=False)
 
 PUSH_PULLS_MAX = 128
-"""Most concurrent push/pulls that a member serves in Consul from 1.2.3 on, that is, since 2018-08-08; 0, no limit, before. Source: memberlist net.go
-maxPushPullRequests (PR #158)."""
+"""From Consul 1.2.3 on (2018-08-08), a member serves at most this many concurrent push/pulls; before, there was no limit (memberlist
+net.go maxPushPullRequests, PR #158)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """The rules of a pool: timing, which parts of Lifeguard are on, and the limit of concurrent push/pulls, 0 for none."""
+    """Holds the rules of a pool: its timing, the active parts of Lifeguard, and the limit of concurrent push/pulls (0 for none)."""
 
-    dials: Dials = field(default_factory=Dials)
+    timing: Timing = field(default_factory=Timing)
     lifeguard: Lifeguard = field(default_factory=Lifeguard)
     push_pulls_max: int = PUSH_PULLS_MAX

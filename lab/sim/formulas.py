@@ -1,4 +1,4 @@
-"""Formulas of memberlist, serf and SWIM. The simulator uses them, and is compared with them."""
+"""Provides the formulas of memberlist, serf and SWIM. The simulator uses them, and is compared with them."""
 
 import math
 
@@ -6,7 +6,7 @@ from lab.sim.constants import COMPOUND_HEADER_BYTES, COMPOUND_MESSAGE_BYTES, UDP
 
 
 def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
-    """Shortest time a member stays suspect before it is declared dead.
+    """Return the shortest time for which a member stays suspect before it is declared dead.
 
     The scale is cut to thousandths before it is multiplied, as the code does.
 
@@ -22,7 +22,7 @@ def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
 
 
 def retransmit_limit(members: int, mult: int) -> int:
-    """How often one member sends one message.
+    """Return how often one member sends one message.
 
     Source: memberlist util.go:78 retransmitLimit.
     """
@@ -30,7 +30,7 @@ def retransmit_limit(members: int, mult: int) -> int:
 
 
 def push_pull_interval_ms(members: int, interval_ms: int) -> int:
-    """Time between two push/pulls of one member.
+    """Return the time between two push/pulls of one member.
 
     Source: memberlist util.go:95 pushPullScale.
     """
@@ -40,7 +40,7 @@ def push_pull_interval_ms(members: int, interval_ms: int) -> int:
 
 
 def suspicion_after_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
-    """Total length of a suspicion with this number of confirmations; never below `min_ms`.
+    """Return the total length of a suspicion with this number of confirmations. It is never below `min_ms`.
 
     Source: memberlist suspicion.go:89 remainingSuspicionTime; with `wanted` 0 the timer starts at the minimum (newSuspicion).
     """
@@ -52,7 +52,7 @@ def suspicion_after_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int
 
 
 def messages_per_packet(message_bytes: int, packet_bytes: int = UDP_BUFFER_BYTES) -> int:
-    """Messages of one size that fit one gossip packet.
+    """Return how many messages of one size fit into one gossip packet.
 
     Source: memberlist queue.go GetBroadcasts: each costs its length and an overhead of 2.
     """
@@ -60,17 +60,17 @@ def messages_per_packet(message_bytes: int, packet_bytes: int = UDP_BUFFER_BYTES
 
 
 def capacity_per_s(members: int, message_bytes: int, packets_per_s: float, mult: int = 4) -> float:
-    """Distinct updates per second that a pool spreads in full: packets/s x messages/packet / transmissions of each message.
+    """Return how many distinct updates per second a pool can spread in full: packets/s x messages/packet / transmissions per message.
 
-    Derived: every member must send every update `retransmit_limit` times. Independent of the size but for the logarithm.
+    Every member must send every update `retransmit_limit` times, so the result depends on the size only through the logarithm.
     """
     return packets_per_s * messages_per_packet(message_bytes) / retransmit_limit(members, mult)
 
 
 def coverage(transmissions: float) -> float:
-    """Share of a large pool that a rumour reaches when each carrier sends it `transmissions` times to random members.
+    """Return the share of a large pool that a rumour reaches when each carrier sends it `transmissions` times to random members.
 
-    The root of z = 1 - exp(-T z) above 0, found by iteration; 0 for T up to 1. Derived: final size of a branching process. It takes T as given; in an
+    This is the final size of a branching process: the positive root of z = 1 - exp(-T z), or 0 for T up to 1. It takes T as given; in an
     overloaded pool T itself depends on the coverage, see `coverage_at_load`.
     """
     share = 1.0
@@ -83,10 +83,11 @@ def coverage(transmissions: float) -> float:
 
 
 def coverage_at_load(messages_per_s: float, updates_per_s: float) -> float:
-    """Share of a large pool that an update reaches when members send all the messages they can: 1 - exp(-c / u).
+    """Return the share of a large pool that an update reaches when members send all the messages they can: 1 - exp(-c / u).
 
-    Derived: a member carries only what it heard, z u of u updates per second, and so sends each c / (z u) times; with that for T,
-    z = 1 - exp(-T z) is 1 - exp(-c / u). There is no load at which coverage collapses to nothing: fewer carriers have more room for each rumour.
+    A member carries only what it heard, z u of u updates per second, and so sends each c / (z u) times; with that for T,
+    z = 1 - exp(-T z) is 1 - exp(-c / u). There is no load at which coverage collapses to nothing: fewer carriers have more room for each
+    rumour.
 
     Args:
         messages_per_s: c, messages that one member can send.
@@ -96,7 +97,7 @@ def coverage_at_load(messages_per_s: float, updates_per_s: float) -> float:
 
 
 def first_detection_periods() -> float:
-    """Mean periods until some member first probes a dead one: e / (e - 1) = 1.58, whatever the size of the pool.
+    """Return the mean number of periods until some member first probes a dead one: e / (e - 1) = 1.58, whatever the size of the pool.
 
     Source: SWIM (DSN 2002) section 3; each period a given member is probed by someone with probability 1 - 1/e.
     """

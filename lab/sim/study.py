@@ -1,11 +1,13 @@
-"""`lab pool`: how a gossip pool copes with the churn of a cascade, by Consul version, encryption, agents per pod or per node, and number of pools.
+"""Simulates for `lab pool` how a gossip pool copes with the churn of a cascade, by Consul version, encryption, agents per pod or per node,
+and number of pools.
 
-All arms have the same scenario. After 30 calm seconds, pods are evicted and replaced for three minutes, half of them each minute. Their agents die
-without leaving the pool, and new ones join. Some agents run on full nodes and repeatedly wait for the CPU. Some evicted ones keep running and gossiping,
-as on nodes whose kubelet is gone. Then the churn ends, and the pool is simulated for six more minutes: does it forget the dead?
+All arms have the same scenario. After 30 calm seconds, pods are evicted and replaced for three minutes, half of them each minute. Their
+agents die without leaving the pool, and new ones join. Some agents run on full nodes and repeatedly wait for the CPU. Some evicted ones
+keep running and gossiping, as on nodes whose kubelet is gone. Then the churn ends, and the pool is simulated for six more minutes: does it
+forget the dead?
 
-With encryption, all managed agents get a key one minute after the churn, as at Target; the agents left over have none, and are ignored. With one agent per
-node, moving pods do not change the pool. It has a seventh of the members, and only the waiting for the CPU remains.
+With encryption, all managed agents get a key one minute after the churn, as at Target; the agents left over have none, and are ignored.
+With one agent per node, moving pods do not change the pool. It has a seventh of the members, and only the waiting for the CPU remains.
 """
 
 import math
@@ -22,23 +24,22 @@ from lab.sim.gossip.pool import GossipPool, Size, is_exact, pool_of, times_of
 CALM_S, CHURN_S, WATCH_S = 30, 180, 360
 CURE_AFTER_S = 60
 MOVED_PER_MIN = 0.5
-"""Share of the pods that are evicted and replaced each minute of the churn. Chosen: in the lab's cascades all are within two minutes or three."""
+"""This share of the pods is replaced in each minute of the churn; in the lab's cascades all are replaced within two or three minutes."""
 WAITING = 0.3
-"""Share of the agents on full nodes. Chosen: leaves healthy members to measure at; in the lab's cascades it is 1."""
+"""This share of the agents is on full nodes. In the lab's cascades it is 1, but that leaves no healthy members to measure at."""
 UNMANAGED = 0.1
-"""Share of the evicted agents that keep running. Chosen: the incident's number is not known."""
+"""This share of the evicted agents is assumed to keep running; the incident's figure is not known."""
 PODS_PER_NODE = 7
-"""As in the lab."""
 PHANTOMS_MAX = 0.01
-"""The pool has forgotten its dead when fewer than this share of its living members are phantoms. Chosen."""
+"""The pool has forgotten its dead when fewer than this share of its running members are phantoms."""
 SERVERS = 3
 KEYED = 1
-"""The one gossip key; 0 is plaintext."""
+"""This is the number of the only gossip key; 0 is plaintext."""
 
 
 @dataclass(frozen=True, slots=True)
 class PoolArm:
-    """One way to run the pool.
+    """Describes one way to run the pool.
 
     Args:
         name: in words.
@@ -55,7 +56,7 @@ class PoolArm:
     pools: int = 1
 
     def members(self, agents: int) -> int:
-        """Of one pool, servers left out."""
+        """Return the number of members of one pool, without the servers."""
         return max(10, math.ceil(agents / (PODS_PER_NODE if self.per_node else 1) / self.pools))
 
 
@@ -68,7 +69,6 @@ ARMS = (
     PoolArm("new Consul, ten pools", pools=10),
     PoolArm("old Consul, ten pools", push_pulls_max=0, pools=10),
 )
-"""What is compared."""
 
 
 def study(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
@@ -79,7 +79,7 @@ def study(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
     Came back: how often a member accepted an ended process as alive again.
     """
     chance = np.random.default_rng(seed)
-    size, actions = _story(arm, arm.members(agents), chance, costs)
+    size, actions = _script(arm, arm.members(agents), chance, costs)
     end_s = CALM_S + CHURN_S + WATCH_S
     pool = pool_of(size, Rules(push_pulls_max=arm.push_pulls_max), chance, actions)
     shares, queued, counts = [], [], []
@@ -106,7 +106,7 @@ def study(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
 
 
 def _phantom_share(pool: GossipPool) -> float:
-    """Views of ended processes as alive, divided by all members that are listed as alive."""
+    """Return the number of views of ended processes as alive, divided by all members that are listed as alive."""
     members = pool.arrays.members
     running, ended = np.flatnonzero(pool.running), np.flatnonzero(members["ended_ms"] != state.NONE)
     views = pool.arrays.heard[np.ix_(running, ended)] & state.STATE_BITS
@@ -114,8 +114,8 @@ def _phantom_share(pool: GossipPool) -> float:
     return phantoms / max(1, int(members["alive_n"][running].sum()))
 
 
-def _story(arm: PoolArm, agents: int, chance: np.random.Generator, costs: Costs) -> tuple[Size, NDArray[np.int64]]:
-    """The size of the pool, and (S, 4) who does what when: ms, action, member, argument."""
+def _script(arm: PoolArm, agents: int, chance: np.random.Generator, costs: Costs) -> tuple[Size, NDArray[np.int64]]:
+    """Return the size of the pool, and its (S, 4) script: ms, action, member, argument."""
     members = SERVERS + agents
     moves = 0 if arm.per_node else round(agents * MOVED_PER_MIN * CHURN_S / 60)
     alive, moved = list(range(SERVERS, members)), list[tuple[int, int, int, int]]()
@@ -127,16 +127,16 @@ def _story(arm: PoolArm, agents: int, chance: np.random.Generator, costs: Costs)
             moved.append((int(at_ms), script.KILL, gone, 0))
         moved.append((int(at_ms), script.START, new, number % SERVERS))
         alive[place] = new
-    if arm.encrypted:  # every managed agent gets a key at once, and from then on accepts only encrypted messages
+    if arm.encrypted:  # Every managed agent gets a key at once, and from then on accepts only encrypted messages.
         cure_ms = 1000 * (CALM_S + CHURN_S + CURE_AFTER_S)
         for member in (*range(SERVERS), *alive):
             moved += [(cure_ms, script.KEY, member, KEYED), (cure_ms, script.ACCEPT, member, 1 << KEYED)]
-    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _waits(members + moves, chance, costs)])
+    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _block_actions(members + moves, chance, costs)])
     return Size(members, members + moves), actions
 
 
-def _waits(names: int, chance: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
-    """Blocked windows of the agents on full nodes, one starting each second, until the churn ends. Agents left over are blocked until they end."""
+def _block_actions(names: int, chance: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
+    """Return the script rows that block the agents on full nodes, starting each second until the churn ends."""
     waiting = SERVERS + np.flatnonzero(chance.random(names - SERVERS) < WAITING)
     at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_S), 1000 * (CALM_S + CHURN_S), list[NDArray[np.int64]]()
     while len(waiting):
@@ -148,15 +148,25 @@ def _waits(names: int, chance: np.random.Generator, costs: Costs) -> NDArray[np.
 
 
 LIMITS = (
-    "Chosen, because nobody knows them: how fast Target's agents worked, how many were starved and for how long, and the packet loss of the network.",
-    "Old and new Consul differ in two ways: the queue of an agent that cannot keep up, and a limit on concurrent list exchanges. The model shows only the second, and only where the newcomers of one large pool join through three servers; elsewhere both versions give the same result.",
-    "Not modelled: serf's intents and snapshots, the load of 41,000 agents on Consul's servers, the memory and CPU of a full broadcast queue, addresses of deleted pods that are used again, a second cluster in the pool.",
+    (
+        "Assumed, because they are not published: how fast Target's agents worked, how many were starved and for how long, "
+        "and the packet loss of the network."
+    ),
+    (
+        "Old and new Consul differ in two ways: the queue of an agent that cannot keep up, and a limit on concurrent list exchanges. "
+        "The model shows only the second, and only where the newcomers of one large pool join through three servers; "
+        "elsewhere both versions give the same result."
+    ),
+    (
+        "Not modelled: serf's intents and snapshots, the load of 41,000 agents on Consul's servers, "
+        "the memory and CPU of a full broadcast queue, addresses of deleted pods that are used again, a second cluster in the pool."
+    ),
 )
-"""Printed with every result."""
+"""These caveats are printed with every result."""
 
 
 def limits(agents: int) -> tuple[str, ...]:
-    """LIMITS, and whether the largest pool was not simulated member by member."""
+    """Return `LIMITS`, with one more caveat if the largest pool was not simulated member by member."""
     members = SERVERS + agents
     thinned = (
         f"In the pool of {members:,} members one in {times_of(members)} is simulated, and represents the others (docs/reference/large.md)."
@@ -165,5 +175,8 @@ def limits(agents: int) -> tuple[str, ...]:
 
 
 def scenario(agents: int) -> str:
-    """What all arms have in common."""
-    return f"SIMULATED: {agents:,} agents, one run per arm; {MOVED_PER_MIN:.0%} of the pods replaced per minute for {CHURN_S} s, {WAITING:.0%} of the agents on full nodes, {UNMANAGED:.0%} of the evicted agents keep running"
+    """Describe what all arms have in common."""
+    return (
+        f"SIMULATED: {agents:,} agents, one run per arm; {MOVED_PER_MIN:.0%} of the pods replaced per minute for {CHURN_S} s, "
+        f"{WAITING:.0%} of the agents on full nodes, {UNMANAGED:.0%} of the evicted agents keep running"
+    )

@@ -1,4 +1,4 @@
-"""`lab validate`: compare the simulated gossip pool with published results, within tolerances that were chosen beforehand.
+"""Compares the simulated gossip pool with published results for `lab validate`, within tolerances that were fixed beforehand.
 
 A row that does not pass stays in the table. The simulator must not be tuned to a row.
 """
@@ -15,41 +15,41 @@ from numpy.random import default_rng
 from numpy.typing import NDArray
 
 from lab.sim import formulas
-from lab.sim.constants import ALIVE_BYTES, SWIM, Dials, Lifeguard, Rules
+from lab.sim.constants import ALIVE_BYTES, SWIM, Lifeguard, Rules, Timing
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import Action, GossipPool, Size
 
 FACTOR = 2.0
-"""False positives, as a ratio to SWIM, must lie within this factor of the paper's. Chosen before the first run."""
-MESSAGES = 0.10
-"""Messages and bytes, as a ratio to SWIM, and rates must lie within this share. Chosen before the first run."""
+"""False positives, as a ratio to SWIM, must lie within this factor of the paper's."""
+TOLERANCE = 0.10
+"""Messages and bytes, as a ratio to SWIM, and rates must lie within this share."""
 
 FALSE_POSITIVE_RATIOS = {"LHA-Probe": 0.6772, "LHA-Suspicion": 0.0300, "Buddy System": 0.9408, "Lifeguard": 0.0153}
 HEALTHY_RATIOS = {"LHA-Probe": 0.3288, "LHA-Suspicion": 0.0671, "Buddy System": 0.4457, "Lifeguard": 0.0189}
 MESSAGE_RATIOS = {"LHA-Probe": 0.9846, "LHA-Suspicion": 1.1131, "Buddy System": 1.0007, "Lifeguard": 1.1059}
 BYTE_RATIOS = {"LHA-Probe": 0.9003, "LHA-Suspicion": 1.0652, "Buddy System": 0.9901, "Lifeguard": 0.9797}
-"""Ratios to SWIM. Source: the tables of aggregated false positives and of message load in Lifeguard (arXiv 1707.00788), alpha 5, beta 6."""
+"""These ratios to SWIM are from the tables of false positives and of message load in Lifeguard (arXiv 1707.00788), alpha 5, beta 6."""
 
 BLOCKED_MS = (128, 512, 2048, 8192, 16384, 32768)
 FREE_MS = (1, 4, 16, 64, 256, 1024, 4096, 16384)
-"""The paper's lists of anomaly lengths and intervals, from memory and not verified."""
+"""These are the paper's lists of anomaly lengths and intervals, from memory and not verified."""
 ANOMALOUS = (2, 8, 16, 24, 32)
-"""Chosen subset of the numbers of concurrent anomalies, so that the grid takes minutes; the paper's own list is from memory 1 to 32."""
+"""The grid uses only these numbers of concurrent anomalies, so that it takes minutes. The paper's list is, from memory, 1 to 32."""
 GRID_CAVEAT = "the paper's anomaly grid is from memory, C is a subset, one run a cell and seed instead of ten"
 
 CARRIERS_CAVEAT = "the law gives every carrier the same number of transmissions; here who has heard less sends each more often"
 SECOND_LAW_CAVEAT = "written after the rows above had been seen; it explains them and is no independent target"
 MESSAGES_PER_S = 15 * 6 + 6 + 5
-"""Alive messages a member can send: 15 gossip packets of 6, a ping with 6, an ack with 5. Derived from the sizes in constants.py."""
+"""A member can send this many alive messages a second: 15 gossip packets of 6, a ping with 6, and an ack with 5 (sizes in constants.py)."""
 
 PAPER_MEMBERS = 128
-"""Source: Lifeguard (arXiv 1707.00788): 128 agents."""
+"""Lifeguard (arXiv 1707.00788) used 128 agents."""
 PAPER_ALPHA = 5
-"""Suspicion multiplier of the paper's tables; beta 6 is `suspicion_max_mult`."""
+"""The paper's tables use this suspicion multiplier; their beta of 6 is `suspicion_max_mult`."""
 PAPER_RUN_S = 120.0
-"""Length of one run. From memory of the paper ("about two minutes"), not verified."""
+"""One run lasts this long. The figure is from memory of the paper ("about two minutes") and not verified."""
 PAPER_START_S = 5.0
-"""Chosen: anomalies begin when the first probes are under way."""
+"""Anomalies begin when the first probes are under way."""
 
 CONFIGURATIONS = {
     "SWIM": SWIM,
@@ -58,21 +58,21 @@ CONFIGURATIONS = {
     "Buddy System": Lifeguard(probe=False, suspicion=False, buddy=True),
     "Lifeguard": Lifeguard(),
 }
-"""The rows of the paper's tables."""
+"""These are the rows of the paper's tables."""
 
 
 def paper_rules(lifeguard: Lifeguard) -> Rules:
-    """LAN timing with the paper's suspicion multiplier."""
-    return Rules(dials=Dials(suspicion_mult=PAPER_ALPHA), lifeguard=lifeguard)
+    """Return the LAN timing with the paper's suspicion multiplier."""
+    return Rules(timing=Timing(suspicion_mult=PAPER_ALPHA), lifeguard=lifeguard)
 
 
 Tally = Counter[str]
-"""Sums over one or more runs: `false_positives`, failures noted about healthy members; of these, `healthy` were noted at healthy members; `packets` sent,
-and their `bytes`."""
+"""A tally has sums over one or more runs. `false_positives` counts failures noted about healthy members, `healthy` those of them noted
+at healthy members, and `packets` and `bytes` what was sent."""
 
 
 class Anomaly(NamedTuple):
-    """Members that are blocked repeatedly, all at the same time.
+    """Describes members that are blocked repeatedly, all at the same time.
 
     Args:
         blocked_ms: length of a blocked window (the paper's D).
@@ -86,12 +86,12 @@ class Anomaly(NamedTuple):
 
 
 GRID = [Anomaly(*cell) for cell in itertools.product(BLOCKED_MS, FREE_MS, ANOMALOUS)]
-"""Every anomaly of the interval experiment."""
+"""The grid has every anomaly of the interval experiment."""
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One line of the table.
+    """Holds one line of the table.
 
     Args:
         target: what is compared.
@@ -112,12 +112,12 @@ class Row:
 
     @property
     def mean(self) -> float:
-        """Over seeds."""
+        """Return the mean over the seeds."""
         return float(np.mean(self.simulated))
 
     @property
     def interval(self) -> tuple[float, float]:
-        """95 % interval of the mean over seeds by Student's t; infinite with fewer than two seeds."""
+        """Return the 95 % interval of the mean by Student's t. It is infinite with fewer than two seeds."""
         count = len(self.simulated)
         if count < 2:
             return -math.inf, math.inf
@@ -126,24 +126,24 @@ class Row:
 
     @property
     def passes(self) -> bool:
-        """Does the mean lie within the tolerance?"""
+        """Return whether the mean lies within the tolerance."""
         return self.low <= self.mean <= self.high
 
     @property
     def residual(self) -> float:
-        """Simulated over published, less 1."""
+        """Return the relative difference between the simulated and the published value."""
         return self.mean / self.published - 1 if self.published else math.inf
 
 
 _STUDENT_95 = (12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160, 2.145, 2.131)
-"""97.5 % quantiles for 1, 2 ... degrees of freedom; the last serves all above."""
+"""These are the 97.5 % quantiles for 1, 2 ... degrees of freedom. The last one is used for all higher degrees."""
 
 Cells = Mapping[str, Sequence[Tally]]
-"""By configuration, one tally for each seed, summed over the grid."""
+"""Each configuration has one tally per seed, summed over the grid."""
 
 
 def swim_rows(seeds: Sequence[int]) -> Iterator[Row]:
-    """SWIM (DSN 2002) section 5: message load and time to first detection, both independent of the pool's size."""
+    """Yield the rows for SWIM (DSN 2002) section 5: message load and time to first detection, both independent of the pool's size."""
     source = "SWIM (DSN 2002) 5"
     for members in (8, 28, 55):
         sent = [packets_per_period(members, 40, default_rng(seed)) for seed in seeds]
@@ -162,28 +162,30 @@ def swim_rows(seeds: Sequence[int]) -> Iterator[Row]:
 
 
 def timer_rows(seeds: Sequence[int]) -> Iterator[Row]:
-    """Suspicion timers and push/pull periods, measured in complete pools."""
+    """Yield the rows for suspicion timers and push/pull periods, measured in complete pools."""
     rules = paper_rules(SWIM)
     noted_s = tuple(detection(128, rules, default_rng(seed), 40)[1] for seed in seeds)
     expected = formulas.suspicion_timeout_ms(128, 1000, 5) / 1000 + 1.75
     caveat = "derived: shortest suspicion and 1.5 to 2 s for the probe"
     yield Row("first death noted, N = 128, alpha 5, s", expected, "physics 3.2", *_within_share(expected), noted_s, caveat)
     for members in (128, 1000):
-        published = members / (formulas.push_pull_interval_ms(members, Dials().push_pull_ms) / 1000)
+        published = members / (formulas.push_pull_interval_ms(members, Timing().push_pull_ms) / 1000)
         rates = tuple(exchanges_per_s(members, 360, default_rng(seed)) for seed in seeds[:3])
         yield Row(f"push/pulls per second, N = {members}", published, "memberlist util.go:95", *_within_share(published), rates)
 
 
 def capacity_rows(seeds: Sequence[int]) -> Iterator[Row]:
-    """Below its capacity a pool hears all news and its queues stay short; above, coverage falls as a branching process says and they fill."""
+    """Yield the rows for the capacity law. Below its capacity a pool hears all updates and its queues stay short; above, coverage falls
+    as a branching process says and they fill.
+    """
     members, law = 128, "capacity law, derived"
     capacity = formulas.capacity_per_s(members, ALIVE_BYTES, 15)
-    coverage, growth = zip(*(news(members, capacity / 2, 120, default_rng(seed)) for seed in seeds[:5]), strict=True)
+    coverage, growth = zip(*(measure_coverage(members, capacity / 2, 120, default_rng(seed)) for seed in seeds[:5]), strict=True)
     yield Row("coverage at half the capacity", 1.0, law, 0.99, 1.001, coverage)
     yield Row("queue at the end over half way, half the capacity", 1.0, law, 0.0, 1.5, growth)
     for transmissions in (1.2, 2.0, 3.0):
         rate = 15 * formulas.messages_per_packet(ALIVE_BYTES) / transmissions
-        above = tuple(news(members, rate, 60, default_rng(seed))[0] for seed in seeds[:5])
+        above = tuple(measure_coverage(members, rate, 60, default_rng(seed))[0] for seed in seeds[:5])
         expected = formulas.coverage(transmissions)
         yield Row(f"coverage at {transmissions:g} transmissions a carrier", expected, law, *_within_tenth(expected), above, CARRIERS_CAVEAT)
         corrected, target = formulas.coverage_at_load(MESSAGES_PER_S, rate), f"the same against 1 - exp(-c / u), {transmissions:g}"
@@ -191,7 +193,7 @@ def capacity_rows(seeds: Sequence[int]) -> Iterator[Row]:
 
 
 def lifeguard_rows(cells: Cells) -> Iterator[Row]:
-    """The paper's two tables, as ratios to SWIM."""
+    """Yield the rows of the paper's two tables, as ratios to SWIM."""
     source = "Lifeguard (arXiv 1707.00788)"
     wanted: list[tuple[str, str, dict[str, float], Callable[[float], tuple[float, float]]]] = [
         ("false positives", "false_positives", FALSE_POSITIVE_RATIOS, _within_factor),
@@ -207,12 +209,14 @@ def lifeguard_rows(cells: Cells) -> Iterator[Row]:
 
 
 def interval_experiment(configuration: str, seed: int, part: range) -> Tally:
-    """A part of the grid for one configuration and one seed; every configuration meets the same anomalies. The tallies of all parts add up."""
+    """Simulate a part of the grid for one configuration and seed. Every configuration meets the same anomalies, and the tallies of all
+    parts add up.
+    """
     return sum((interval_run(GRID[number], CONFIGURATIONS[configuration], default_rng([seed, number])) for number in part), Tally())
 
 
 def windows(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
-    """The blocked windows of the first `anomaly.members` members."""
+    """Yield the blocked windows of the first `anomaly.members` members."""
     period_ms = anomaly.blocked_ms + anomaly.free_ms
     for begin_ms in range(round(PAPER_START_S * 1000), round(until_s * 1000), period_ms):
         for member in range(anomaly.members):
@@ -220,7 +224,7 @@ def windows(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
 
 
 def interval_run(anomaly: Anomaly, lifeguard: Lifeguard, chance: np.random.Generator) -> Tally:
-    """One run of the paper's interval experiment."""
+    """Simulate one run of the paper's interval experiment."""
     size = Size(members=PAPER_MEMBERS, names=PAPER_MEMBERS)
     pool = GossipPool(size, paper_rules(lifeguard), chance, windows(anomaly, PAPER_RUN_S))
     anomalous = np.arange(PAPER_MEMBERS) < anomaly.members
@@ -230,13 +234,13 @@ def interval_run(anomaly: Anomaly, lifeguard: Lifeguard, chance: np.random.Gener
     return Counter({**counts, "healthy": pool.total("false_positives", ~anomalous)})
 
 
-SWIM_RULES = Rules(Dials(probe_interval_ms=2000, relays=1, gossip_nodes=0, retransmit_mult=3), SWIM)
-"""SWIM as its paper ran it: period 2 s, one relay, news only on pings and acks. Source: DSN 2002 section 5."""
-SWIM_PERIOD_S = SWIM_RULES.dials.probe_interval_ms / 1000
+SWIM_RULES = Rules(Timing(probe_interval_ms=2000, relays=1, gossip_nodes=0, retransmit_mult=3), SWIM)
+"""These rules are SWIM as its paper ran it: period 2 s, one relay, updates only on pings and acks (DSN 2002 section 5)."""
+SWIM_PERIOD_S = SWIM_RULES.timing.probe_interval_ms / 1000
 
 
 def packets_per_period(members: int, periods: int, chance: np.random.Generator) -> NDArray[np.int64]:
-    """(periods, members) packets sent by each member in each protocol period of a quiet pool."""
+    """Return the (periods, members) packets sent by each member in each protocol period of a quiet pool."""
     pool = GossipPool(Size(members, members), SWIM_RULES, chance)
     sent = [pool.arrays.members["packets"].copy()]
     for period in range(1, periods + 1):
@@ -246,8 +250,8 @@ def packets_per_period(members: int, periods: int, chance: np.random.Generator) 
 
 
 def detection(members: int, rules: Rules, chance: np.random.Generator, watch_s: float) -> tuple[float, float]:
-    """Seconds from the death of one member until it is first suspected and first declared dead; NaN if that did not happen."""
-    at_s = 2.0 + float(chance.uniform(0, rules.dials.probe_interval_ms / 1000))
+    """Return the seconds from the death of one member until it is first suspected and first declared dead; NaN if that did not happen."""
+    at_s = 2.0 + float(chance.uniform(0, rules.timing.probe_interval_ms / 1000))
     actions = [Action(round(at_s * 1000), script.KILL, 0)]
     pool = GossipPool(Size(members, members), rules, chance, actions)
     pool.run(at_s + watch_s)
@@ -256,8 +260,8 @@ def detection(members: int, rules: Rules, chance: np.random.Generator, watch_s: 
     return first, failed
 
 
-def news(members: int, updates_per_s: float, seconds: int, chance: np.random.Generator) -> tuple[float, float]:
-    """Members announce themselves again in turn, `updates_per_s` in all.
+def measure_coverage(members: int, updates_per_s: float, seconds: int, chance: np.random.Generator) -> tuple[float, float]:
+    """Let the members announce themselves again in turn, `updates_per_s` times a second in all.
 
     Returns the share of it that the others hear, and the length of their queues at the end, divided by that half way.
     """
@@ -273,7 +277,7 @@ def news(members: int, updates_per_s: float, seconds: int, chance: np.random.Gen
 
 
 def exchanges_per_s(members: int, seconds: int, chance: np.random.Generator) -> float:
-    """Push/pulls of a quiet pool, per second of simulated time."""
+    """Return the push/pulls of a quiet pool, per second of simulated time."""
     pool = GossipPool(Size(members, members), Rules(), chance)
     pool.run(seconds)
     return pool.total("exchanges") / seconds
@@ -283,38 +287,40 @@ EXPLAINED = {
     "share of periods with fewer than 5 messages, N = 28": "98.1 % if members are probed at random: 1 + a Poisson number of acks",
     "periods until first detection, N = 8": "7 others in round robin find it after 7 / 8 + 1 periods, less than chance would take",
     "coverage at 1.2 transmissions a carrier": "the law gives every carrier the same number of transmissions; see the row after it",
-    "false positives, LHA-Suspicion / SWIM": "most come from free windows of 1 and 4 ms, where it hangs on how many messages an agent takes in a millisecond (50, chosen)",
+    "false positives, LHA-Suspicion / SWIM": "most come from free windows of 1 and 4 ms, "
+    "where they depend on how many messages an agent reads in a millisecond (50 is assumed)",
     "false positives, Lifeguard / SWIM": "as for LHA-Suspicion",
-    "false positives at healthy members, Lifeguard / SWIM": "a few events over the grid, too few for a ratio; the paper has 25 in a larger one",
+    "false positives at healthy members, Lifeguard / SWIM": "a few events over the grid, too few for a ratio; "
+    "the paper has 25 in a larger one",
 }
-"""Rows that are known not to pass, and why, as far as known. Any other row that does not pass is a defect."""
+"""These rows are known not to pass, for the reason given. Any other row that does not pass is a defect."""
 
 
 def render(rows: Sequence[Row]) -> str:
-    """The table as text, one line a row."""
+    """Return the table as text, one line a row."""
     lines = ["target | published | simulated | 95 % interval | passes from .. to | verdict"]
     lines += [" | ".join(cells(row)) for row in rows]
     return "\n".join(lines) + "\n"
 
 
 def cells(row: Row) -> tuple[str, ...]:
-    """One row of the table in words."""
+    """Return one row of the table in words."""
     low, high = row.interval
     verdict = "pass" if row.passes else f"NOT passing, {100 * row.residual:+.0f} %"
     return row.target, f"{row.published:.4g}", f"{row.mean:.4g}", f"{low:.4g} .. {high:.4g}", f"{row.low:.4g} .. {row.high:.4g}", verdict
 
 
 def unexplained(rows: Sequence[Row]) -> list[Row]:
-    """Rows that should pass and do not."""
+    """Return the rows that should pass and do not."""
     return [row for row in rows if not row.passes and row.target not in EXPLAINED]
 
 
 SHORT_PARTS = {"SWIM: messages and detection": swim_rows, "timers of whole pools": timer_rows, "capacity": capacity_rows}
-"""The quick parts of the table, by title."""
+"""These are the quick parts of the table, by title."""
 
 
 def _detections(members: int, seeds: Sequence[int]) -> tuple[float, ...]:
-    """Mean periods until first detection, one value a seed of 20 deaths each."""
+    """Return the mean periods until first detection, with one value per seed over 20 deaths."""
     delays_s = [[detection(members, SWIM_RULES, default_rng([seed, number]), 40)[0] for number in range(20)] for seed in seeds]
     return tuple(float(np.mean(of_seed)) / SWIM_PERIOD_S for of_seed in delays_s)
 
@@ -324,7 +330,7 @@ def _within_factor(ratio: float) -> tuple[float, float]:
 
 
 def _within_share(ratio: float) -> tuple[float, float]:
-    return ratio * (1 - MESSAGES), ratio * (1 + MESSAGES)
+    return ratio * (1 - TOLERANCE), ratio * (1 + TOLERANCE)
 
 
 def _within_tenth(share: float) -> tuple[float, float]:

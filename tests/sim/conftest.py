@@ -1,4 +1,4 @@
-"""The machine code of the pool is there before the first test that needs it: of several workers one compiles."""
+"""Compiles the pool before the first test that needs it. Of several workers only one compiles."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The broadcast queue, message by message."""
+"""Tests the broadcast queue, message by message."""
 
 import numpy as np
 
@@ -22,7 +22,7 @@ def fill(pool, member, slot, room):
 
 
 class Queue:
-    """That of the first of 99 members."""
+    """Wraps the broadcast queue of the first of 99 members."""
 
     def __init__(self) -> None:
         self.pool = GossipPool(Size(99, 99), Rules(), np.random.default_rng(1))
@@ -38,7 +38,7 @@ class Queue:
         return [int(subject) for subject in arrays.packets[0, 1 : arrays.packet_n[0], 1]]
 
 
-def test_those_sent_less_often_go_first_and_larger_before_newer() -> None:
+def test_queue_sends_least_sent_first_then_larger_then_newer() -> None:
     queue = Queue()
     for subject in (1, 2, 3):
         queue.add(subject)
@@ -65,7 +65,7 @@ def test_a_newer_message_about_the_same_name_replaces_the_older_and_is_sent_as_o
     assert queue.pool.arrays.packets[0, 1, 0] == DEAD
 
 
-def test_every_list_stays_sorted_whatever_is_added_sent_and_replaced() -> None:
+def test_queue_stays_sorted_under_random_operations() -> None:
     queue, chance, longest = Queue(), np.random.default_rng(5), 0
     arrays = queue.pool.arrays
     for _ in range(300):

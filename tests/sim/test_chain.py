@@ -1,4 +1,4 @@
-"""The chain's small models by their equations, and a simulated cascade judged by the same checkers as a real one."""
+"""Tests the chain's models against their equations, and judges simulated runs with the same checkers as real ones."""
 
 import numpy as np
 import pytest
@@ -15,7 +15,7 @@ from lab.sim.chain.plan import Scenario, arrivals
 from lab.sim.chain.platform import Demand, Platform
 from lab.sim.chain.pods import EVICTED, FREE, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
-from lab.sim.fit.kept import COMMITTED, load
+from lab.sim.fit.store import COMMITTED, load
 
 COSTS = Costs()
 
@@ -35,7 +35,7 @@ def shared(rigid: float, greedy: list[float]) -> tuple[AppNodes, np.ndarray]:
     return node, got
 
 
-def test_a_node_that_is_not_full_gives_everybody_what_it_asks_for() -> None:
+def test_a_node_with_spare_cpu_meets_every_demand() -> None:
     node, got = shared(0.2, [0.3, 0.1])
     assert list(got) == pytest.approx([0.3, 0.1])
     assert (node.work_share[0], node.kubelet_share[0], node.rigid_share[0], node.full[0]) == (1.0, 1.0, 1.0, False)
@@ -67,19 +67,19 @@ def test_the_runtimes_own_work_fills_a_node_and_does_not_starve_its_kubelet() ->
 
 
 def ends(share: float, call_s: float, spread: float, timeout_s: float = 1000.0) -> int:
-    """Of the loop of one kubelet with a period of 2 s, in 400 s."""
+    """Simulate 400 s of one kubelet's loop with a period of 2 s."""
     loop, chance = KubeletLoop(2.0, timeout_s, np.array([2.0])), np.random.default_rng(2)
     return sum(len(loop.step(np.array([share]), call_s, spread, chance)) for _ in range(400))
 
 
-def test_a_loop_takes_its_period_and_what_its_calls_lack_in_cpu() -> None:
+def test_a_kubelet_loop_slows_down_with_less_cpu() -> None:
     assert ends(1.0, 3.0, 0.0) == 200
     assert ends(0.5, 3.0, 0.0) == 400 / 5
     assert ends(0.25, 3.0, 0.0) == pytest.approx(400 / 11, abs=1)
     assert ends(0.5, 0.5, 0.0) == 400 / 2.5
 
 
-def test_calls_scatter_on_full_nodes_alone() -> None:
+def test_call_durations_vary_only_on_full_nodes() -> None:
     assert ends(1.0, 3.0, 2.0) == 200
     assert ends(0.5, 3.0, 2.0) < 0.7 * ends(0.5, 3.0, 0.0)
 
@@ -90,7 +90,7 @@ def test_a_call_that_takes_too_long_is_made_again_from_the_start() -> None:
 
 
 def starved(seconds: int, pods: int = 10) -> Platform:
-    """A platform one of whose nodes has no working kubelet."""
+    """Return a platform one of whose nodes has no working kubelet."""
     platform = Platform(pods, 5, 1.5, COSTS, np.random.default_rng(1), 0)
     for at_s in range(seconds):
         platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 10.0
@@ -108,7 +108,7 @@ def test_a_silent_node_is_lost_after_the_grace_and_its_pods_move_after_the_toler
     assert starved(90).pods.count(RUNNING) == 10
 
 
-def test_a_kubelet_that_is_back_stops_what_was_evicted_and_its_node_is_ready_again() -> None:
+def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
     platform = starved(40)
     platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 1.0
     for at_s in range(40, 80):
@@ -117,7 +117,7 @@ def test_a_kubelet_that_is_back_stops_what_was_evicted_and_its_node_is_ready_aga
     assert platform.pods.count(EVICTED, STOPPING, REMOVING) == 0
 
 
-def test_rows_of_pods_that_are_gone_are_used_again_and_numbers_never() -> None:
+def test_pod_rows_are_reused_but_pod_numbers_are_not() -> None:
     pods = Pods()
     first = pods.add(3)
     pods.put(first[:1], FREE)

@@ -9,11 +9,11 @@ from lab.backends import simulator
 from lab.live.console import terminal
 from lab.sim import compiled
 from lab.sim.compiled import folder
-from lab.sim.gossip.script import acquaint
+from lab.sim.gossip.script import start_steady_pool
 
 
-def test_code_is_kept_by_the_digest_of_its_sources_and_not_by_the_path_of_the_checkout():
-    assert acquaint.stats.cache_path == str(folder() / "gossip")
+def test_compiled_code_is_cached_by_source_digest_not_by_path():
+    assert start_steady_pool.stats.cache_path == str(folder() / "gossip")
 
 
 @pytest.mark.parametrize(("mode", "wrong"), [(0o755, "other users can enter"), (0, "cannot be written")])
@@ -21,7 +21,7 @@ def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(m
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setenv(compiled.INHERITED, "")
     kept = compiled._cached()
-    assert compiled._choose() == (kept, "")
+    assert compiled._choose() == (kept, None)
     if mode:
         kept.chmod(mode)
     else:
@@ -31,11 +31,11 @@ def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(m
     assert wrong in problem
     assert str(kept) in problem
     assert stat.S_IMODE(place.stat().st_mode) == 0o700
-    assert compiled._choose() == (place, ""), "a process that this one starts"
+    assert compiled._choose() == (place, None), "a process that this one starts"
 
 
-def test_that_is_said_before_compiling(monkeypatch, capsys):
-    monkeypatch.setattr(compiled, "not_kept", lambda: "other users can enter /cache/simulator/1")
+def test_an_unusable_cache_is_reported_before_compiling(monkeypatch, capsys):
+    monkeypatch.setattr(compiled, "cache_problem", lambda: "other users can enter /cache/simulator/1")
     simulator.compile_first(terminal())
     assert "for this run only: other users can enter /cache/simulator/1" in capsys.readouterr().out
 

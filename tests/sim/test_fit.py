@@ -1,4 +1,4 @@
-"""What the fit finds: the parameters that a run was made with, and no more certainty than the runs give."""
+"""The fit recovers the parameters that a run was made with, and claims no more certainty than the runs give."""
 
 from pathlib import Path
 
@@ -11,12 +11,12 @@ from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit import by_simulation, equations, kept
+from lab.sim.fit import by_simulation, equations, store
 from lab.sim.fit.equations import fit
 from lab.sim.fit.observed import observe
 
 TRUE = Costs(line_shipped_s=240e-6, pod_cores=0.0066, starved_pod_cores=0.0105, system_share=0.075, call_spread=0.6, starved_read_ms=900.0)
-"""Unlike the chosen ones, so that a fit that stays where it began is found out."""
+"""These costs differ from the defaults, which exposes a fit that does not move."""
 
 BUSY = [
     "workload.pods=35",
@@ -26,11 +26,12 @@ BUSY = [
     "outage_s=120",
     "faults.0.heal_at_s=120",
 ]
-"""Enough pods that a run shows every cost that is fitted, servers that are never slow, and kubelets that still renew some leases."""
+"""These settings give enough pods that a run shows every cost that is fitted, servers that are never slow, and kubelets that still renew
+some leases."""
 
 
 def as_real(folder: Path, experiment: Experiment) -> Path:
-    """A simulated run whose history says that it is real."""
+    """Store a simulated run whose history says that it is real."""
     history = make(Job(experiment, TRUE, {}, ""), folder).folder / "history.jsonl"
     history.write_text(history.read_text().replace('"simulated"', "null", 1))
     return folder
@@ -47,7 +48,7 @@ WITHIN = {
 }
 
 
-def test_the_fit_finds_what_the_runs_were_made_with_and_says_what_they_do_not_show(tmp_path: Path) -> None:
+def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) -> None:
     seen = [observe(as_real(tmp_path / seed, load_experiment("cascade", [*BUSY, f"seed={seed}"]))) for seed in "12"]
     found = fit(seen)
     for name, within in WITHIN.items():
@@ -58,15 +59,15 @@ def test_the_fit_finds_what_the_runs_were_made_with_and_says_what_they_do_not_sh
     assert fit(seen[:1])["line_shipped_s"].n < found["line_shipped_s"].n
 
 
-def test_a_run_is_measured_by_who_waited_and_who_was_lost() -> None:
-    outcome = simulate(load_experiment("log-burst"), kept.load(kept.COMMITTED).costs())
+def test_measure_sums_pending_pods_and_lost_nodes() -> None:
+    outcome = simulate(load_experiment("log-burst"), store.load(store.COMMITTED).costs())
     waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.measure(History(outcome.events))
     assert 0 < waited_s < since_s
     assert lost_s > losses > 0
     assert member_s > 10 * 170
 
 
-def test_quantiles_of_calls_that_are_made_again_are_those_of_many_drawn() -> None:
+def test_quantiles_of_retried_calls_match_random_samples() -> None:
     chance, took_s = np.random.default_rng(1), []
     for _ in range(20_000):
         waited_s = 0.0

@@ -1,4 +1,4 @@
-"""The formulas against memberlist's own test tables."""
+"""Compares the formulas with memberlist's own test tables."""
 
 import pytest
 
@@ -30,14 +30,14 @@ def test_confirmations_shorten_a_suspicion_as_memberlists_own_test_says(confirma
 
 
 @pytest.mark.parametrize(("message_bytes", "fit"), [(217, 6), (251, 5), (75, 18), (143, 9), (44, 30), (78, 17)])
-def test_so_many_messages_fit_a_packet(message_bytes: int, fit: int) -> None:
+def test_messages_per_packet_follow_from_their_size(message_bytes: int, fit: int) -> None:
     assert formulas.messages_per_packet(message_bytes) == fit
 
 
 @pytest.mark.parametrize(
     ("members", "message_bytes", "low", "high"), [(1_000, 217, 4, 6), (50_000, 217, 4, 6), (1_000, 75, 7, 17), (50_000, 143, 6.5, 17)]
 )
-def test_the_capacity_lies_where_the_law_puts_it(members: int, message_bytes: int, low: float, high: float) -> None:
+def test_capacity_matches_the_derived_formula(members: int, message_bytes: int, low: float, high: float) -> None:
     assert low <= formulas.capacity_per_s(members, message_bytes, 15) <= high
 
 

@@ -1,4 +1,4 @@
-"""The gossip pool: what its rules must show, and what must always hold of its arrays."""
+"""Tests the behaviour of the gossip pool and the invariants of its arrays."""
 
 import hashlib
 
@@ -17,7 +17,7 @@ def a_pool(members: int, actions: list[Action] | None = None, rules: Rules | Non
 
 
 def churn(members: int, names: int, seed: int) -> list[Action]:
-    """Deaths, departures, newcomers, blocked windows and new keys at random moments."""
+    """Script deaths, departures, joins, blocked windows and new keys at random moments."""
     chance = np.random.default_rng(seed)
     actions = [Action(int(chance.integers(0, 60_000)), script.START, name, int(chance.integers(3))) for name in range(members, names)]
     for member in range(5, members):
@@ -34,7 +34,7 @@ def churn(members: int, names: int, seed: int) -> list[Action]:
 
 
 def others(pool: GossipPool, member: int) -> np.ndarray:
-    """How all others see the member."""
+    """Return how all others see the member."""
     return np.delete(pool.states[:, member], member)
 
 
@@ -58,13 +58,13 @@ def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_a
     assert (others(pool, 3) == ABSENT).all()
 
 
-def test_a_member_that_says_goodbye_has_left_and_is_not_failed() -> None:
+def test_a_member_that_leaves_gracefully_is_not_marked_failed() -> None:
     pool = a_pool(30, [Action(5000, script.LEAVE, 3), Action(11_000, script.KILL, 3)])
     pool.run(40)
     assert [int(event) for event in pool.notes[:, 3]] == [LEFT]
 
 
-def test_a_newcomer_is_soon_known_to_all_and_later_if_its_home_is_blocked() -> None:
+def test_a_join_spreads_quickly_unless_the_seed_member_is_blocked() -> None:
     actions = [Action(1000, script.START, 30, 7), Action(900, script.BLOCK, 0, 5000), Action(1000, script.START, 31, 0)]
     pool = a_pool(30, actions, names=32)
     pool.run(8)
@@ -106,7 +106,7 @@ def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
     assert (pool.states == ALIVE).all()
 
 
-def test_who_has_forgotten_a_dead_member_takes_it_for_alive_when_told_by_one_that_missed_its_death() -> None:
+def test_a_forgotten_dead_member_is_resurrected_by_a_peer_that_missed_its_death() -> None:
     pool = a_pool(40, [Action(1000, script.KILL, 3), Action(500, script.BLOCK, 9, 125_000)])
     pool.run(120)
     assert pool.total("resurrections") == 0
@@ -133,7 +133,7 @@ def check_arrays(pool: GossipPool) -> None:
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_counters_lists_and_queues_agree_with_the_views_whatever_happens(seed: int) -> None:
+def test_counters_lists_and_queues_stay_consistent_under_random_actions(seed: int) -> None:
     pool = a_pool(40, churn(40, 60, seed), names=60, seed=seed)
     for until_s in (20, 45, 90, 150):
         pool.run(until_s)
@@ -152,7 +152,8 @@ def test_the_same_seed_gives_the_same_bytes_and_another_seed_does_not() -> None:
 
 
 GOLDEN = "7a9ed68012af486f"
-"""Of the run above; it must be the same in every process and on every machine. A change of the rules changes it: then run `lab validate`."""
+"""The digest of the run above must be the same in every process and on every machine. A change of the rules changes it: then run `lab
+validate`."""
 
 
 @pytest.mark.parametrize("size", [Size(0, 5), Size(6, 5), Size(5, 40_000)])

@@ -1,4 +1,4 @@
-"""What stands on Consul, by its equations: the leader's loop, raft, sessions, Vault's lock, the template, deploys."""
+"""Tests the models of Consul and its dependents: the leader's loop, raft, sessions, Vault's lock, the template and deploys."""
 
 import numpy as np
 import pytest
@@ -61,7 +61,15 @@ def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends
     assert not found.passing(30)[7]
 
 
-def test_each_change_wakes_all_who_watch_and_everybody_waits_for_them() -> None:
+def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones_do_not() -> None:
+    found = Servers(1, PODS, EXACT, np.random.default_rng(1), Watches(0, 1, CORE_CAP, EXACT))
+    new = range(1, PODS)
+    found.step(1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [Change("pod", "a", "running", pod) for pod in new], 0.0)
+    assert found.node.sum() < CHANNEL
+    assert np.flatnonzero(~found.passing(11)).tolist() == [1]
+
+
+def test_a_change_wakes_all_blocking_queries_and_delays_other_requests() -> None:
     found, each_s = servers(watches=700), EXACT.watch_answer_s / 0.1
     found.step(1, [], [], 0.0)
     assert found.wait_ms() == 0
@@ -73,7 +81,7 @@ def test_each_change_wakes_all_who_watch_and_everybody_waits_for_them() -> None:
     assert found.wait_ms() == 0
 
 
-def test_who_waits_for_an_answer_is_not_woken_a_second_time() -> None:
+def test_a_waiting_query_is_not_woken_twice() -> None:
     found = servers(watches=700)
     found.step(1, [], [], 0.0)
     for at_s in range(2, 20):
@@ -144,25 +152,25 @@ def test_a_change_is_loaded_after_a_second_of_quiet_and_at_the_latest_after_thre
     of = servers()
     found = balancer(of)
     found.step(0, of)
-    of.node[0] = False
+    of.critical[0] = True
     for at_s in (1, 2):
         found.step(at_s, of)
     assert (found.renders, found.differs, int(found.loaded.sum())) == (2, 0, PODS - 1)
     for at_s in (3, 4, 5, 6):  # something changes every second
-        of.node[at_s] = False
+        of.critical[at_s] = True
         found.step(at_s, of)
     assert found.renders == 3
 
 
-def test_without_a_leader_the_configuration_grows_old_and_serves_on() -> None:
+def test_without_a_leader_the_balancer_keeps_serving_a_stale_configuration() -> None:
     of = servers()
     found = balancer(of)
     found.step(1, of)
-    of.node[:500] = False
+    of.critical[:500] = True
     of.leaderless_until_s = 1000.0
     for at_s in range(2, 30):
         found.step(at_s, of)
-    assert (found.alike_s, found.renders, found.differs) == (1, 1, 500)
+    assert (found.in_sync_at_s, found.renders, found.differs) == (1, 1, 500)
     assert found.live(np.ones(PODS, bool)) == PODS
 
 
@@ -180,7 +188,7 @@ def test_a_deploy_takes_its_login_a_write_and_the_quiescence_and_fails_where_nob
     assert found.failed["token"] == 1
 
 
-def test_a_template_that_cannot_reach_consul_makes_deploys_fail_at_being_served() -> None:
+def test_deploys_fail_at_the_serve_step_if_the_template_cannot_reach_consul() -> None:
     of = servers()
     found, front = Deploys(np.random.default_rng(1)), balancer(of)
     front.step(10, of)

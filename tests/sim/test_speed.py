@@ -1,4 +1,4 @@
-"""What simulated time costs: the bounds that the simulator promises on one core. Wants a quiet machine."""
+"""Checks the time and memory that the simulator promises on one core. These tests need an idle machine."""
 
 import resource
 import subprocess
@@ -15,11 +15,11 @@ from lab.sim.gossip import script
 from lab.sim.gossip.pool import GossipPool, Size, pool_of
 
 TWO_HOURS = {"steady_s": 3515, "outage_s": 40, "flood_s": 45, "recovery_s": 3600}
-"""Phases of a cascade. An hour is the most that an experiment may ask for of one."""
+"""These phases add up to two hours. One phase may last at most an hour."""
 
 
 def churned(members: int, seconds: int) -> tuple[GossipPool, float]:
-    """A pool in which each second one of 7,000 dies and one joins, newcomers last, and the CPU seconds it took."""
+    """Run a pool in which one member of 7,000 is replaced each second. Return it and the CPU seconds that it took."""
     chance, every_ms = np.random.default_rng(1), 7_000_000 // members
     moments = np.arange(1000, 1000 * seconds, every_ms)
     names = members + np.arange(len(moments))
@@ -44,7 +44,7 @@ def test_cost_grows_no_faster_than_the_power_1_2_of_the_members(record_property:
 
 @pytest.mark.timing
 def test_1_000_members_each_exact_take_ten_minutes_in_ten_seconds(record_property: Callable[[str, object], None]) -> None:
-    """About a death and a join every seven seconds."""
+    """A member is replaced about every seven seconds."""
     churned(10, 2)
     pool, took_s = churned(1000, 600)
     record_property("took_s", took_s)
@@ -56,7 +56,7 @@ def test_1_000_members_each_exact_take_ten_minutes_in_ten_seconds(record_propert
 def test_a_cascade_among_41_000_agents_takes_two_hours_in_two_minutes_and_4_gib(
     tmp_path: Path, record_property: Callable[[str, object], None]
 ) -> None:
-    """The whole command: pool, chain, history, verdict and page. User and system seconds of the process."""
+    """The time is the user and system CPU of the whole command, including history, verdict and report."""
     options = [word for name, seconds in TWO_HOURS.items() for word in ("--set", f"{name}={seconds}")]
     argv = [sys.executable, "-m", "lab.cli", "run", "log-burst", "--world", "sim", "--set", "agents=41000"]
     before = resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -1,11 +1,11 @@
-"""The pool that simulates one member in k tells what the exact one tells."""
+"""The pool that simulates one member in k gives the same results as the exact pool."""
 
 from collections.abc import Callable
 
 import numpy as np
 import pytest
 
-from lab.sim.chain.agents import GONE, LIVES, Likeness
+from lab.sim.chain.agents import GONE, LIVE, Extrapolation
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
 from lab.sim.gossip.pool import Action, GossipPool, Size, ThinnedPool, pool_of
@@ -44,7 +44,7 @@ def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> 
 
 
 @pytest.mark.parametrize("story", [churn, cut])
-def test_one_member_in_four_tells_what_all_tell(story: Story) -> None:
+def test_a_pool_thinned_by_four_matches_the_exact_pool(story: Story) -> None:
     exact = told(GossipPool, story, range(2))
     assert told(ThinnedPool, story, range(10, 14), times=4) == pytest.approx(exact, rel=0.25, abs=0.05)
 
@@ -67,31 +67,31 @@ def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
     assert kinds == [GossipPool, ThinnedPool]
 
 
-def tell(likeness: Likeness, does: np.ndarray, status: np.ndarray) -> list[int]:
+def tell(extrapolation: Extrapolation, does: np.ndarray, status: np.ndarray) -> list[int]:
     told = []
-    for member, now in likeness.changes(does, status):
+    for member, now in extrapolation.changes(does, status):
         status[member] = now
         told.append(member)
     return told
 
 
-def test_what_happens_to_a_kept_member_happens_to_others_in_the_same_state() -> None:
+def test_status_changes_are_extrapolated_to_members_in_the_same_state() -> None:
     others = np.array([False, True, True, True, True, True])
-    does = np.array([LIVES, LIVES, LIVES, GONE, LIVES, LIVES], np.int8)
+    does = np.array([LIVE, LIVE, LIVE, GONE, LIVE, LIVE], np.int8)
     status = np.array([state.DEAD, state.ALIVE, state.ALIVE, state.DEAD, state.DEAD, state.ALIVE], np.int8)
-    likeness = Likeness(3, others, np.random.default_rng(1))
-    likeness.noted(LIVES, state.ALIVE, state.DEAD)
-    told = tell(likeness, does, status)
+    extrapolation = Extrapolation(3, others, np.random.default_rng(1))
+    extrapolation.noted(LIVE, state.ALIVE, state.DEAD)
+    told = tell(extrapolation, does, status)
     assert len(told) == 2
     assert set(told) <= {1, 2, 5}
-    assert tell(likeness, does, status) == []
+    assert tell(extrapolation, does, status) == []
 
 
-def test_no_larger_share_of_the_others_is_listed_wrongly_than_of_the_kept() -> None:
+def test_extrapolated_false_positives_do_not_exceed_the_simulated_share() -> None:
     others = np.arange(30) % 3 > 0
-    does = np.repeat(np.array([LIVES, GONE], np.int8), 15)
+    does = np.repeat(np.array([LIVE, GONE], np.int8), 15)
     status = np.repeat(np.array([state.DEAD, state.ALIVE], np.int8), 15)
     status[[0, 3, 6, 9, 15]] = state.ALIVE
-    tell(Likeness(3, others, np.random.default_rng(1)), does, status)
+    tell(Extrapolation(3, others, np.random.default_rng(1)), does, status)
     assert (status[:15][others[:15]] == state.DEAD).sum() == 2
     assert (status[15:][others[15:]] == state.ALIVE).sum() == 10

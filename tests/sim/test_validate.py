@@ -1,4 +1,4 @@
-"""The validation table: its short rows in full, and one cell of the long experiment. The whole grid takes minutes and is run by hand."""
+"""Tests the short rows of the validation table, and one cell of the long experiment. The whole grid takes minutes and is run by hand."""
 
 from lab.sim import validate
 from lab.sim.validate import CONFIGURATIONS, GRID, Anomaly, Tally
@@ -14,7 +14,7 @@ def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
     assert found["messages, Lifeguard / SWIM"] == (1.0, 1.0)
 
 
-def test_the_same_anomalies_give_the_same_tally_lifeguard_a_smaller_one_and_parts_add_up() -> None:
+def test_tallies_are_deterministic_additive_and_lower_with_lifeguard() -> None:
     begin = GRID.index(Anomaly(16_384, 64, 8))
     first, again, guarded = (validate.interval_experiment(name, 1, range(begin, begin + 2)) for name in ("SWIM", "SWIM", "Lifeguard"))
     assert first == again

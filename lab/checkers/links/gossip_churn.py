@@ -102,7 +102,7 @@ def _killers_before(history: History, at_s: float) -> list[str]:
 
 
 def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: float, fired_at_s: float) -> float | None:
-    """Return the time from which few members change and no more are false_positives marked as failed than in the steady state.
+    """Return the time from which few members change and no more are wrongly marked as failed than in the steady state.
 
     The number of failed members does not matter: Consul lists them for 72 h (reconnect_timeout).
     """

@@ -72,7 +72,7 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
 
 def _describe(result: LinkResult, _: RunTimes) -> str:
     share, total, pods = result.evidence["share"], result.evidence["evicted"], result.evidence["pods"]
-    return f"{min(total, round(share * pods))} of {pods} pods were evicted"
+    return f"{min(total, round(share * pods)):,} of {pods:,} pods were evicted"
 
 
 LINK = Link(

@@ -8,12 +8,12 @@ from lab.report.template import fill
 from lab.sim.validate import EXPLAINED, Row, cells
 
 FACTOR = 4.0
-"""The plots reach from 1 / FACTOR to FACTOR times the published value. Chosen: rows pass within a factor of two."""
+"""The plots reach from 1 / FACTOR to FACTOR times the published value; rows pass within a factor of two."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plot:
-    """Positions in percent of the plot's width, on a logarithmic scale with the published value in the middle.
+    """Holds positions in percent of the plot's width, on a logarithmic scale with the published value in the middle.
 
     Args:
         band: range in which the row passes.
@@ -27,7 +27,7 @@ class Plot:
 
 
 def render_page(rows: Sequence[Row]) -> str:
-    """The page. Same input, same bytes."""
+    """Render the page."""
     table = [
         (cells(row), plot(row), row.passes, EXPLAINED.get(row.target, "") if not row.passes else row.caveat, row.source) for row in rows
     ]
@@ -36,7 +36,7 @@ def render_page(rows: Sequence[Row]) -> str:
 
 
 def plot(row: Row) -> Plot:
-    """Geometry of one row."""
+    """Return the geometry of one row."""
     low, high = row.interval
     has_interval = math.isfinite(low) and math.isfinite(high) and row.published > 0
     return Plot(

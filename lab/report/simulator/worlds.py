@@ -18,12 +18,12 @@ from lab.report.chain_figures import CLAIMS_IN_FULL
 TOLERANCE = 0.30
 """Times of fired links should agree within this share."""
 GRID_S = 5.0
-"""Interval for comparing series. Chosen: has two or three samples."""
+"""Series are compared at this interval, which has two or three samples."""
 
 
 @dataclass(frozen=True, slots=True)
 class ComparedRun:
-    """A judged run, real or simulated."""
+    """Holds a judged run, real or simulated."""
 
     name: str
     history: History
@@ -31,14 +31,14 @@ class ComparedRun:
 
     @property
     def origin_s(self) -> float:
-        """End of the steady phase, from which times are counted."""
+        """Return the end of the steady phase, from which times are counted."""
         times = RunTimes.of(self.history)
         return times.steady_end_s if times else 0.0
 
 
 @dataclass(frozen=True, slots=True)
 class ComparedMeasure:
-    """One measure in both worlds.
+    """Holds one measure in both worlds.
 
     Args:
         title, unit: of the measure.
@@ -57,7 +57,7 @@ class ComparedMeasure:
 
     @property
     def residual(self) -> float | None:
-        """Relative difference between the medians of simulator and lab; None if unknown or the lab's is 0."""
+        """Return the relative difference between the medians of simulator and lab, or None if it is unknown or the lab's median is 0."""
         if not self.lab or not self.sim or not median(self.lab):
             return None
         return median(self.sim) / median(self.lab) - 1
@@ -65,7 +65,7 @@ class ComparedMeasure:
 
 @dataclass(frozen=True, slots=True)
 class Curve:
-    """A series of all runs with common times.
+    """Holds a series of all runs, at common times.
 
     Args:
         title, unit: of the measure.
@@ -80,20 +80,20 @@ class Curve:
     sim: Sequence[Mapping[float, float]]
 
     def means(self) -> list[tuple[float, float]]:
-        """Means over the runs of lab and simulator, at each time with values in both."""
+        """Return the means over the runs of lab and simulator, at each time with values in both."""
         lab, sim = over_runs(self.lab, fmean), over_runs(self.sim, fmean)
         return [(lab[at_s], sim[at_s]) for at_s in lab if at_s in sim]
 
     @property
     def residual(self) -> float | None:
-        """Root mean square difference of the means, in the unit of the series."""
+        """Return the root mean square difference of the means, in the unit of the series."""
         pairs = self.means()
         return math.sqrt(sum((ours - theirs) ** 2 for theirs, ours in pairs) / len(pairs)) if pairs else None
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """All rows and curves, and the order in which the links fired (by median) in each world."""
+    """Holds all rows and curves, and the order in which the links fired (by median) in each world."""
 
     rows: tuple[ComparedMeasure, ...]
     curves: tuple[Curve, ...]
@@ -103,23 +103,23 @@ class Comparison:
 
 def compare(lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Comparison:
     """Compare runs of one experiment in both worlds."""
-    here, there = ([dict(_measures(run)) for run in runs] for runs in (lab, sim))
+    of_lab, of_sim = ([dict(_measures(run)) for run in runs] for runs in (lab, sim))
     rows = []
-    for key in here[0]:
+    for key in of_lab[0]:
         title, unit, timed = key
-        real, simulated = (tuple(value for run in runs if (value := run[key]) is not None) for runs in (here, there))
+        real, simulated = (tuple(value for run in runs if (value := run[key]) is not None) for runs in (of_lab, of_sim))
         rows.append(ComparedMeasure(title, unit, real, simulated, len(lab), len(sim), timed))
     curves = (_curve(title, unit, series, lab, sim) for title, unit, series in SERIES)
     return Comparison(tuple(rows), tuple(curve for curve in curves if curve.means()), _order(lab), _order(sim))
 
 
 def over_runs(runs: Sequence[Mapping[float, float]], combine: Callable[[list[float]], float]) -> dict[float, float]:
-    """One value for each time at which any run has one, in order of time."""
+    """Return one value for each time at which any run has one, in order of time."""
     return {at_s: combine([run[at_s] for run in runs if at_s in run]) for at_s in sorted({at_s for run in runs for at_s in run})}
 
 
 def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float | None]]:
-    """Title, unit and `timed` of each row, with the value of this run."""
+    """Yield the title, unit and `timed` of each row, with the value of this run."""
     for link in run.verdict.links:
         yield (f"link {link.link} ({link.title}) fires", "s", True), None if link.fired_at_s is None else link.fired_at_s - run.origin_s
     for link in run.verdict.links:
@@ -130,7 +130,7 @@ def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float |
 
 
 def _order(runs: Sequence[ComparedRun]) -> str:
-    """Links that fire in most runs, in order of their median time."""
+    """Return the links that fire in most runs, in order of their median time."""
     medians = []
     for link in runs[0].verdict.links:
         moments = [at_s - run.origin_s for run in runs if (at_s := run.verdict.link(link.link).fired_at_s) is not None]
@@ -140,10 +140,10 @@ def _order(runs: Sequence[ComparedRun]) -> str:
 
 
 def lines(comparison: Comparison) -> Iterator[str]:
-    """The comparison as text."""
+    """Yield the comparison as text."""
     yield "measure | lab | simulator | residual"
     for row in comparison.rows:
-        yield " | ".join(words(row))
+        yield " | ".join(format_row(row))
     yield "series | lab, mean | simulator, mean | root mean square residual"
     for curve in comparison.curves:
         theirs, ours = map(fmean, zip(*curve.means(), strict=True))
@@ -152,8 +152,8 @@ def lines(comparison: Comparison) -> Iterator[str]:
     yield f"order in which links fire, by median: lab {comparison.lab_order}; simulator {comparison.sim_order}: {same}"
 
 
-def words(row: ComparedMeasure) -> tuple[str, str, str, str]:
-    """One row in words."""
+def format_row(row: ComparedMeasure) -> tuple[str, str, str, str]:
+    """Return the cells of one row as text."""
     return row.title, _summary(row.lab, row.lab_n, row.unit), _summary(row.sim, row.sim_n, row.unit), _residual(row)
 
 
@@ -184,14 +184,14 @@ SERIES = (
     ("lines shipped a second", "", "shipped_lines_per_s"),
     ("load balancer's live backends", "", "lb_backends_live"),
 )
-"""The series that are compared and drawn."""
+"""These series are compared and drawn."""
 
 
 def _curve(title: str, unit: str, series: str, lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Curve:
     end_s = min(run.history.end_s - run.origin_s for run in (*lab, *sim))
     at_s = tuple(place * GRID_S for place in range(-4, int(end_s / GRID_S)))
-    here, there = (tuple(_on_grid(run, series, at_s) for run in runs) for runs in (lab, sim))
-    return Curve(title, unit, at_s, here, there)
+    of_lab, of_sim = (tuple(_on_grid(run, series, at_s) for run in runs) for runs in (lab, sim))
+    return Curve(title, unit, at_s, of_lab, of_sim)
 
 
 def _on_grid(run: ComparedRun, series: str, grid: Sequence[float]) -> dict[float, float]:

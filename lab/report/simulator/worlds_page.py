@@ -5,21 +5,21 @@ from statistics import fmean
 from typing import Any
 
 from lab.core.words import number
-from lab.report.simulator.worlds import Comparison, Curve, over_runs, words
+from lab.report.simulator.worlds import Comparison, Curve, format_row, over_runs
 from lab.report.template import fill
 
 WIDTH, HEIGHT = 900, 150
-"""Size of a drawing in its own units."""
+"""A drawing has this size in its own units."""
 
 
 def render_page(comparison: Comparison, facts: Sequence[str]) -> str:
-    """The page. `facts`: sentences on the runs and the calibration. Same input, same bytes."""
-    rows, drawings = map(words, comparison.rows), map(draw, comparison.curves)
+    """Render the page. `facts` are sentences about the runs and the calibration."""
+    rows, drawings = map(format_row, comparison.rows), map(draw, comparison.curves)
     return fill("worlds.html.j2", None, facts=facts, comparison=comparison, rows=rows, drawings=drawings, width=WIDTH, height=HEIGHT)
 
 
 def draw(curve: Curve) -> dict[str, Any]:
-    """A path for each run of the lab; of the simulator's runs their mean, and a band from their minimum to their maximum."""
+    """Return a path for each run of the lab, and for the simulator's runs their mean and a band from their minimum to their maximum."""
     top = max((value for run in (*curve.lab, *curve.sim) for value in run.values()), default=1.0) or 1.0
 
     def path(points: Iterable[tuple[float, float]]) -> str:

@@ -1,1 +1,1 @@
-"""Models of the chain around the gossip pool: Kafka, logs, nodes, kubelets, evictions, agents, reads. One step is one second."""
+"""Models the chain around the gossip pool in steps of one second: Kafka, logs, nodes, kubelets, evictions, agents and reads."""

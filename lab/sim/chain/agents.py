@@ -1,4 +1,5 @@
-"""The pods' Consul agents, in one gossip pool with three servers. Agents on full nodes are blocked at times; those of evicted pods leave or die.
+"""Models the pods' Consul agents, in one gossip pool with three servers. Agents on full nodes are blocked at times, and those of evicted
+pods leave or die.
 
 The pool is reported as its first server sees it, like the lab's probe does on containers.
 """
@@ -20,77 +21,77 @@ from lab.sim.gossip.pool import NAMES_MAX, Size, ThinnedPool, pool_of, times_of
 
 SERVERS = 3
 STATE_NAMES = {state.ALIVE: "alive", state.DEAD: "failed", state.LEFT: "left"}
-LAP_S = 22.0
-"""Shortest time in which a pod is lost and replaced: grace 12 s and toleration 10 s."""
+REPLACEMENT_S = 22.0
+"""A pod is lost and replaced in no less than this time: 12 s of grace and 10 s of toleration."""
 NOTES_PER_NAME = 200
-"""Room for the observer's notes, per member. Chosen: a cascade needs some ten."""
+"""The observer's log has room for this many entries per member; a cascade needs about ten."""
 NOTES_MAX = 20_000_000
-"""Most notes in all. Chosen: 0.8 GB of memory."""
+"""The observer's log has at most this many entries, which take 0.8 GB of memory."""
 
 
-GONE, LIVES, LEAVING = range(3)
-"""What a process does."""
-TRUER = ((LIVES, state.DEAD, state.ALIVE), (GONE, state.ALIVE, state.DEAD))
-"""Changes that correct a wrong status."""
+GONE, LIVE, LEAVING = range(3)
+"""An agent's process is in one of these states."""
+CORRECTIONS = ((LIVE, state.DEAD, state.ALIVE), (GONE, state.ALIVE, state.DEAD))
+"""These changes correct a wrong status. Each has the state of the process, and the status before and after."""
 
 
 @dataclass(slots=True)
-class Likeness:
+class Extrapolation:
     """Derives the state of agents that a thinned pool does not simulate from the state of those that it does.
 
     A thinned pool simulates every k-th member. When the observer marks one of them wrongly, or learns that it joined or left, the
-    same happens to k - 1 others on average. Which ones is not known, so they are drawn at random, among the agents whose process is in the same state and that
-    the observer lists in the same way. If there are too few, the rest follows later.
+    same happens to k - 1 others on average. Which ones is not known, so they are drawn at random, among the agents whose process is in the
+    same state and that the observer lists in the same way. If there are too few, the rest follows later.
 
-    When the observer corrects a simulated member, others are corrected too, until the share of wrongly marked ones is no larger than among the simulated.
-    Shares are compared, not numbers, because processes may start and end in between.
+    When the observer corrects a simulated member, others are corrected too, until the share of wrongly marked ones is no larger than among
+    the simulated. Shares are compared, not numbers, because processes may start and end in between.
 
     Args:
         times: k, the number of members that each kept one represents.
         others: (M,) members that are not kept.
         chance: source of randomness.
-        owed: changes for which there was no suitable agent yet, by the state of the process, and the status before and after.
+        pending: changes for which there was no suitable agent yet, by the state of the process, and the status before and after.
     """
 
     times: int
     others: NDArray[np.bool_]
     chance: np.random.Generator
-    owed: Counter[tuple[int, int, int]] = field(default_factory=Counter)
+    pending: Counter[tuple[int, int, int]] = field(default_factory=Counter)
 
-    def noted(self, does: int, was: int, now: int) -> None:
-        """A kept member in this state changed its status at the observer."""
-        if was != now and (does, was, now) not in TRUER:
-            self.owed[does, was, now] += self.times - 1
+    def noted(self, process_state: int, was: int, now: int) -> None:
+        """Record that the observer changed the status of a simulated member whose process is in the state `process_state`."""
+        if was != now and (process_state, was, now) not in CORRECTIONS:
+            self.pending[process_state, was, now] += self.times - 1
 
-    def changes(self, does: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
-        """Yields members and their new status. Update `status` before you ask for the next one.
+    def changes(self, process_state: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
+        """Yield members and their new status. The caller must update `status` before it takes the next one.
 
         Args:
-            does: (K,) what the process of each known member does.
+            process_state: (K,) what the process of each known member does.
             status: (K,) its status in the observer's list.
         """
         others = self.others[: len(status)]
-        for (doing, was, now), count in sorted(self.owed.items()):
-            drawn = self._some(others & (status == was) & (does == doing), count)
-            self.owed[doing, was, now] -= len(drawn)
+        for (doing, was, now), count in sorted(self.pending.items()):
+            drawn = self._pick(others & (status == was) & (process_state == doing), count)
+            self.pending[doing, was, now] -= len(drawn)
             yield from ((int(member), now) for member in drawn)
-        self.owed = +self.owed
-        for doing, wrong, right in TRUER:
-            wrongly, alike = (status == wrong) & (does == doing), does == doing
+        self.pending = +self.pending
+        for doing, wrong, right in CORRECTIONS:
+            wrongly, alike = (status == wrong) & (process_state == doing), process_state == doing
             if not (wrongly & others).any():
                 continue
             share = int((wrongly & ~others).sum()) / max(1, int((alike & ~others).sum()))
             surplus = int((wrongly & others).sum()) - math.ceil(share * int((alike & others).sum()))
-            yield from ((int(member), right) for member in self._some(wrongly & others, max(0, surplus)))
+            yield from ((int(member), right) for member in self._pick(wrongly & others, max(0, surplus)))
 
-    def _some(self, among: NDArray[np.bool_], count: int) -> NDArray[np.int64]:
-        """`count` of them at random, or all if there are fewer, ordered by number."""
+    def _pick(self, among: NDArray[np.bool_], count: int) -> NDArray[np.int64]:
+        """Return `count` random members of the mask, or all if there are fewer, ordered by number."""
         places = np.flatnonzero(among)
         return np.sort(self.chance.choice(places, min(count, len(places)), replace=False)) if count and len(places) else places[:0]
 
 
 class PodAgents:
-    """Agent of pod k is member SERVERS + k. Pods beyond the pool's names have an agent that is not followed.
+    """Runs the pods' agents. The agent of pod k is member SERVERS + k; agents beyond the pool's capacity are not simulated.
 
     Attributes:
         pool: exact, or an approximation with the same methods.
@@ -102,54 +103,56 @@ class PodAgents:
         back: (M,) whether each member came back after it was gone.
         returned: how often members came back.
         names_used: number of names that were ever used; the rest are unused.
-        does: (M,) what each process does, see GONE and following.
-        likeness: derives the state of members that the pool does not simulate; None if it simulates all.
-        unfollowed: agents for which the pool had no name left.
+        process_state: (M,) what each process does, see GONE and following.
+        extrapolation: derives the state of members that the pool does not simulate; None if it simulates all.
+        not_simulated: agents for which the pool had no name left.
     """
 
     def __init__(self, pods: int, seconds: int, costs: Costs, chance: np.random.Generator) -> None:
-        """The agents of `pods` pods, which know each other, with room for those that replace them within `seconds`."""
+        """Start the agents of `pods` pods, which know each other, with room for those that replace them within `seconds`."""
         self.costs, self.chance, self.names_used = costs, chance, SERVERS + pods
-        names = min(SERVERS + pods * (1 + math.ceil(seconds / LAP_S)), SERVERS + times_of(SERVERS + pods) * (NAMES_MAX - SERVERS))
+        names = min(SERVERS + pods * (1 + math.ceil(seconds / REPLACEMENT_S)), SERVERS + times_of(SERVERS + pods) * (NAMES_MAX - SERVERS))
         size = Size(SERVERS + pods, names, min(NOTES_PER_NAME * names, NOTES_MAX))
-        self.pool = pool_of(size, Rules(push_pulls_max=0), chance, observers=[0])  # as in Consul 1.2.2
+        self.pool = pool_of(size, Rules(push_pulls_max=0), chance, observers=[0])  # Consul 1.2.2 has no limit.
         self.running = np.arange(names) < SERVERS + pods
         self.status = np.where(self.running, state.ALIVE, 0).astype(np.int8)
-        self.does = np.where(self.running, LIVES, GONE).astype(np.int8)
+        self.process_state = np.where(self.running, LIVE, GONE).astype(np.int8)
         self.blocked_ms = np.zeros(names, np.int64)
         self.back = np.zeros(names, bool)
-        self.returned = self.unfollowed = self._notes_read = 0
-        self.likeness = None
+        self.returned = self.not_simulated = self._notes_read = 0
+        self.extrapolation = None
         if isinstance(self.pool, ThinnedPool):
-            self.likeness = Likeness(self.pool.times, ~self.pool.is_kept(np.arange(names)), chance.spawn(1)[0])
+            self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), chance.spawn(1)[0])
 
     def step(self, at_s: int, platform: Platform, changes: Iterable[Change]) -> list[tuple[float, int, str]]:
         """Simulate the second that starts at `at_s`. Returns what the observer noted: seconds, pod, state."""
         begin_ms = 1000 * at_s
-        lives = np.array(list(self._lives(begin_ms, changes)), np.int64).reshape(-1, 4)
-        self.pool.add(np.concatenate([lives, self._blocks(begin_ms, platform)]))
+        lives = np.array(list(self._lifecycle_actions(begin_ms, changes)), np.int64).reshape(-1, 4)
+        self.pool.add(np.concatenate([lives, self._block_actions(begin_ms, platform)]))
         self.pool.run(at_s + 1)
         notes = self.pool.notes[self._notes_read :]
         self._notes_read += len(notes)
         noted = [self._note(int(note[0]) / 1000, int(note[2]), int(note[3])) for note in notes]
-        if self.likeness is not None:
-            alike = self.likeness.changes(self.does[: self.names_used], self.status[: self.names_used])
+        if self.extrapolation is not None:
+            alike = self.extrapolation.changes(self.process_state[: self.names_used], self.status[: self.names_used])
             noted += [self._note(at_s + 1.0, member, now, kept=False) for member, now in alike]
         return noted
 
     def _note(self, at_s: float, member: int, now: int, *, kept: bool = True) -> tuple[float, int, str]:
-        """The observer changes the state of a member. `kept`: the pool simulates it, and it represents others."""
+        """Record that the observer changed the state of a member. `kept` means that the pool simulates the member, which represents
+        others.
+        """
         was = int(self.status[member])
         if now == state.ALIVE and was in (state.DEAD, state.LEFT):
             self.back[member] = True
             self.returned += 1
-        if kept and self.likeness is not None and member >= SERVERS:
-            self.likeness.noted(int(self.does[member]), was, now)
+        if kept and self.extrapolation is not None and member >= SERVERS:
+            self.extrapolation.noted(int(self.process_state[member]), was, now)
         self.status[member] = now
         return (at_s, member - SERVERS, STATE_NAMES[now])
 
     def seen(self, joins: int) -> dict[tuple[str, str], float]:
-        """The samples of what the observer lists now, by series and target."""
+        """Return the samples of what the observer lists now, by series and target."""
         status, running, back = (array[: self.names_used] for array in (self.status, self.running, self.back))
         alive, failed = status == state.ALIVE, status == state.DEAD
         return {
@@ -165,39 +168,45 @@ class PodAgents:
         }
 
     def caveats(self) -> Iterator[str]:
-        """What the pool leaves out, for the fidelity statement."""
-        if self.likeness is not None:
+        """Yield what the pool leaves out, for the fidelity statement."""
+        if self.extrapolation is not None:
             yield (
-                f"Gossip is approximated: one member in {self.likeness.times} is simulated, and represents the others"
+                f"Gossip is approximated: one member in {self.extrapolation.times} is simulated, and represents the others"
                 " (for the error see docs/reference/large.md). Which of them are marked wrongly is random."
             )
-        if self.unfollowed:
-            yield f"The simulated pool was full: {self.unfollowed:,} agents of replaced pods are missing in it."
+        if self.not_simulated:
+            yield f"The simulated pool was full: {self.not_simulated:,} agents of replaced pods are missing in it."
 
     def messages_per_s(self, platform: Platform) -> NDArray[np.float64]:
-        """(P,) gossip packets that each pod's agent sent and received in the last second, by row. It receives as many as it sends."""
+        """Return the (P,) gossip packets that each pod's agent sent and received in the last second, by row. It receives as many as it
+        sends.
+        """
         members, names = SERVERS + platform.pods.number, len(self.running)
         return np.where(members < names, 2.0 * self.pool.packets_of(np.minimum(members, names - 1)), 0.0)
 
-    def _lives(self, begin_ms: int, changes: Iterable[Change]) -> Iterable[tuple[int, int, int, int]]:
-        """An agent starts with its pod's containers, leaves when the kubelet stops them, and ends with them. Returns rows of a script."""
+    def _lifecycle_actions(self, begin_ms: int, changes: Iterable[Change]) -> Iterable[tuple[int, int, int, int]]:
+        """Yield the script rows for the pods' changes. An agent starts with its pod's containers, leaves when the kubelet stops them,
+        and ends with them.
+        """
         for change in changes:
             if change.pod is None or change.what not in ("started", "stopping", "deleted"):
                 continue
             member = SERVERS + change.pod
             if member >= len(self.running):
-                self.unfollowed += change.what == "started"
+                self.not_simulated += change.what == "started"
             elif change.what == "started":
-                self.running[member], self.does[member] = True, LIVES
+                self.running[member], self.process_state[member] = True, LIVE
                 self.names_used = max(self.names_used, member + 1)
                 yield begin_ms, script.START, member, change.pod % SERVERS
             elif self.running[member]:
                 self.running[member] = change.what == "stopping"
-                self.does[member] = LEAVING if self.running[member] else GONE
+                self.process_state[member] = LEAVING if self.running[member] else GONE
                 yield begin_ms, script.LEAVE if change.what == "stopping" else script.KILL, member, 0
 
-    def _blocks(self, begin_ms: int, platform: Platform) -> NDArray[np.int64]:
-        """On a full node an agent waits for the CPU, log-normal around `turn_ms`, then runs for the rest of the second. (S, 4) rows of a script."""
+    def _block_actions(self, begin_ms: int, platform: Platform) -> NDArray[np.int64]:
+        """Return (S, 4) script rows that block the agents on full nodes. Each waits for the CPU, log-normal around `turn_ms`, then runs
+        for the rest of the second.
+        """
         rows = platform.pods.of(STARTING, RUNNING, EVICTED, STOPPING)
         members = SERVERS + platform.pods.number[rows][platform.nodes.full[platform.pods.node[rows]]]
         members = members[members < len(self.running)]

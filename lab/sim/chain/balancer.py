@@ -1,8 +1,8 @@
-"""The load balancer. Its configuration is generated from Consul's catalog; its backends are the pods whose checks pass there.
+"""Models the load balancer. Its configuration is generated from Consul's catalog, and its backends are the pods whose checks pass there.
 
-A change of the catalog wakes consul-template. It waits until nothing has changed for 1 s, but no longer than 3 s, and then loads the current catalog.
-While Consul has no leader, or answers too late, nothing is loaded, and the old configuration stays in use. Its age is the time since the loaded
-backends last matched the catalog.
+A change of the catalog wakes consul-template. It waits until nothing has changed for 1 s, but no longer than 3 s, and then loads the
+current catalog. While Consul has no leader, or answers too late, nothing is loaded, and the old configuration stays in use. Its age is the
+time since the loaded backends last matched the catalog.
 
 Sources: manifests/core/balancer-config.yaml (wait 1 s to 3 s), consul-template config (block_query_wait 60 s, retries without jitter).
 """
@@ -16,23 +16,23 @@ from lab.sim.chain.consul import Servers
 
 QUIET_S, QUIET_MAX_S = 1, 3
 QUERY_TIMEOUT_MS = 5_000.0
-"""Chosen: the same time-out as in the lab's probe of the catalog."""
+"""A query of the template has the same time-out as the lab's probe of the catalog."""
 
 
 @dataclass(slots=True)
 class BalancerModel:
-    """The balancer.
+    """Holds the state of the balancer and its template.
 
     Args:
         loaded: (K,) whether each known pod is a backend.
-        alike_s: when the backends last matched the catalog.
+        in_sync_at_s: when the backends last matched the catalog.
         reached_s: when the template last got an answer from Consul.
         renders: number of configurations generated so far.
         differs: number of backends that only the balancer or only the catalog has.
     """
 
     loaded: NDArray[np.bool_]
-    alike_s: float = 0.0
+    in_sync_at_s: float = 0.0
     reached_s: float = 0.0
     renders: int = 1
     differs: int = 0
@@ -43,8 +43,8 @@ class BalancerModel:
     def step(self, at_s: int, servers: Servers) -> None:
         """Simulate one second of the template."""
         passing = servers.passing(at_s)
-        self.loaded = _of_all(self.loaded, len(passing))
-        self._seen = None if self._seen is None else _of_all(self._seen, len(passing))
+        self.loaded = _extended(self.loaded, len(passing))
+        self._seen = None if self._seen is None else _extended(self._seen, len(passing))
         if (read_ms := servers.read_ms(at_s)) is None or read_ms > QUERY_TIMEOUT_MS:
             self.differs = int((passing ^ self.loaded).sum())
             return
@@ -57,13 +57,13 @@ class BalancerModel:
             self.renders += 1
         self.differs = int((passing ^ self.loaded).sum())
         if self.differs == 0:
-            self.alike_s = at_s
+            self.in_sync_at_s = at_s
 
     def live(self, answering: NDArray[np.bool_]) -> int:
-        """Number of backends whose pod answers."""
+        """Return the number of backends whose pod answers."""
         return int((self.loaded & answering).sum())
 
 
-def _of_all(flags: NDArray[np.bool_], count: int) -> NDArray[np.bool_]:
+def _extended(flags: NDArray[np.bool_], count: int) -> NDArray[np.bool_]:
     """Extend the flags to `count` pods; those of new pods are False."""
     return flags if len(flags) == count else np.concatenate([flags, np.zeros(count - len(flags), bool)])

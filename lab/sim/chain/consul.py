@@ -1,16 +1,16 @@
-"""Consul's servers: the leader's reconcile queue, raft, the catalog.
+"""Models Consul's servers: the leader's reconcile queue, raft and the catalog.
 
-The leader turns each change of a member into a raft write, one after the other. Up to 256 changes wait in a channel, further ones are dropped, and a full
-pass every 60 s finds what was missed. So the loop handles at most 1 / commit time changes a second. All writes (of this loop, the agents, Vault and the
-deploys) share raft. With u writes a second and capacity for c of them:
+The leader turns each change of a member into a raft write, one after the other. Up to 256 changes wait in a channel, further ones are
+dropped, and a full pass every 60 s finds what was missed. So the loop handles at most 1 / commit time changes a second. All writes (of this
+loop, the agents, Vault and the deploys) share raft. With u writes a second and capacity for c of them:
 
     write latency = commit_ms / (1 - u / c) + backlog / c,     backlog' = u - c where u > c.
 
-Answering blocking queries also takes the servers' time, and all others wait (see `Watches`). With a backlog of more than `LOST_S` seconds the
-leader loses its lease, and until the next one is elected there are no answers.
+Answering blocking queries also takes the servers' time, and all others wait (see `Watches`). With a backlog of more than `LOST_S` seconds
+the leader loses its lease, and until the next one is elected there are no answers.
 
-Sources: consul agent/consul/leader.go@002aea4 and server_serf.go@024b7ae (reconcile, 256, 60 s, serial), agent/ae/ae.go (an agent's own writes),
-raft defaults with raft_multiplier 1 (manifests/core/consul-config.yaml): heartbeat and election 1 s.
+Sources: consul agent/consul/leader.go@002aea4 and server_serf.go@024b7ae (reconcile, 256, 60 s, serial), agent/ae/ae.go (an agent's own
+writes), raft defaults with raft_multiplier 1 (manifests/core/consul-config.yaml): heartbeat and election 1 s.
 """
 
 from collections import deque
@@ -23,34 +23,36 @@ from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import Change
 
 CHANNEL = 256
-"""Changes that wait for the leader's loop. Source: leader.go reconcileChSize."""
+"""This many changes can wait for the leader's loop (leader.go reconcileChSize)."""
 PASS_EVERY_S = 60
-"""Source: consul config ReconcileInterval."""
+"""The leader makes a full pass this often (consul config ReconcileInterval)."""
 SCAN_S = 20e-6
-"""Time that a full pass needs for a member without a change. Chosen: a look-up in memory."""
+"""A full pass is assumed to need this long for an unchanged member, as for a look-up in memory."""
 OWN_WRITES = 3
-"""Writes of an agent that has just joined: node, service, check. Chosen: anti-entropy makes at least 2 to 4."""
+"""An agent that has just joined writes its node, service and check; anti-entropy makes at least 2 to 4 writes."""
 CHECK_EVERY_S = 10.0
-"""Interval of the pods' own health check, whose first success makes their service pass. Source: manifests/workload/app.yaml."""
+"""The pods' own health check runs this often, and its first success makes their service pass (manifests/workload/app.yaml)."""
 LOST_S = 1.5
-"""Chosen: heartbeat time-out 1 s and lease 0.5 s."""
+"""The leader loses its lease after a heartbeat time-out of 1 s and a lease of 0.5 s."""
 ELECTION_S = 2.0
-"""Chosen: one to two election time-outs of 1 s."""
+"""An election takes one to two election time-outs of 1 s."""
 COORDINATES_S = 15.0
-"""Each agent sends its coordinate this often; servers write at most 128 of them a second, in batches. Source: consul config.go CoordinateUpdatePeriod."""
+"""Each agent sends its coordinate this often; servers write at most 128 of them a second, in batches. Source: consul config.go
+CoordinateUpdatePeriod."""
 COORDINATE_BATCH = 128
 UTILISATION_MAX = 0.95
-"""Chosen: above this, the backlog determines how long writes wait."""
+"""Above this utilization, the backlog determines how long writes wait."""
 ROOM_MIN_CORES = 0.01
-"""Least CPU for answers. Chosen: with a cap below its use at rest, a real core node never gets into the steady state; the simulated one is only slow."""
+"""At least this much CPU is left for answers. With a cap below its idle use a real core node never gets steady; the simulated one is
+only slow."""
 
 
 class Watches:
-    """All blocking queries: the load on the servers when a change of a service wakes all clients that watch it.
+    """Models the blocking queries, which load the servers when a change of a service wakes all clients that watch it.
 
-    Programs outside the cluster keep queries open for the app's instances. A change of one instance wakes all of them, and each answer takes the servers a
-    seconds of CPU. A query that is waiting for its answer is not woken again; it gets the newest state. With w queries on a service, W on all, n changes in
-    a second, and r cores of the core node beyond its use at rest:
+    Programs outside the cluster keep queries open for the app's instances. A change of one instance wakes all of them, and each answer
+    takes the servers a seconds of CPU. A query that is waiting for its answer is not woken again; it gets the newest state. With w queries
+    on a service, W on all, n changes in a second, and r cores of the core node beyond its use at rest:
 
         waiting' = min(W, waiting + n w) - r / a,     wait of every request = waiting * a / r.
 
@@ -71,7 +73,7 @@ class Watches:
         self._passing: NDArray[np.bool_] | None = None
 
     def step(self, passing: NDArray[np.bool_]) -> None:
-        """Simulate one second. `passing`: (K,) whether each known pod passes its checks in the catalog."""
+        """Simulate one second. `passing` (K,) says whether each known pod passes its checks in the catalog."""
         if not self.per_service:
             return
         before = passing if self._passing is None else self._passing
@@ -80,28 +82,31 @@ class Watches:
         self.waiting = max(0.0, min(self.total, self.waiting + changed * self.per_service) - self.answers_per_s)
 
     def wait_ms(self) -> float:
-        """How much longer than usual a request takes."""
+        """Return how much longer than usual a request takes."""
         return 1000 * self.waiting / self.answers_per_s
 
 
 class Servers:
-    """The three servers as one, and the catalog.
+    """Models the three servers as one, and the catalog.
 
     Attributes:
         costs: commit time, and capacity for writes.
         chance: source of randomness.
         member: (M,) whether each pod's agent is alive according to gossip.
-        node: (M,) the same according to the catalog.
+        node: (M,) the same according to the catalog's `serfHealth` check, which the leader's loop writes.
+        gone: (M,) whether gossip lists the agent as failed or left. A new agent is neither alive nor gone until gossip has heard of it.
+        critical: (M,) the same according to the catalog. A new node has no `serfHealth` check until the loop reaches it.
         service_s: (M,) time in seconds from which the check of the pod's service passes; infinite if it does not.
         names_used: number of pods that the servers ever heard of; the rest are unused.
         watches: the blocking queries for the pods' service.
     """
 
     def __init__(self, pods: int, names: int, costs: Costs, chance: np.random.Generator, watches: Watches) -> None:
-        """All pods' agents and services pass."""
+        """Start with all agents and services passing."""
         self.costs, self.chance, self.names_used, self.watches = costs, chance, pods, watches
         self.member = np.arange(names) < pods
         self.node = self.member.copy()
+        self.gone, self.critical = np.zeros(names, bool), np.zeros(names, bool)
         self.service_s = np.where(self.member, 0.0, np.inf)
         self.waiting = deque[int]()
         self.writes_per_s = self.backlog = self._own = 0.0
@@ -110,8 +115,8 @@ class Servers:
 
     def step(self, at_s: int, noted: Iterable[tuple[int, str]], changes: Iterable[Change], other_writes: float) -> None:
         """Simulate one second, with gossip's changes (pod, state), the changes of pods, and the number of other clients' writes."""
-        self._hear(noted)
-        self._services(at_s, changes)
+        self._queue_member_changes(noted)
+        self._apply_pod_changes(at_s, changes)
         if self.leaderless(at_s):
             self.writes_per_s = 0.0
         else:
@@ -119,29 +124,33 @@ class Servers:
         self.watches.step(self.passing(at_s))
 
     def leaderless(self, at_s: float) -> bool:
-        """Is there no leader?"""
+        """Return whether the servers have no leader."""
         return at_s < self.leaderless_until_s
 
     def wait_ms(self) -> float:
-        """How much longer than usual a request takes."""
+        """Return how much longer than usual a request takes."""
         return 1000 * self.backlog / self.costs.raft_writes_per_s + self.watches.wait_ms()
 
     def write_ms(self, at_s: float) -> float | None:
-        """Latency of a write to the leader; None if there is no leader."""
+        """Return the latency of a write to the leader, or None if there is no leader."""
         if self.leaderless(at_s):
             return None
         busy = 1 - min(UTILISATION_MAX, self.writes_per_s / self.costs.raft_writes_per_s)
         return self.costs.write_ms / busy * float(self.chance.lognormal(0, self.costs.write_spread)) + self.wait_ms()
 
     def read_ms(self, at_s: float) -> float | None:
-        """Latency of a consistent read, for which the leader asks its quorum; None if there is no leader."""
+        """Return the latency of a consistent read, for which the leader asks its quorum, or None if there is no leader."""
         if self.leaderless(at_s):
             return None
         return self.costs.server_read_ms * float(self.chance.lognormal(0, self.costs.server_read_spread)) + self.wait_ms()
 
     def passing(self, at_s: float) -> NDArray[np.bool_]:
-        """(K,) whether each known pod passes both checks in the catalog: the node's and the service's."""
-        return np.asarray(self.node[: self.names_used] & (self.service_s[: self.names_used] <= at_s))
+        """Return (K,) whether each known pod is a passing instance: its service's check passes, and no check of its node fails.
+
+        An agent registers its service itself, so a new instance does not wait for the leader's loop (consul agent/local/state.go
+        syncService, agent/health_endpoint.go filterNonPassing).
+        """
+        return np.asarray(~self.critical[: self.names_used] & (self.service_s[: self.names_used] <= at_s))
 
     def _commit(self, at_s: int, other_writes: float) -> None:
         loop = self._reconcile(at_s)
@@ -155,16 +164,16 @@ class Servers:
             self.leader_changes += 1
             self.backlog = 0.0
 
-    def _hear(self, noted: Iterable[tuple[int, str]]) -> None:
+    def _queue_member_changes(self, noted: Iterable[tuple[int, str]]) -> None:
         for pod, state in noted:
             if not 0 <= pod < len(self.member):
                 continue
             self.names_used = max(self.names_used, pod + 1)
-            self.member[pod] = state == "alive"
+            self.member[pod], self.gone[pod] = state == "alive", state != "alive"
             if len(self.waiting) < CHANNEL:
                 self.waiting.append(pod)
 
-    def _services(self, at_s: int, changes: Iterable[Change]) -> None:
+    def _apply_pod_changes(self, at_s: int, changes: Iterable[Change]) -> None:
         """An agent registers itself and its service. The service passes at its first check after the pod runs, until the pod is stopped."""
         for change in changes:
             if change.pod is None or change.pod >= len(self.service_s):
@@ -182,13 +191,13 @@ class Servers:
         left_s, done = 1.0, 0
         if at_s % PASS_EVERY_S == 0:
             left_s -= SCAN_S * self.names_used
-            queued, differ = set(self.waiting), self.member[: self.names_used] != self.node[: self.names_used]
+            queued, differ = set(self.waiting), (self.member != self.node) | (self.gone != self.critical)
             self.waiting.extend(int(pod) for pod in np.flatnonzero(differ) if int(pod) not in queued)
         commit_s = self.costs.write_ms / 1000 + self.wait_ms() / 1000
         while self.waiting and left_s > 1e-9:
             pod = self.waiting.popleft()
-            if self.node[pod] != self.member[pod]:
-                self.node[pod] = self.member[pod]
+            if (self.node[pod], self.critical[pod]) != (self.member[pod], self.gone[pod]):
+                self.node[pod], self.critical[pod] = self.member[pod], self.gone[pod]
                 left_s -= commit_s
                 done += 1
         return done

@@ -1,7 +1,8 @@
-"""Deploys: one every few seconds, through Vault, Consul's catalog and the balancer, and the step at which it failed.
+"""Models the deploys, which go through Vault, Consul's catalog and the balancer every few seconds.
 
-Time until the first answer = login + write to the catalog + wait of the balancer's template (1 s to 3 s) + half a poll, plus the time for which the
-template could not reach Consul. A deploy fails if a step finds no leader or takes too long, or if its instance is not served after 15 s.
+Time until the first answer = login + write to the catalog + wait of the balancer's template (1 s to 3 s) + half a poll, plus the time for
+which the template could not reach Consul. A deploy fails if a step finds no leader or takes too long, or if its instance is not served
+after 15 s.
 
 Sources: lab/probes/deploys.py (steps, 4 s, 15 s, poll 0.25 s), manifests/core/balancer-config.yaml.
 """
@@ -20,18 +21,18 @@ GIVE_UP_MS = 15_000.0
 STEP_TIMEOUT_MS = 5_000.0
 POLL_MS = 250.0
 WRITES = LOGIN_WRITES + 4
-"""Writes to Consul per deploy: login, register, deregister, revoke (two). Source: the probe's steps."""
+"""A deploy makes this many writes to Consul: the login, register, deregister, and two to revoke (lab/probes/deploys.py)."""
 
 
 @dataclass(slots=True)
 class Deploys:
-    """One deploy after the other."""
+    """Runs one deploy after the other, and counts the failures by step."""
 
     chance: np.random.Generator
     failed: dict[str, int] = field(default_factory=lambda: dict.fromkeys(STEPS, 0))
 
     def try_one(self, at_s: int, vault: VaultModel, servers: Servers, balancer: BalancerModel) -> tuple[float | None, str]:
-        """Milliseconds until the first answer, or None and the reason."""
+        """Simulate one deploy. Return the milliseconds until its first answer, or None and the reason."""
         login_ms = vault.login_ms(at_s, servers)
         if login_ms is None or login_ms > STEP_TIMEOUT_MS:
             return self._fail("token")

@@ -1,12 +1,13 @@
-"""How logs starve a node: what a log line costs, how fast loggers ship, who gets the CPU of a full node, and what the kubelet does without it.
+"""Models how logs starve a node: what a log line costs, how fast loggers ship, who gets the CPU of a full node, and how a starved kubelet
+behaves.
 
 1. **Cost.** The app needs `line_written_s` core seconds for each log line, the logger beside it `line_shipped_s`.
 2. **Shipping.** While the broker answers, a logger with q lines asks for min(`logger_cores`, q line_shipped_s) cores, and ships
-   cores / line_shipped_s lines a second (`logger_asks`, `lines_shipped`). While the broker is away, lines wait.
-3. **Sharing.** A node with a cap of c cores gives the system max(k c, c - p - e), where k is `system_share`, p what small containers ask for, and e what
-   greedy ones ask for: loggers with a backlog, pods that start (`AppNodes.share_cpu`).
-4. **Starving.** A kubelet that gets the share s of what it needs makes its calls in call_s (1 / s - 1) L seconds, L log-normal (`KubeletLoop`). If no call
-   renews the node's lease for `grace_s`, the node is NotReady (platform.py).
+   cores / line_shipped_s lines a second (`logger_demand`, `lines_shipped`). While the broker is away, lines wait.
+3. **Sharing.** A node with a cap of c cores gives the system max(k c, c - p - e), where k is `system_share`, p what small containers ask
+   for, and e what greedy ones ask for: loggers with a backlog, pods that start (`AppNodes.share_cpu`).
+4. **Starving.** A kubelet that gets the share s of what it needs makes its calls in call_s (1 / s - 1) L seconds, L log-normal
+   (`KubeletLoop`). If no call renews the node's lease for `grace_s`, the node is NotReady (platform.py).
 
 So an outage of t seconds leaves t x (lines written a second) to ship, and the node is starved until that is done.
 """
@@ -18,45 +19,47 @@ from lab.sim.chain.parameters import Costs, Timers
 
 Floats = NDArray[np.float64]
 ROUNDS = 8
-"""Rounds of water filling. Chosen: after these, less than a thousandth of a core has not been given out."""
+"""Water filling takes at most this many rounds, after which less than a thousandth of a core is left over."""
 
 FULL_S = 3
-"""A node is full after it needed more CPU than its cap for this many seconds. Chosen: on containers, bursts of a second or two hardly slow down reads."""
+"""A node is full after it needed more CPU than its cap for this many seconds. On containers, bursts of a second or two hardly slow down
+reads."""
 
 
-def logger_asks(lines: Floats, costs: Costs) -> Floats:
-    """Cores that a logger can use to ship its waiting lines in this second."""
+def logger_demand(lines: Floats, costs: Costs) -> Floats:
+    """Return the cores that a logger can use to ship its waiting lines in this second."""
     return np.minimum(costs.logger_cores, lines * costs.line_shipped_s)
 
 
 def lines_shipped(cores: Floats, lines: Floats, costs: Costs) -> Floats:
-    """Lines that a logger with that many waiting ships in a second with the cores that it got."""
+    """Return how many of its waiting `lines` a logger ships in a second with these cores."""
     return np.minimum(cores / costs.line_shipped_s, lines)
 
 
 class KubeletLoop:
-    """One loop of every kubelet: it renews the lease, or posts the status. It waits for its period, makes its calls, and waits again. The calls take
+    """Models one loop of every kubelet, which renews the lease or posts the status. It waits for its period, makes its calls, and waits
+    again. The calls take
 
         call_s x (1 / share - 1) x L,
 
-    where `share` is the part of the CPU it needs that the kubelet gets, and L is log-normal with median 1. So the calls take no time on a node with
-    spare CPU, and `call_s` if the kubelet gets half of what it needs. Calls that reach the time-out start again. The distribution of L is empirical;
-    the rest follows the kubelet's code.
+    where `share` is the part of the CPU it needs that the kubelet gets, and L is log-normal with median 1. So the calls take no time on a
+    node with spare CPU, and `call_s` if the kubelet gets half of what it needs. Calls that reach the time-out start again. The distribution
+    of L is empirical; the rest follows the kubelet's code.
 
     Attributes:
         period_s: time between the end of the calls and their next start.
         timeout_s: time-out of the calls.
         left_s: (N,) seconds until the next calls start.
-        owed: (N,) the rest of the current calls, in units of call_s x (1 / share - 1).
+        remaining: (N,) the rest of the current calls, in units of call_s x (1 / share - 1).
         tried_s: (N,) how long the current calls have taken.
 
-    Sources: kubernetes pkg/kubelet/kubelet.go (syncNodeStatus) and component-helpers/apimachinery/lease/controller.go (sync): wait.JitterUntil, sliding;
-    cmd/kubelet/app/server.go: the heartbeat client's time-out is nodeStatusUpdateFrequency.
+    Sources: kubernetes pkg/kubelet/kubelet.go (syncNodeStatus) and component-helpers/apimachinery/lease/controller.go (sync):
+    wait.JitterUntil, sliding; cmd/kubelet/app/server.go: the heartbeat client's time-out is nodeStatusUpdateFrequency.
     """
 
     def __init__(self, period_s: float, timeout_s: float, left_s: Floats) -> None:
         self.period_s, self.timeout_s, self.left_s = period_s, timeout_s, left_s
-        self.owed, self.tried_s = np.ones(len(left_s)), np.zeros(len(left_s))
+        self.remaining, self.tried_s = np.ones(len(left_s)), np.zeros(len(left_s))
 
     def step(self, share: Floats, call_s: float, spread: float, chance: np.random.Generator) -> NDArray[np.int64]:
         """Simulate one second. Returns the nodes whose calls ended in it.
@@ -69,22 +72,22 @@ class KubeletLoop:
         """
         waited_s = np.minimum(self.left_s, 1.0)
         self.left_s -= waited_s
-        needed_s = self.owed * call_s * (1.0 / share - 1.0)
+        needed_s = self.remaining * call_s * (1.0 / share - 1.0)
         spare_s = 1.0 - waited_s
         ended = (self.left_s <= 1e-9) & (needed_s <= spare_s)
         done = np.divide(spare_s, needed_s, out=np.ones(len(share)), where=needed_s > spare_s)
-        self.owed -= self.owed * np.where(ended, 0.0, done)
+        self.remaining -= self.remaining * np.where(ended, 0.0, done)
         self.tried_s += spare_s
         rows, late = np.flatnonzero(ended), np.flatnonzero(~ended & (self.tried_s >= self.timeout_s - 1e-9))
         self.left_s[rows] = np.maximum(0.0, self.period_s - (spare_s - needed_s)[rows])
         again = np.concatenate([rows, late])
-        self.owed[again] = chance.lognormal(0, spread, len(again))
+        self.remaining[again] = chance.lognormal(0, spread, len(again))
         self.tried_s[again] = 0.0
         return rows
 
 
 class AppNodes:
-    """(N,) arrays with one entry per node.
+    """Holds (N,) arrays with one entry per node.
 
     Attributes:
         names: as Kubernetes would call them.
@@ -102,7 +105,7 @@ class AppNodes:
     """
 
     def __init__(self, count: int, cap_cores: float, timers: Timers, chance: np.random.Generator) -> None:
-        """All nodes are Ready, and each is at a random time between two renewals."""
+        """Start with all nodes Ready, each at a random time between two renewals."""
         self.names = [f"cascade-lab-worker{number}" for number in range(2, 2 + count)]
         self.cap_cores = cap_cores
         self.ready = np.ones(count, bool)
@@ -118,35 +121,36 @@ class AppNodes:
 
     @property
     def full(self) -> NDArray[np.bool_]:
-        """(N,) whether each node has needed more CPU than its cap for `FULL_S`."""
+        """Return (N,) whether each node has needed more CPU than its cap for `FULL_S`."""
         return self.over_s >= FULL_S
 
-    def share_cpu(self, work_asks: Floats, rigid_asks: Floats, of: NDArray[np.int64], greedy_asks: Floats, costs: Costs) -> Floats:
+    def share_cpu(self, work_demand: Floats, rigid_demand: Floats, of: NDArray[np.int64], greedy_demand: Floats, costs: Costs) -> Floats:
         """Divide each node's cap for one second. Returns what each greedy container got, in cores.
 
-        The system asks for s = `system_cores` + work, and gets min(s, max(k c, c - p - e)). Small containers, each below a fair share, get min(p, rest).
-        Greedy ones divide what is left evenly, but none gets more than it asked for. The kubelet's loops do not wait for the runtime's work, which has
-        its own slice (lab/platform/caps.py). They get min(1, max(k c, c - p - e) / system_cores) of what they need.
+        The system asks for s = `system_cores` + work, and gets min(s, max(k c, c - p - e)). Small containers, each below a fair share, get
+        min(p, rest). Greedy ones divide what is left evenly, but none gets more than it asked for. The kubelet's loops do not wait for the
+        runtime's work, which has its own slice (lab/platform/caps.py). They get min(1, max(k c, c - p - e) / system_cores) of what they
+        need.
 
         Args:
-            work_asks: (N,) cores that creating and removing pods could use.
-            rigid_asks: (N,) cores that all small containers ask for.
+            work_demand: (N,) cores that creating and removing pods could use.
+            rigid_demand: (N,) cores that all small containers ask for.
             of: (E,) node of each greedy container.
-            greedy_asks: (E,) cores that each one asks for.
+            greedy_demand: (E,) cores that each one asks for.
             costs: has `system_share` and `system_cores`.
         """
         count = len(self.names)
-        greedy = per_node(of, greedy_asks, count)
-        left = self.cap_cores - rigid_asks - greedy
+        greedy = per_node(of, greedy_demand, count)
+        left = self.cap_cores - rigid_demand - greedy
         granted = np.maximum(costs.system_share * self.cap_cores, left)
-        system_asks = costs.system_cores + work_asks
-        system = np.minimum(system_asks, granted)
-        self.over_s = np.where(left < system_asks, self.over_s + 1, 0)
-        rigid = np.minimum(rigid_asks, self.cap_cores - system)
-        got = water_fill(self.cap_cores - system - rigid, of, greedy_asks)
+        system_demand = costs.system_cores + work_demand
+        system = np.minimum(system_demand, granted)
+        self.over_s = np.where(left < system_demand, self.over_s + 1, 0)
+        rigid = np.minimum(rigid_demand, self.cap_cores - system)
+        got = water_fill(self.cap_cores - system - rigid, of, greedy_demand)
         self.kubelet_share = np.minimum(1.0, granted / costs.system_cores)
-        self.work_share = system / system_asks
-        self.rigid_share = np.divide(rigid, rigid_asks, out=np.ones(count), where=rigid_asks > 0)
+        self.work_share = system / system_demand
+        self.rigid_share = np.divide(rigid, rigid_demand, out=np.ones(count), where=rigid_demand > 0)
         self.load = np.minimum(1.0, (system + rigid + per_node(of, got, count)) / self.cap_cores)
         return got
 
@@ -158,17 +162,17 @@ class AppNodes:
         return renewed, posted
 
     def throttled(self, costs: Costs) -> Floats:
-        """(N,) share of scheduler periods in which a node ran into its cap: load ** throttle_power; an empirical formula, see `Costs`."""
+        """Return the (N,) share of CFS periods in which each node was throttled. The formula is empirical, see `Costs`."""
         return np.asarray(self.load**costs.throttle_power)
 
 
 def per_node(of: NDArray[np.int64], amounts: Floats, count: int) -> Floats:
-    """(N,) sums of (E,) amounts over the `count` nodes that they belong to."""
+    """Return the (N,) sums of (E,) amounts over the `count` nodes that they belong to."""
     return np.asarray(np.bincount(of, amounts, count), np.float64)
 
 
 def water_fill(room: Floats, of: NDArray[np.int64], asks: Floats) -> Floats:
-    """(E,) what each container gets of its node's CPU: equal shares, but none gets more than it asked for."""
+    """Return the (E,) CPU that each container gets of its node. The shares are equal, but none gets more than it asked for."""
     got, left, room = np.zeros(len(asks)), asks.copy(), np.maximum(room, 0.0)
     for _ in range(ROUNDS):
         waiting = np.flatnonzero(left > 1e-9)

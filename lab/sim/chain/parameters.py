@@ -1,4 +1,4 @@
-"""Parameters of the chain's models. Timers are the lab's settings; costs are chosen here and fitted in lab/sim/fit."""
+"""Holds the parameters of the chain's models. Timers are the lab's settings; costs have defaults here and are fitted in lab/sim/fit."""
 
 import math
 from dataclasses import dataclass
@@ -7,25 +7,27 @@ from lab.core.nodes import CAP_PERIOD_S
 from lab.experiments.experiment import Shape
 
 EXTRA_SHARE, EXTRA_SHARE_PINNED = 0.065, 0.032
-"""Share of a full node's cap that kubelet and runtime get beyond their weights, because the scheduler favours processes that wake up.
-Measured in floods with a cap period of 0.1 s. Pinned, it was 0.015 with 0.5 s and 0.008 with 1 s: about the inverse square root."""
+"""This is the share of a full node's cap that kubelet and runtime get beyond their weights, because the scheduler favours processes that
+wake up. Measured in floods with a cap period of 0.1 s. Pinned, it was 0.015 with 0.5 s and 0.008 with 1 s: about the inverse square
+root."""
 
 
 def system_factor(shape: Shape) -> float:
-    """What kubelet and runtime get of a full node of this shape, as a multiple of `Costs.system_share`. Each of the two weighs 1."""
+    """Return what kubelet and runtime get of a full node of this shape, as a multiple of `Costs.system_share`. Each of the two weighs 1."""
     extra = (EXTRA_SHARE_PINNED if shape.pinned else EXTRA_SHARE) * math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
     return (2 / shape.pods_weight + extra) / (2 / Shape().pods_weight + EXTRA_SHARE)
 
 
 @dataclass(frozen=True, slots=True)
 class Timers:
-    """Seconds, as kind-config.yaml and manifests/workload/app.yaml set them.
+    """Holds the timers in seconds, as kind-config.yaml and manifests/workload/app.yaml set them.
 
     Args:
         lease_renew_s: a quarter of nodeLeaseDurationSeconds, which is 8.
         lease_timeout_s: time-out of a renewal; the kubelet uses nodeStatusUpdateFrequency for it.
         status_s: nodeStatusUpdateFrequency.
-        status_timeout_s: time-out of all calls for a status. Chosen: runtimeRequestTimeout, which limits the calls to the runtime anyway.
+        status_timeout_s: time-out of all calls for a status. It is taken from runtimeRequestTimeout, which limits the calls to the runtime
+            anyway.
         monitor_s: node-monitor-period.
         grace_s: node-monitor-grace-period; a node silent for longer is NotReady.
         toleration_s: tolerationSeconds of the pods; then they are evicted.
@@ -46,26 +48,26 @@ class Timers:
 
 @dataclass(frozen=True, slots=True)
 class Costs:
-    """Work in core seconds, shares, and latencies in milliseconds.
+    """Holds work in core seconds, shares, and latencies in milliseconds.
 
-    The values are chosen to fit runs with 35 pods roughly. A calibration (calibration.json, `lab calibrate --sim`) replaces most of them and adds
-    intervals. Values that cannot be seen in runs stay as chosen.
+    The values are chosen to fit runs with 35 pods roughly. A calibration (calibration.json, `lab calibrate --sim`) replaces most of them
+    and adds intervals. Values that cannot be seen in runs stay as chosen.
 
     Args:
         system_cores: runtime and kubelet of a node at rest.
         pod_cores: a pod at rest, without the log lines it writes and ships.
         starved_pod_cores: the same on a full node, where work is interrupted often, and calls time out and are repeated.
-        line_written_s: the app writes one log line. Too little to measure.
+        line_written_s: the app writes one log line. It is too little to measure.
         line_shipped_s: the sidecar ships it.
         logger_cores: most CPU that a sidecar can use to ship: its limit, or without one its only thread.
-        message_s: an agent sends or receives one gossip packet. Too little to measure with 35 agents; chosen as in lab/sim/constants.py: 20 us.
+        message_s: an agent sends or receives one gossip packet. 35 agents do not show it; lab/sim/constants.py also assumes 20 us.
         create_s: the runtime's work to create a pod's containers. It works on all pods of a node at the same time.
         stop_s: its work until the containers of a deleted pod get their stop signal.
         remove_s: its work from then until the containers are gone.
         start_s: a pod's own work until it runs.
         start_cores: most CPU that a pod can use for that.
-        calibration_excess: a node's CPU use while its cap is measured, divided by its use at rest. It is higher because agents and loggers have just
-            started.
+        calibration_excess: a node's CPU use while its cap is measured, divided by its use at rest. It is higher because agents and loggers
+            have just started.
         system_share: share of a full node's cap that kubelet and runtime get, with the default shape; see `system_factor`.
         lease_call_s: median duration of a lease renewal if the kubelet gets half of the CPU it needs.
         status_call_s: the same for the node's status, which takes several calls, some of them to the runtime.
@@ -77,15 +79,16 @@ class Costs:
         starved_page_ms, starved_page_spread: the same on a full node.
         cri_ms, cri_spread: a call to the runtime at rest.
         starved_cri_ms, starved_cri_spread: the same on a full node.
-        turn_ms, turn_spread: how long an agent on a full node waits for the CPU. Chosen to give as many false positives as in real runs.
+        turn_ms, turn_spread: how long an agent on a full node waits for the CPU. The values give as many false positives as in real runs.
         write_ms, write_spread: a write to Consul's leader at rest. The leader's loop needs one for each change.
         server_read_ms, server_read_spread: a consistent read at the servers.
-        raft_writes_per_s: most writes that raft commits per second. Chosen: a quarter of the 3,780/s that HashiCorp measured on three servers of 8 cores
-            (consul bench/results-0.7.1.md), as the lab's servers share 0.4 core; the figure of Target's servers is not known.
+        raft_writes_per_s: most writes that raft commits per second. It is assumed to be a quarter of the 3,780/s that HashiCorp measured on
+            three servers of 8 cores (consul bench/results-0.7.1.md), as the lab's servers share 0.4 core; the figure of Target's servers is
+            not known.
         core_cores: CPU use of the core node at rest: Kafka, Consul's servers, Vault, balancer. Source: runs of 35 pods on containers.
-        watch_answer_s: the core node's work to answer one blocking query. Source: two runs of 25 pods, in which the first answers to 200 and to 400
-            queries took 3 to 4 ms of its CPU each.
-        login_ms: Vault's own work in a login. Chosen: a fast hash and a token.
+        watch_answer_s: the core node's work to answer one blocking query. Source: two runs of 25 pods, in which the first answers to 200
+            and to 400 queries took 3 to 4 ms of its CPU each.
+        login_ms: Vault's own work in a login. It is an estimate for a fast hash and a token.
         line_bytes: one log line. Source: images/workload/app.py LINE_BYTES.
         lines_per_request: Source: images/workload/app.py LINES_PER_REQUEST.
     """

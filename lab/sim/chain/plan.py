@@ -1,4 +1,4 @@
-"""The timeline, the traffic and the faults of a simulated run, computed from the experiment before it starts."""
+"""Computes the timeline, the traffic and the faults of a simulated run from the experiment, before it starts."""
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
@@ -10,22 +10,22 @@ from lab.faults.pause_broker import PauseBroker
 from lab.faults.stress_node import StressNode
 
 NODES = 5
-"""App nodes of kind-config.yaml."""
+"""kind-config.yaml has this many app nodes."""
 START_S = 1
 """The history opens a second before the steady phase."""
 LINES_EACH = 200
-"""Lines that one request of the flood asks for. Source: loadtests/shared.py."""
+"""One request of the synthetic log burst makes the app write this many lines (loadtests/shared.py)."""
 
 
 class Scenario:
-    """The timeline of the run in full seconds, and its size.
+    """Holds the timeline of the run in full seconds, and its size.
 
     Attributes:
         steady, outage, flood, recovery, end: when each phase starts, and when the run ends.
         pods: pods at the start, each with one agent.
         nodes: app nodes, each with as many pods as in the experiment.
         requests_per_s: users' pages, over all pods.
-        asks_per_s: requests of the flood, over all pods, each for `LINES_EACH` lines.
+        burst_requests_per_s: requests of the flood, over all pods, each for `LINES_EACH` lines.
         times: number of pods divided by the number in the experiment.
         faults: each with the seconds at which it is injected and healed.
     """
@@ -37,7 +37,7 @@ class Scenario:
             Refused: the simulator has no model of a fault.
         """
         for fault in experiment.faults:
-            if reason := _beyond(fault):
+            if reason := _why_unsupported(fault):
                 raise Refused(f"simulate the fault {fault.fault}", reason, "run it on containers: lab run EXPERIMENT")
         self.steady = START_S
         self.outage = self.steady + round(experiment.steady_s)
@@ -49,55 +49,55 @@ class Scenario:
         self.times = self.pods / workload.pods
         self.nodes = max(1, round(NODES * self.times))
         self.requests_per_s = self.times * workload.requests_per_s
-        self.asks_per_s = self.times * workload.flood_lines_per_s / LINES_EACH
+        self.burst_requests_per_s = self.times * workload.flood_lines_per_s / LINES_EACH
         self.faults = [(fault, self.outage + fault.inject_at_s, self.outage + fault.heal_at_s) for fault in experiment.faults]
 
     def phases(self) -> list[tuple[str, int, int]]:
-        """Name, start and end of each phase that has a length."""
+        """Return the name, start and end of each phase that has a length."""
         bounds = [("steady", self.steady, self.outage), ("outage", self.outage, self.flood)]
         bounds += [("flood", self.flood, self.recovery), ("recovery", self.recovery, self.end)]
         return [bound for bound in bounds if bound[2] > bound[1] or bound[0] == "recovery"]
 
     def flooding(self, at_s: int) -> bool:
-        """Is the flood on in the second that starts at `at_s`?"""
-        return self.asks_per_s > 0 and self.flood <= at_s < self.recovery
+        """Return whether the synthetic log burst is on in the second that starts at `at_s`."""
+        return self.burst_requests_per_s > 0 and self.flood <= at_s < self.recovery
 
     def broker_up(self, at_s: float) -> bool:
-        """Does the broker answer?"""
-        return not any(_takes_broker(fault, at_s - begin_s) for fault, begin_s in self._active(at_s))
+        """Return whether the broker answers."""
+        return not any(_stops_broker(fault, at_s - begin_s) for fault, begin_s in self._active(at_s))
 
     def burners(self, at_s: float) -> list[int]:
-        """(N,) busy processes on each node; empty if no fault adds any."""
+        """Return the (N,) number of busy processes on each node, or an empty list if no fault adds any."""
         stresses = [fault for fault, _ in self._active(at_s) if isinstance(fault, StressNode)]
         return [sum(fault.workers for fault in stresses if node < fault.nodes) for node in range(self.nodes)] if stresses else []
 
     def pods_wanted(self, at_s: float) -> int:
-        """Workload pods that the deployment asks for; churn starts with the lower number."""
+        """Return the number of replicas that the Deployment asks for. Churn starts with the lower number."""
         for fault, begin_s in self._active(at_s):
             if isinstance(fault, ChurnPods) and (at_s - begin_s) // fault.half_period_s % 2 == 0:
                 return round(self.pods * fault.pods_low / fault.pods_high)
         return self.pods
 
     def _active(self, at_s: float) -> list[tuple[Fault, float]]:
-        """The faults that act at that time, each with the second of its injection."""
+        """Return the faults that act at that time, each with the second of its injection."""
         return [(fault, begin_s) for fault, begin_s, end_s in self.faults if begin_s <= at_s < end_s]
 
 
 def arrivals(rate_per_s: float, at_s: int) -> int:
-    """Number of arrivals in the second that starts at `at_s`, for a steady stream of `rate_per_s`."""
+    """Return the number of arrivals in the second that starts at `at_s`, for a steady stream of `rate_per_s`."""
     return int((at_s + 1) * rate_per_s) - int(at_s * rate_per_s)
 
 
-def _beyond(fault: Fault) -> str:
-    """Why the fault cannot be simulated; empty if it can."""
+def _why_unsupported(fault: Fault) -> str | None:
+    """Return why the fault cannot be simulated, or None if it can."""
     if isinstance(fault, PauseBroker | FlapBroker | ChurnPods | StressNode):
-        return ""
+        return None
     if isinstance(fault, PartitionBroker):
-        return "" if fault.loss_ratio == 1 else "the simulator can drop all packets to the broker (loss_ratio 1), but not a share of them"
+        return None if fault.loss_ratio == 1 else "the simulator can drop all packets to the broker (loss_ratio 1), but not a share of them"
     return "the simulator has no model of it"
 
 
-def _takes_broker(fault: Fault, since_s: float) -> bool:
+def _stops_broker(fault: Fault, since_s: float) -> bool:
     if isinstance(fault, FlapBroker):
         return since_s % (fault.away_s + fault.back_s) < fault.away_s
     return isinstance(fault, PauseBroker | PartitionBroker)

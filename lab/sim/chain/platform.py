@@ -1,4 +1,4 @@
-"""The cluster: nodes with their pods and logs, the node controller, evictions, and the scheduler that puts replacements elsewhere.
+"""Models the cluster: nodes with their pods and logs, the node controller, evictions, and the scheduler that places replacements.
 
 One step is one second. All state is in arrays, so that a step with 41,000 pods on thousands of nodes takes milliseconds.
 """
@@ -9,25 +9,25 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.sim.chain.nodes import AppNodes, lines_shipped, logger_asks, per_node, water_fill
+from lab.sim.chain.nodes import AppNodes, lines_shipped, logger_demand, per_node, water_fill
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import LINES_EACH
 from lab.sim.chain.pods import CREATING, EVICTED, FREE, NOWHERE, PENDING, REMOVING, RUNNING, STARTING, STOPPING, Pods
 
 Rows = NDArray[np.int64]
 WORK_SPREAD = 0.3
-"""Log-normal spread of the work on a pod. Chosen: of pods that are evicted together, the last one takes about a quarter longer than the first."""
+"""The work on a pod has this log-normal spread, so that of pods evicted together the last takes about a quarter longer than the first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change for the history: of a node's Ready condition, or of a pod.
+    """Records a change of a pod or of a node's Ready condition, for the history.
 
     Args:
         kind: `node` or `pod`.
         node: its name; empty if a pod has no node yet.
-        what: `True` or `Unknown` of a node; `created`, `started` (its containers run), `running`, `evicting`, `stopping` (they got their signal) or
-            `deleted` of a pod.
+        what: `True` or `Unknown` of a node; `created`, `started` (its containers run), `running`, `evicting`, `stopping` (they got their
+            signal) or `deleted` of a pod.
         pod: its number.
     """
 
@@ -39,11 +39,11 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """The load on the platform in one second.
+    """Holds the load on the platform in one second.
 
     Args:
         pages: requests of users, over all pods.
-        asks: requests of the flood.
+        burst_requests: requests of the flood.
         broker_up: the broker answers.
         burners: (N,) busy processes on each node, in addition to its pods.
         pods_wanted: pods that the deployment asks for.
@@ -51,7 +51,7 @@ class Demand:
     """
 
     pages: int = 0
-    asks: int = 0
+    burst_requests: int = 0
     broker_up: bool = True
     burners: tuple[int, ...] = ()
     pods_wanted: int | None = None
@@ -60,7 +60,7 @@ class Demand:
 
 @dataclass(slots=True)
 class LineCounts:
-    """Log lines: written, delivered to the broker, gone with a pod; and what the last second shipped."""
+    """Counts the log lines that were written, delivered to the broker, lost with a pod, and shipped in the last second."""
 
     written: float = 0.0
     delivered: float = 0.0
@@ -69,10 +69,12 @@ class LineCounts:
 
 
 class Platform:
-    """All nodes and pods. `step` simulates one second and returns what changed."""
+    """Holds all nodes and pods. `step` simulates one second and returns what changed."""
 
     def __init__(self, pods: int, nodes: int, cap_multiple: float, costs: Costs, chance: np.random.Generator, lines_per_s: float) -> None:
-        """All pods run, spread evenly over the nodes. A node's cap is a multiple of the CPU that it used while the cap was measured."""
+        """Start with all pods running, spread evenly over the nodes. A node's cap is a multiple of the CPU that it used during
+        calibration.
+        """
         self.costs, self.timers, self.chance = costs, Timers(), chance
         pods_cores = costs.pod_cores * pods + lines_per_s * (costs.line_written_s + costs.line_shipped_s)
         rest_cores = costs.system_cores + pods_cores / nodes
@@ -95,23 +97,25 @@ class Platform:
         written = self._written(demand)
         self._use_cpu(demand, written)
         renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.chance)
-        self._learn_of_evictions(renewed)
-        self._come_back(posted)
+        self._stop_evicted_pods(renewed)
+        self._mark_ready(posted)
         if at_s % self.timers.monitor_s == 0:
-            self._lose_silent()
+            self._mark_not_ready()
         self._evict()
         self._schedule()
         return self.changes
 
     def serving(self) -> Rows:
-        """Rows of pods that get users' requests: running, on a Ready node. Cached until either changes, because it is needed three times a second."""
+        """Return the rows of the pods that get users' requests, which are those running on a Ready node. The result is cached, because
+        it is needed three times a second.
+        """
         rows, ready = self.pods.of(RUNNING), self.nodes.ready
         if rows is not self._running or not np.array_equal(ready, self._ready):
             self._running, self._ready, self._serving = rows, ready.copy(), rows[ready[self.pods.node[rows]]]
         return self._serving
 
     def backlog_lines(self) -> NDArray[np.float64]:
-        """(N,) lines on each node that have not been shipped."""
+        """Return the (N,) lines on each node that have not been shipped."""
         return per_node(self.pods.node - NOWHERE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
 
     def _scale(self, wanted: int | None) -> None:
@@ -130,13 +134,15 @@ class Platform:
             self._report(row, "created")
 
     def _written(self, demand: Demand) -> NDArray[np.float64]:
-        """(P,) lines that each pod is asked to write: the balancer sends pages to the pods in turn, a NodePort the flood to random ones."""
+        """Return the (P,) lines that each pod is asked to write. The balancer sends pages to the pods in turn, and a NodePort sends the
+        log burst to random ones.
+        """
         asked, serving = np.zeros(len(self.pods.state)), self.serving()
         if len(serving):
             pages = np.bincount((self._pages + np.arange(demand.pages)) % len(serving), minlength=len(serving))
             self._pages += demand.pages
-            asks = np.bincount(self.chance.integers(0, len(serving), demand.asks), minlength=len(serving))
-            asked[serving] = self.costs.lines_per_request * pages + LINES_EACH * asks
+            bursts = np.bincount(self.chance.integers(0, len(serving), demand.burst_requests), minlength=len(serving))
+            asked[serving] = self.costs.lines_per_request * pages + LINES_EACH * bursts
         return asked
 
     def _use_cpu(self, demand: Demand, asked: NDArray[np.float64]) -> None:
@@ -148,14 +154,14 @@ class Platform:
         if demand.messages_per_s is not None:
             rigid = rigid + demand.messages_per_s[live] * costs.message_s
         starting = pods.of(STARTING)
-        ships = logger_asks(pods.backlog[live] + asked, costs) if demand.broker_up else np.zeros(len(live))
+        ships = logger_demand(pods.backlog[live] + asked, costs) if demand.broker_up else np.zeros(len(live))
         burners = np.repeat(np.arange(len(demand.burners)), demand.burners)
         of = np.concatenate([node, pods.node[starting], burners])
         greedy = np.concatenate([ships, np.full(len(starting), costs.start_cores), np.ones(len(burners))])
         busy = pods.of(CREATING, STOPPING, REMOVING)
         work = np.minimum(self.nodes.cap_cores, per_node(pods.node[busy], pods.to_do_s[busy], count))
-        rigid_asks = per_node(node, rigid, count)
-        got = self.nodes.share_cpu(work, rigid_asks, of, greedy, costs)
+        rigid_demand = per_node(node, rigid, count)
+        got = self.nodes.share_cpu(work, rigid_demand, of, greedy, costs)
         self._write_and_ship(live, asked, got[: len(live)])
         self._start(starting, got[len(live) : len(live) + len(starting)])
         self._work(busy, work * self.nodes.work_share)
@@ -191,7 +197,7 @@ class Platform:
             else:
                 self._delete(row)
 
-    def _learn_of_evictions(self, renewed: Rows) -> None:
+    def _stop_evicted_pods(self, renewed: Rows) -> None:
         """A kubelet that reaches the API learns which of its pods are deleted, and starts to stop them."""
         evicted = self.pods.of(EVICTED)
         for row in evicted[np.isin(self.pods.node[evicted], renewed)]:
@@ -217,13 +223,13 @@ class Platform:
         self.pods.put(row, FREE)
         self.pods.node[row] = NOWHERE
 
-    def _come_back(self, posted: Rows) -> None:
+    def _mark_ready(self, posted: Rows) -> None:
         """A posted status makes a node Ready again."""
         for node in posted[~self.nodes.ready[posted]]:
             self.nodes.ready[node] = True
             self.changes.append(Change("node", self.nodes.names[node], "True"))
 
-    def _lose_silent(self) -> None:
+    def _mark_not_ready(self) -> None:
         """The controller looks every `monitor_s`: a lease older than `grace_s` makes a node NotReady."""
         nodes = self.nodes
         for node in np.flatnonzero(nodes.ready & (self.at_s - nodes.renewed_at_s > self.timers.grace_s)):
@@ -231,7 +237,9 @@ class Platform:
             self.changes.append(Change("node", nodes.names[node], "Unknown"))
 
     def _evict(self) -> None:
-        """After the toleration all pods of a lost node are deleted in the API; their containers keep running until the kubelet learns of it."""
+        """After the toleration all pods of a lost node are deleted in the API; their containers keep running until the kubelet learns of
+        it.
+        """
         due = ~self.nodes.ready & (self.at_s - self.nodes.lost_at_s >= self.timers.toleration_s)
         if not due.any():
             return

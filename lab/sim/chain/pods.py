@@ -1,19 +1,20 @@
-"""All workload pods as arrays: their states, and the log lines that they have not shipped yet."""
+"""Holds all workload pods as arrays, with their states and the log lines that they have not shipped yet."""
 
 import numpy as np
 from numpy.typing import NDArray
 
 FREE, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(8)
-"""States. FREE: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not ready. EVICTED: deleted in the API while
-its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have stopped and are being removed."""
+"""A pod has one of these states. FREE: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not
+ready. EVICTED: deleted in the API while its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have
+stopped and are being removed."""
 STATES = 8
 NOWHERE = -1
 GROWTH = 64
-"""Fewest rows to add when all are used. Chosen."""
+"""The arrays grow by at least this many rows when all are used."""
 
 
 class Pods:
-    """(P,) arrays, one row per pod; rows of deleted pods are reused.
+    """Holds (P,) arrays with one row per pod. The rows of deleted pods are reused.
 
     Attributes:
         number: consecutive and never reused; the pod's agent has the same one.
@@ -37,7 +38,7 @@ class Pods:
         self._rows_of.clear()
 
     def add(self, count: int) -> NDArray[np.int64]:
-        """Rows of `count` new pods that wait for a node, in the order of their numbers."""
+        """Add `count` pending pods, and return their rows in the order of their numbers."""
         free = np.flatnonzero(self.state == FREE)
         if len(free) < count:
             more = max(GROWTH, count - len(free), len(self.state) // 2)
@@ -53,7 +54,7 @@ class Pods:
         return rows
 
     def of(self, *states: int) -> NDArray[np.int64]:
-        """Rows of pods in one of the states, ordered by number. Do not modify the result."""
+        """Return the rows of pods in one of the states, ordered by number. Do not modify the result."""
         if states not in self._rows_of:
             rows = np.flatnonzero(self._is(states))
             numbers = self.number[rows]
@@ -61,7 +62,7 @@ class Pods:
         return self._rows_of[states]
 
     def count(self, *states: int) -> int:
-        """Number of pods in one of the states."""
+        """Return the number of pods in one of the states."""
         return len(self.of(*states))
 
     def _is(self, states: tuple[int, ...]) -> NDArray[np.bool_]:

@@ -1,4 +1,4 @@
-"""The history of a simulated run: events of the same kinds as in a real one, so that the same checkers can judge them."""
+"""Writes the history of a simulated run. It has the same kinds of events as a real one, so that the same checkers can judge it."""
 
 from collections.abc import Mapping
 from dataclasses import asdict
@@ -13,17 +13,20 @@ from lab.sim.chain.pods import NOWHERE
 
 FIDELITY = (
     "SIMULATED: no container ran. Every figure is a model's.",
-    "Gossip follows the rules of memberlist, message by message. Nodes, kubelets and logs are small models in steps of one second. Latencies are random (log-normal).",
+    (
+        "Gossip follows the rules of memberlist, message by message. "
+        "Nodes, kubelets and logs are small models in steps of one second. Latencies are random (log-normal)."
+    ),
 )
 CHOSEN = "Costs, shares and latencies are chosen, not fitted to real runs."
 NOT_MODELLED = "Not modelled: network, disks, memory, the load of the API server, and a lack of CPU at Kafka, Vault and the load balancer."
-WITNESS_S = 1.0
-"""Time from the injection of a fault to its visible effect. In the model every fault has one."""
+EFFECT_AFTER_S = 1.0
+"""A fault has a visible effect this long after its injection. In the model every fault has one."""
 
 
 RANK = {"run": 0, "phase": 1, "step": 2, "fault": 3}
 OTHERS = 4
-"""Order of events of the same moment: the opening event, phases, steps, faults, then all others as they were added."""
+"""Events of the same moment have this order: the opening event, phases, steps, faults, then all others as they were added."""
 
 
 class Record:
@@ -44,7 +47,7 @@ class Record:
         self.samples += 1
 
     def events(self) -> list[Event]:
-        """All events in order of time, with their numbers."""
+        """Return all events in order of time, with their numbers."""
         ordered = sorted(self._events, key=lambda event: event[:3])
         return [Event(seq, at_s, kind, None, fields) for seq, (at_s, _, _, kind, fields) in enumerate(ordered)]
 
@@ -55,7 +58,7 @@ def open_history(record: Record, experiment: Experiment, plan: Scenario, platfor
         "caps": {"app_cap_cores": round(platform.nodes.cap_cores, 4), "app_nodes": plan.nodes},
         "costs": asdict(platform.costs),
         "timers": asdict(platform.timers),
-        "workload": {"pods": plan.pods, "requests_per_s": plan.requests_per_s, "flood_asks_per_s": plan.asks_per_s},
+        "workload": {"pods": plan.pods, "requests_per_s": plan.requests_per_s, "flood_asks_per_s": plan.burst_requests_per_s},
     }
     run = {"experiment": experiment.model_dump(mode="json"), "seed": experiment.seed, "world": "simulated", "settings": settings}
     origin = {"host": {}, "started_utc": None, "command": "", "git": {}, "versions": {}, "calibration": {}, **header}
@@ -82,7 +85,7 @@ def close_history(record: Record, plan: Scenario, platform: Platform) -> None:
 
 
 def _accounting(platform: Platform) -> dict[str, int]:
-    """Numbers of log lines, rounded. The backlog is counted at the pods."""
+    """Return the rounded numbers of log lines. The backlog is counted at the pods."""
     lines = platform.lines
     written, gone = round(lines.written), round(lines.gone)
     backlog = round(float(platform.pods.backlog[platform.pods.node != NOWHERE].sum()))
@@ -104,6 +107,6 @@ def _load(record: Record, plan: Scenario) -> None:
 def _fault(record: Record, fault: Fault, inject_s: float, heal_s: float) -> None:
     record.add(inject_s, "step", step=fault.fault, state="begin")
     record.add(heal_s, "step", step="release", state="begin")
-    moments = ((inject_s, "open"), (inject_s, "injected"), (inject_s + WITNESS_S, "witnessed"), (heal_s, "healed"), (heal_s, "closed"))
+    moments = ((inject_s, "open"), (inject_s, "injected"), (inject_s + EFFECT_AFTER_S, "witnessed"), (heal_s, "healed"), (heal_s, "closed"))
     for at_s, change in moments:
         record.add(at_s, "fault", fault=fault.fault, target="simulator", change=change)

@@ -1,34 +1,34 @@
-"""Consul's servers and what depends on them: Vault, the load balancer and deploys. Sampled like the lab's probes do."""
+"""Models Consul's servers and what depends on them: Vault, the load balancer and deploys. They are sampled as the lab's probes do it."""
 
 from collections.abc import Sequence
 
 import numpy as np
 
-from lab.sim.chain.answers import TIMEOUT_MS, Answers
 from lab.sim.chain.balancer import BalancerModel
 from lab.sim.chain.consul import Servers
 from lab.sim.chain.deploys import EVERY_S as DEPLOY_EVERY_S
 from lab.sim.chain.deploys import WRITES, Deploys
+from lab.sim.chain.latencies import TIMEOUT_MS, Latencies
 from lab.sim.chain.platform import Change, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING
 from lab.sim.chain.record import Record
 from lab.sim.chain.vault import ACTIVE, INSTANCES, LOGIN_WRITES, SEALED, VaultModel
 
-LOOK_EVERY_S = 2
+PROBE_EVERY_S = 2
 LOGIN_EVERY_S = 3
-"""Intervals of the probes of Vault and balancer, and of logins. Source: lab/probes/vault.py, lb.py."""
+"""The lab probes Vault and the balancer, and logs in, at these intervals (lab/probes/vault.py, lb.py)."""
 SESSION_OWNER = -2
-"""Vault's session belongs to the node of the second server. Pods have numbers from 0 on, the three servers -3 to -1. Chosen: the first server is the
-observer."""
+"""Vault's session belongs to the second server's node, because the first server is the observer. Pods are numbered from 0, the servers
+-3 to -1."""
 PROBE_WRITES = 1.0
-"""Writes per second of the lab's probe. Source: lab/probes/consul.py."""
+"""The lab's probe makes this many writes per second (lab/probes/consul.py)."""
 
 
 class Services:
-    """Consul's servers, Vault, the balancer and the deploys."""
+    """Holds Consul's servers, Vault, the balancer and the deploys."""
 
     def __init__(self, servers: Servers) -> None:
-        """The first Vault leads, and the balancer's configuration matches the catalog."""
+        """Start with the first Vault instance as the leader, and with a balancer that matches the catalog."""
         self.servers = servers
         self.vault = VaultModel(servers.costs, servers.chance)
         self.balancer = BalancerModel(servers.passing(0.0).copy())
@@ -43,12 +43,12 @@ class Services:
         self.writes = self.vault.step(at_s, self.servers, owner_failed=failed)
         self.balancer.step(at_s, self.servers)
 
-    def sample(self, record: Record, at_s: int, answers: Answers, platform: Platform) -> None:
+    def sample(self, record: Record, at_s: int, latencies: Latencies, platform: Platform) -> None:
         """Record what the probes measure in this second."""
         servers, live = self.servers, self.balancer.live(self._answering(platform))
         record.sample(at_s, "consul_read_ms", "servers", in_time(servers.read_ms(at_s)))
         record.sample(at_s, "consul_write_ms", "servers", in_time(servers.write_ms(at_s)))
-        if at_s % LOOK_EVERY_S == 0:
+        if at_s % PROBE_EVERY_S == 0:
             record.sample(at_s, "leader_changes", "servers", servers.leader_changes)
             for name, status in zip(INSTANCES, self.vault.health(at_s, servers), strict=True):
                 for series, value in {
@@ -57,20 +57,20 @@ class Services:
                     "vault_leader": status == ACTIVE,
                 }.items():
                     record.sample(at_s, series, name, None if status is None else value, "timed out after 5 s")
-            record.sample(at_s, "lb_config_age_s", "balancer", max(0.0, at_s - 1 - self.balancer.alike_s))
+            record.sample(at_s, "lb_config_age_s", "balancer", max(0.0, at_s - 1 - self.balancer.in_sync_at_s))
             record.sample(at_s, "lb_config_differs", "balancer", self.balancer.differs)
             record.sample(at_s, "lb_backends_live", "balancer", live)
             record.sample(at_s, "lb_rerenders", "balancer", self.balancer.renders)
         if at_s % LOGIN_EVERY_S == 0:
             record.sample(at_s, "vault_login_ms", INSTANCES[at_s // LOGIN_EVERY_S % len(INSTANCES)], self.vault.login_ms(at_s, servers))
-        record.sample(at_s, "lb_answer_ms", "balancer", in_time(answers.page_ms(platform)) if live else None)
+        record.sample(at_s, "lb_answer_ms", "balancer", in_time(latencies.page_ms(platform)) if live else None)
         if at_s % DEPLOY_EVERY_S == 0:
             record.sample(at_s, "deploy_ms", "canary", *self.deploys.try_one(at_s, self.vault, servers, self.balancer))
             for step, count in self.deploys.failed.items():
                 record.sample(at_s, "deploys_failed", step, count)
 
     def _answering(self, platform: Platform) -> np.ndarray:
-        """(K,) whether each pod that the balancer knows has containers that serve."""
+        """Return (K,) whether each pod that the balancer knows has containers that serve."""
         answering = np.zeros(len(self.balancer.loaded), bool)
         numbers = platform.pods.number[platform.pods.of(RUNNING, EVICTED)]
         answering[numbers[numbers < len(answering)]] = True
@@ -78,5 +78,5 @@ class Services:
 
 
 def in_time(took_ms: float | None) -> float | None:
-    """The latency; None if the probe would have timed out."""
+    """Return the latency, or None if the probe would have timed out."""
     return None if took_ms is None or took_ms > TIMEOUT_MS else took_ms

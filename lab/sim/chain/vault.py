@@ -1,11 +1,11 @@
-"""Vault, whose leader holds a session in Consul: which instance leads, which has sealed itself, and how long a login takes.
+"""Models Vault, whose leader holds a session in Consul: which instance leads, which has sealed itself, and how long a login takes.
 
-The leader's session has a TTL of 15 s and is renewed every 7.5 s. Consul ends it after twice the TTL without a renewal, or at once if gossip marks its node as
-failed (`serfHealth`). Then the lock is blocked for the lock delay of 15 s, and the standby tries again after each lock wait. The new leader restores all
-leases; if a storage error interrupts that, Vault seals itself, by design.
+The leader's session has a TTL of 15 s and is renewed every 7.5 s. Consul ends it after twice the TTL without a renewal, or at once if
+gossip marks its node as failed (`serfHealth`). Then the lock is blocked for the lock delay of 15 s, and the standby tries again after each
+lock wait. The new leader restores all leases; if a storage error interrupts that, Vault seals itself, by design.
 
-Sources: vault physical/consul/consul.go@0052d02 (TTL 15 s, lock wait 15 s), api/lock.go renewSession (TTL / 2), consul SessionTTLMultiplier 2, lock
-delay 15 s; vault issues #2949 (fail-over 32 to 33 s), #8155 (sealing on a storage error), #10463 (flaps with serfHealth).
+Sources: vault physical/consul/consul.go@0052d02 (TTL 15 s, lock wait 15 s), api/lock.go renewSession (TTL / 2), consul SessionTTLMultiplier
+2, lock delay 15 s; vault issues #2949 (fail-over 32 to 33 s), #8155 (sealing on a storage error), #10463 (flaps with serfHealth).
 """
 
 from dataclasses import dataclass, field
@@ -17,23 +17,23 @@ from lab.sim.chain.parameters import Costs
 
 INSTANCES = ("vault-0", "vault-1")
 ACTIVE, STANDBY, SEALED = 200, 429, 503
-"""Statuses of /v1/sys/health. Source: vault http/sys_health.go."""
+"""/v1/sys/health returns these statuses (vault http/sys_health.go)."""
 TTL_S = 15.0
 RENEW_EVERY_S = TTL_S / 2
 EXPIRES_S = 2 * TTL_S
 LOCK_DELAY_S = 15.0
 RESTORE_S = 2.0
-"""Time that a new leader takes to restore the leases. Chosen: the lab's Vault has few, so a fail-over takes little more than the lock delay."""
+"""A new leader takes this long to restore the leases. The lab's Vault has few, so a fail-over takes little more than the lock delay."""
 RENEW_TIMEOUT_MS = 7_500.0
-"""A renewal fails if it is not done when the next one is due. Chosen."""
+"""A renewal is assumed to fail if it is not done when the next one is due."""
 LOGIN_WRITES = 10
-"""Writes to Consul of one login. Source: lab/probes/vault.py."""
+"""One login makes this many writes to Consul (lab/probes/vault.py)."""
 LOGIN_TIMEOUT_MS = 10_000.0
 
 
 @dataclass(slots=True)
 class VaultModel:
-    """Two instances.
+    """Models two instances of Vault.
 
     Args:
         costs: of a login.
@@ -76,11 +76,11 @@ class VaultModel:
         return 0.0
 
     def health(self, at_s: float, servers: Servers) -> list[float | None]:
-        """Status of each instance; None if it does not answer, for example because Consul has no leader."""
+        """Return the status of each instance, or None where it does not answer, for example because Consul has no leader."""
         return [self._status(number) if number in self.sealed or not servers.leaderless(at_s) else None for number in range(len(INSTANCES))]
 
     def login_ms(self, at_s: float, servers: Servers) -> float | None:
-        """Latency of a login: its own work, and its writes one after the other. None if it failed or timed out."""
+        """Return the latency of a login, which is its own work plus its writes in sequence, or None if it failed or timed out."""
         writes = [servers.write_ms(at_s) for _ in range(LOGIN_WRITES)]
         if self.leader is None or any(write is None for write in writes):
             return None
@@ -92,9 +92,9 @@ class VaultModel:
 
     def _try_lock(self, at_s: int, servers: Servers) -> None:
         """A random instance that is not sealed takes the lock, if it is free."""
-        open_ones = [number for number in range(len(INSTANCES)) if number not in self.sealed]
-        if at_s >= self.free_from_s and open_ones and not servers.leaderless(at_s):
-            self._next = open_ones[int(self.chance.integers(len(open_ones)))]
+        unsealed = [number for number in range(len(INSTANCES)) if number not in self.sealed]
+        if at_s >= self.free_from_s and unsealed and not servers.leaderless(at_s):
+            self._next = unsealed[int(self.chance.integers(len(unsealed)))]
             self.restoring_until_s = at_s + RESTORE_S
 
     def _take_over(self, at_s: int, servers: Servers) -> None:

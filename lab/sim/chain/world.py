@@ -9,8 +9,8 @@ import numpy as np
 from lab.experiments.experiment import Experiment
 from lab.history.history import Event
 from lab.sim.chain.agents import SERVERS, PodAgents
-from lab.sim.chain.answers import Answers
 from lab.sim.chain.consul import Servers, Watches
+from lab.sim.chain.latencies import Latencies
 from lab.sim.chain.parameters import Costs, system_factor
 from lab.sim.chain.plan import Scenario, arrivals
 from lab.sim.chain.platform import Change, Demand, Platform
@@ -19,30 +19,32 @@ from lab.sim.chain.record import CHOSEN, FIDELITY, NOT_MODELLED, Record, close_h
 from lab.sim.chain.services import Services, in_time
 
 NODES_SHOWN = 12
-"""Number of nodes whose series are recorded. Chosen: all at the lab's size; thousands would make the history too large."""
+"""The history has the series of at most this many nodes: all at the lab's size, while thousands would make it too large."""
 NODES_SHOWN_OF_MANY = 5
-"""The same if the pool does not keep all names. Chosen: as many as the lab has; their series take up two thirds of a long history."""
+"""With a thinned pool it has the series of only this many nodes, because they take up two thirds of a long history."""
 POD_CHANGES = {"created": "", "running": "", "evicting": "DeletionByTaintManager", "deleted": ""}
-"""Changes of pods that Kubernetes reports, with its reason."""
+"""Kubernetes reports these changes of pods, with these reasons."""
 COLUMNS = "at_s,profile,name,latency_ms,status,error"
 
 BROKER_MS = 2.4
 BROKER_SPREAD = 0.6
-"""Median and log-normal spread of a metadata request in ms. Chosen to look like a baseline run on containers; no link depends on it."""
+"""A metadata request has this median in ms and log-normal spread, as in a baseline run on containers. No link depends on it."""
 
-Passed = Callable[[int, int], None]
-"""Called after each simulated second, with its number and that of the last one."""
+ProgressCallback = Callable[[int, int], None]
+"""The simulation calls this after each simulated second, with the number of that second and of the last one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Recording:
-    """The result of a simulated run: the history's events, and the lines of the file of users' requests."""
+    """Holds the result of a simulated run: the history's events, and the lines of the file of users' requests."""
 
     events: list[Event]
     requests: list[str]
 
 
-def simulate(experiment: Experiment, costs: Costs, header: Mapping[str, Any] | None = None, passed: Passed | None = None) -> Recording:
+def simulate(
+    experiment: Experiment, costs: Costs, header: Mapping[str, Any] | None = None, on_progress: ProgressCallback | None = None
+) -> Recording:
     """Simulate the experiment with its seed. The same experiment always gives the same outcome. `header` is for the history's opening.
 
     Raises:
@@ -51,13 +53,13 @@ def simulate(experiment: Experiment, costs: Costs, header: Mapping[str, Any] | N
     world = Simulation(experiment, costs, header or {})
     for at_s in range(world.plan.end):
         world.second(at_s)
-        if passed is not None:
-            passed(at_s + 1, world.plan.end)
+        if on_progress is not None:
+            on_progress(at_s + 1, world.plan.end)
     return world.close()
 
 
 class Simulation:
-    """One simulated run; `second` simulates the next second."""
+    """Holds one simulated run. `second` simulates the next second."""
 
     def __init__(self, experiment: Experiment, costs: Costs, header: Mapping[str, Any]) -> None:
         chance = np.random.default_rng(experiment.seed)
@@ -69,7 +71,7 @@ class Simulation:
         lines_per_s = plan.requests_per_s * costs.lines_per_request
         self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, chance, lines_per_s)
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, chance)
-        self._answers = Answers(costs, chance)
+        self._latencies = Latencies(costs, chance)
         watches = Watches(experiment.workload.watches, plan.times, shape.core_cap_cores, costs)
         self._services = Services(Servers(plan.pods, len(self.agents.status), costs, chance, watches))
         self._chance = chance
@@ -79,10 +81,10 @@ class Simulation:
     def second(self, at_s: int) -> None:
         """Simulate the second that starts at `at_s`, and take samples at its end."""
         up = self.plan.broker_up(at_s)
-        pages, asks = self._arrivals(at_s)
+        pages, burst_requests = self._arrivals(at_s)
         demand = Demand(
             pages=pages,
-            asks=asks,
+            burst_requests=burst_requests,
             broker_up=up,
             burners=tuple(self.plan.burners(at_s)),
             pods_wanted=self.plan.pods_wanted(at_s),
@@ -95,9 +97,11 @@ class Simulation:
         for moment_s, pod, state in noted:
             self._record.add(moment_s, "member_change", member=f"app-{pod}" if pod >= 0 else f"server-{SERVERS + pod}", state=state)
         self._services.step(at_s, [(pod, state) for _, pod, state in noted], changes)
-        self._answers.ask(at_s, self.platform, "flood" if self.plan.flooding(at_s) else "steady", {"page": pages, "log": asks})
+        self._latencies.send_requests(
+            at_s, self.platform, "flood" if self.plan.flooding(at_s) else "steady", {"page": pages, "log": burst_requests}
+        )
         self._sample(at_s + 1, sum(state == "alive" for _, _, state in noted), up=up)
-        self._services.sample(self._record, at_s + 1, self._answers, self.platform)
+        self._services.sample(self._record, at_s + 1, self._latencies, self.platform)
 
     def close(self) -> Recording:
         """End the history."""
@@ -108,13 +112,13 @@ class Simulation:
         fitted = f"Costs and latencies are fitted to {runs} runs on containers, or chosen where these runs do not show them."
         fidelity = [*FIDELITY, fitted if runs else CHOSEN, NOT_MODELLED, *self.agents.caveats()]
         events[0] = Event(opening.seq, opening.at_s, opening.kind, opening.cause, {**opening.fields, "fidelity": fidelity})
-        return Recording(events, [COLUMNS, *self._answers.requests])
+        return Recording(events, [COLUMNS, *self._latencies.requests])
 
     def _arrivals(self, at_s: int) -> tuple[int, int]:
-        """Number of page requests and of the flood's requests in this second. Users start in the steady phase."""
+        """Return the number of page requests and of the flood's requests in this second. Users start in the steady phase."""
         if at_s < self.plan.steady:
             return 0, 0
-        return arrivals(self.plan.requests_per_s, at_s), arrivals(self.plan.asks_per_s, at_s) if self.plan.flooding(at_s) else 0
+        return arrivals(self.plan.requests_per_s, at_s), arrivals(self.plan.burst_requests_per_s, at_s) if self.plan.flooding(at_s) else 0
 
     def _record_change(self, at_s: int, change: Change) -> None:
         if change.kind == "node":
@@ -126,13 +130,13 @@ class Simulation:
         self._sample_broker(at_s, up=up)
         self._sample_cluster(at_s, joins)
         backlog = self.platform.backlog_lines()
-        shown = min(NODES_SHOWN if self.agents.likeness is None else NODES_SHOWN_OF_MANY, self.plan.nodes)
+        shown = min(NODES_SHOWN if self.agents.extrapolation is None else NODES_SHOWN_OF_MANY, self.plan.nodes)
         for node in range(shown):
             self._sample_node(at_s, node, float(backlog[node]))
-        if shown < self.plan.nodes:  # link 1 compares the backlog of all nodes with what all of them ship
+        if shown < self.plan.nodes:  # Link 1 compares the backlog of all nodes with what all of them ship.
             self._record.sample(at_s, "log_backlog_bytes", "other-nodes", float(backlog[shown:].sum()) * self._costs.line_bytes)
         for offset_s in (-0.5, 0.0):
-            took_ms = self._answers.agent_read_ms(self.platform)
+            took_ms = self._latencies.agent_read_ms(self.platform)
             if took_ms is None:
                 self._record.sample(at_s + offset_s, "agent_read_ms", "agents", None, "connection refused")
             else:
@@ -166,5 +170,5 @@ class Simulation:
             record.sample(at_s, "node_throttled_ratio", name, nodes.throttled(self._costs)[node])
             record.sample(at_s, "node_cpu_cores", name, nodes.load[node] * nodes.cap_cores)
         if at_s % platform.timers.cri_every_s == 0:
-            took_ms = self._answers.cri_ms(platform, node)
+            took_ms = self._latencies.cri_ms(platform, node)
             record.sample(at_s, "cri_latency_ms", name, None if took_ms > platform.timers.cri_timeout_ms else took_ms)

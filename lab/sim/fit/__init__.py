@@ -1,1 +1,1 @@
-"""The simulator's free parameters fitted to real runs."""
+"""Fits the simulator's free parameters to real runs."""

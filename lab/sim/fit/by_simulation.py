@@ -1,8 +1,8 @@
 """Fit the costs that have no equation: simulate the experiment of the runs with different values, until the results match.
 
-Five measures over all runs are compared, each of which depends mostly on one parameter: the share of their time that replacements waited to run
-(create_s), that evicted pods took until their agent left (stop_s) and until they were gone (remove_s), the seconds for which a lost node was NotReady
-(status_call_s), and members noted as failed per thousand member-seconds (turn_ms).
+Five measures over all runs are compared, each of which depends mostly on one parameter: the share of their time that replacements waited to
+run (create_s), that evicted pods took until their agent left (stop_s) and until they were gone (remove_s), the seconds for which a lost
+node was NotReady (status_call_s), and members noted as failed per thousand member-seconds (turn_ms).
 """
 
 import math
@@ -21,20 +21,21 @@ from lab.sim.fit.observed import Floats
 
 FITTED = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
 FLOOR = 0.01
-"""Added to each measure before its logarithm is taken. Chosen: values below a hundredth count as zero."""
+"""This is added to each measure before its logarithm is taken, so that values below a hundredth count as zero."""
 STEP = 0.35
-"""Step of the logarithms for the derivative. Chosen: a third, so that the random difference between two simulations is smaller."""
+"""The derivative uses this step in the logarithms, which is larger than the random difference between two simulations."""
 ROUNDS = 6
-"""Most steps of the solution. Chosen: each costs six times `seeds` simulations."""
+"""The solver takes at most this many steps, because each costs six times `seeds` simulations."""
 SCATTER = 0.5
-"""Relative scatter of a measure between runs. Chosen: as two runs of one experiment on containers differ."""
+"""A measure has this relative scatter between two runs of one experiment on containers."""
 
 
 def measure(history: History) -> Floats:
-    """(8,) sums over a real or a simulated run after its steady phase, from which `logs` calculates the five measures.
+    """Return (8,) sums over a real or a simulated run after its steady phase, from which `log_measures` calculates the five measures.
 
-    Pod-seconds that pods were pending, from each eviction until gossip noted that the pod's agent left, that pods were terminating, and from each eviction to
-    the end; node-seconds of NotReady, and how often a node was lost; members noted as failed, and member-seconds of the pool.
+    The sums are the pod-seconds that pods were pending, from each eviction until gossip noted that the pod's agent left, that pods were
+    terminating, and from each eviction to the end; node-seconds of NotReady, and how often a node was lost; members noted as failed, and
+    member-seconds of the pool.
     """
     steady, recovery = history.phase("steady"), history.phase("recovery")
     begin_s, end_s = steady[1] if steady else 0.0, recovery[1] if recovery else history.end_s
@@ -56,8 +57,8 @@ def measure(history: History) -> Floats:
     )
 
 
-def logs(sums: Floats) -> Floats:
-    """(5,) logarithms of the measures, in the order of `FITTED`."""
+def log_measures(sums: Floats) -> Floats:
+    """Return the (5,) logarithms of the measures, in the order of `FITTED`."""
     waited_s, staying_s, ending_s, since_s, lost_s, losses, failed, member_s = sums
     shares = np.array([waited_s, staying_s, ending_s]) / max(since_s, 1e-9)
     return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + FLOOR)
@@ -75,7 +76,7 @@ def fit_dynamics(
         seeds: seeds to simulate at each step.
         say: receives the progress.
     """
-    from scipy.optimize import least_squares  # noqa: PLC0415  # only a fit needs SciPy, and it is no dependency of a run
+    from scipy.optimize import least_squares  # noqa: PLC0415  # Only a fit needs SciPy, which is optional.
 
     total = np.sum(real, axis=0)
     if total[3] <= 0:
@@ -86,7 +87,9 @@ def fit_dynamics(
         named: dict[str, Any] = dict(zip(FITTED, map(float, np.exp(values)), strict=True))
         say(f"{len(seeds)} seeds with {', '.join(f'{name} {value:.3g}' for name, value in named.items())}")
         sums = np.sum([measure(simulated(experiment, replace(costs, **named), seed)) for seed in seeds], axis=0)
-        return np.concatenate([(logs(sums) - logs(total)) * math.sqrt(len(real)) / SCATTER, (values - start) / math.log(10)])
+        return np.concatenate(
+            [(log_measures(sums) - log_measures(total)) * math.sqrt(len(real)) / SCATTER, (values - start) / math.log(10)]
+        )
 
     solved = least_squares(residuals, start, diff_step=STEP / np.maximum(np.abs(start), 1e-3), max_nfev=ROUNDS)
     errors = np.sqrt(np.diag(np.linalg.inv(solved.jac.T @ solved.jac)))
@@ -98,12 +101,12 @@ def fit_dynamics(
 
 
 def simulated(experiment: Experiment, costs: Costs, seed: int) -> History:
-    """The history of one simulated run."""
+    """Return the history of one simulated run."""
     return History(simulate(experiment.model_copy(update={"seed": seed}), costs).events)
 
 
 def _area(history: History, series: str, begin_s: float, end_s: float) -> float:
-    """The series' integral over time. Each sample lasts until the next one; a missing one counts as zero."""
+    """Return the series' integral over time. Each sample lasts until the next one; a missing one counts as zero."""
     samples = [sample for sample in history.samples(series) if begin_s <= sample.at_s <= end_s]
     ends = [sample.at_s for sample in samples[1:]] + [end_s]
     return sum((until_s - sample.at_s) * sample.value for sample, until_s in zip(samples, ends, strict=True) if sample.value is not None)

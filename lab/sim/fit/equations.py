@@ -1,4 +1,4 @@
-"""The costs that follow from equations: each window, renewal or answer of a run gives one value, and their median counts."""
+"""Fits the costs that follow from equations. Each window, renewal or answer of a run gives one value, and the median counts."""
 
 import math
 from collections.abc import Iterator, Sequence
@@ -10,16 +10,17 @@ import numpy as np
 from lab.sim.chain.parameters import Costs, Timers, system_factor
 from lab.sim.fit.observed import SHIPPING_MIN_PER_S, Floats, Observed
 
-CHOSEN = Costs()
-SEEN_MIN = 20
-"""Fewest values from which a cost is taken. Chosen."""
+DEFAULTS = Costs()
+VALUES_MIN = 20
+"""A cost is fitted only if there are at least this many values."""
 QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
-"""Quantiles of the time between renewals. Chosen: they cover the middle and the tail; a run has too few renewals for higher ones."""
+"""The fit uses these quantiles of the time between renewals. They cover the middle and the tail; a run has too few renewals for higher
+ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """A fitted parameter.
+    """Holds a fitted parameter.
 
     Args:
         value, low, high: the value and its 95 % interval.
@@ -37,12 +38,12 @@ class Estimate:
 def fit(runs: Sequence[Observed]) -> dict[str, Estimate]:
     """Fit all costs that have an equation. Needs SciPy. Costs that the runs do not show are left out, and stay as chosen."""
     estimates: dict[str, Estimate] = {}
-    _add(estimates, "line_shipped_s", [_each_line(run) for run in runs])
-    _add(estimates, "pod_cores", [_each_pod(run, run.calm, CHOSEN.system_cores) for run in runs])
+    _add(estimates, "line_shipped_s", [_line_costs_s(run) for run in runs])
+    _add(estimates, "pod_cores", [_pod_cores(run, run.calm, DEFAULTS.system_cores) for run in runs])
     _add(estimates, "throttle_power", [_powers(run) for run in runs])
     estimates |= _renewals(runs)
-    system_share = estimates["system_share"].value if "system_share" in estimates else CHOSEN.system_share
-    _add(estimates, "starved_pod_cores", [_each_pod(run, run.full, system_share * _shared_cores(run)) for run in runs])
+    system_share = estimates["system_share"].value if "system_share" in estimates else DEFAULTS.system_share
+    _add(estimates, "starved_pod_cores", [_pod_cores(run, run.full, system_share * _shared_cores(run)) for run in runs])
     for what, full in runs[0].latencies:
         logs = [np.log(run.latencies[what, full]) for run in runs]
         name = f"starved_{what}" if full else what
@@ -56,10 +57,10 @@ def fit(runs: Sequence[Observed]) -> dict[str, Estimate]:
 
 
 def _add(estimates: dict[str, Estimate], name: str, values: Sequence[Floats]) -> None:
-    """The median of all runs' values. Its interval comes from the scatter between runs, or within the only one."""
+    """Add the median of all runs' values as an estimate. Its interval comes from the scatter between runs, or within the only run."""
     runs = [finite for of_run in values if len(finite := of_run[np.isfinite(of_run)])]
     together = np.concatenate([np.zeros(0), *runs])
-    if len(together) < SEEN_MIN:
+    if len(together) < VALUES_MIN:
         return
     middles = np.array([np.median(run) for run in runs]) if len(runs) > 1 else together
     value, error = float(np.median(together)), float(middles.std(ddof=1)) / math.sqrt(len(middles))
@@ -67,46 +68,47 @@ def _add(estimates: dict[str, Estimate], name: str, values: Sequence[Floats]) ->
 
 
 def _shared_cores(run: Observed) -> float:
-    """The cores of which kubelet and runtime get `system_share`."""
+    """Return the cores of which kubelet and runtime get `system_share`."""
     return run.cap_cores * system_factor(run.shape)
 
 
-def _each_line(run: Observed) -> Floats:
-    """CPU of all loggers = lines shipped a second x line_shipped_s."""
+def _line_costs_s(run: Observed) -> Floats:
+    """Solve for line_shipped_s: CPU of all loggers = lines shipped a second x line_shipped_s."""
     shipping = run.shipped_per_s >= SHIPPING_MIN_PER_S
     return np.asarray(run.logger_cores[shipping].sum(axis=1) / run.shipped_per_s[shipping])
 
 
-def _each_pod(run: Observed, where: np.ndarray, system_cores: float) -> Floats:
-    """CPU of a node without its loggers = CPU of the system + pods x CPU of a pod."""
+def _pod_cores(run: Observed, where: np.ndarray, system_cores: float) -> Floats:
+    """Solve for the CPU of a pod: CPU of a node without its loggers = CPU of the system + pods x CPU of a pod."""
     with_pods = np.asarray(where & (run.pods > 0))
     return np.asarray((run.cores - run.logger_cores - system_cores)[with_pods] / run.pods[with_pods])
 
 
 def _powers(run: Observed) -> Floats:
-    """Throttled share of periods = load ** throttle_power."""
+    """Solve for throttle_power: throttled share of periods = load ** throttle_power."""
     load, ratio = run.load.reshape(-1, 2).T
     between = (ratio > 0.05) & (ratio < 0.95) & (load < 0.99)
     return np.asarray(np.log(ratio[between]) / np.log(load[between]))
 
 
 def _excess(run: Observed, estimates: dict[str, Estimate]) -> float:
-    """CPU use while the cap was measured, divided by use at rest as the simulator has it."""
-    pod_cores = estimates["pod_cores"].value if "pod_cores" in estimates else CHOSEN.pod_cores
-    rest = CHOSEN.system_cores + run.pods[run.calm] * pod_cores + run.logger_cores[run.calm]
+    """Return the CPU use during calibration, divided by the simulator's use at rest."""
+    pod_cores = estimates["pod_cores"].value if "pod_cores" in estimates else DEFAULTS.pod_cores
+    rest = DEFAULTS.system_cores + run.pods[run.calm] * pod_cores + run.logger_cores[run.calm]
     return run.calibrated_cores / float(rest.mean()) if len(rest) else math.nan
 
 
 def _renewals(runs: Sequence[Observed]) -> dict[str, Estimate]:
-    """`system_share` and `call_spread`, from the time between lease renewals of nodes whose containers use up the CPU, as in lab/sim/chain/nodes.py.
+    """Fit `system_share` and `call_spread`, from the time between lease renewals of nodes whose containers use up the CPU, as in
+    lab/sim/chain/nodes.py.
 
-    That time is lease_renew_s plus the calls until one is in time. Each takes lease_call_s x (1 / s - 1) x L, with s = system_share x cap / system_cores and a
-    log-normal L. `lease_call_s` stays as chosen, because only its product with (1 / s - 1) can be observed.
+    That time is lease_renew_s plus the calls until one is in time. Each takes lease_call_s x (1 / s - 1) x L, with s = system_share x cap /
+    system_cores and a log-normal L. `lease_call_s` stays as chosen, because only its product with (1 / s - 1) can be observed.
     """
-    from scipy.optimize import least_squares  # noqa: PLC0415  # only a fit needs SciPy, and it is no dependency of a run
+    from scipy.optimize import least_squares  # noqa: PLC0415  # Only a fit needs SciPy, which is optional.
 
     seen_s = np.concatenate([run.renewals_s for run in runs])
-    if len(seen_s) < SEEN_MIN:
+    if len(seen_s) < VALUES_MIN:
         return {}
     timers = Timers()
     logs: Floats = np.log(np.quantile(seen_s, QUANTILES))
@@ -115,10 +117,10 @@ def _renewals(runs: Sequence[Observed]) -> dict[str, Estimate]:
         median_s, spread = np.exp(law)
         return np.asarray(np.log(timers.lease_renew_s + call_quantiles(median_s, spread, timers.lease_timeout_s)) - logs)
 
-    solved = least_squares(residuals, np.log([CHOSEN.lease_call_s, CHOSEN.call_spread]))
+    solved = least_squares(residuals, np.log([DEFAULTS.lease_call_s, DEFAULTS.call_spread]))
     median_s, spread = map(float, np.exp(solved.x))
     cap_cores = float(np.mean([_shared_cores(run) for run in runs]))
-    share = CHOSEN.system_cores / cap_cores / (1 + median_s / CHOSEN.lease_call_s)
+    share = DEFAULTS.system_cores / cap_cores / (1 + median_s / DEFAULTS.lease_call_s)
     factor = math.exp(1.96 * 1.25 * float(np.std(np.log(seen_s))) / math.sqrt(len(seen_s)))
     return {
         "system_share": Estimate(share, share / factor, share * factor, True, len(seen_s)),
@@ -127,7 +129,7 @@ def _renewals(runs: Sequence[Observed]) -> dict[str, Estimate]:
 
 
 def call_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
-    """`QUANTILES` of the total time T of a log-normal call that is repeated whenever it takes longer than `timeout_s`.
+    """Return the `QUANTILES` of the total time T of a log-normal call that is repeated whenever it takes longer than `timeout_s`.
 
     If q is the share of calls that do, P(T > n timeout_s + r) = q ** n x P(call > r) for r below the time-out.
     """

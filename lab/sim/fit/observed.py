@@ -1,4 +1,4 @@
-"""What a run on containers shows of the simulator's costs: CPU use in windows of some seconds, lease renewals, latencies."""
+"""Reads what a run on containers shows of the simulator's costs: CPU use in windows of a few seconds, lease renewals and latencies."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -14,26 +14,26 @@ from lab.history.history import HISTORY_FILE, History
 
 Floats = NDArray[np.float64]
 WINDOW_S = 6.0
-"""Chosen: three samples of a node's CPU, six of its loggers'."""
+"""A window of this length has three samples of a node's CPU, and six of its loggers'."""
 SETTLE_S = 15.0
-"""The start of the steady phase is left out, because the system has just started. As in lab/checkers/watch.py."""
+"""This much of the steady phase is left out, because the system has just started (as in lab/checkers/run_times.py)."""
 FULL_RATIO, CALM_RATIO = 0.9, 0.6
-"""Mean share of throttled periods in a window above which a node counts as full, and below which as not full. Chosen: in between, it was full for a part
-of the time."""
+"""A node counts as full above the first share of throttled periods in a window, and as not full below the second. In between it was full
+part of the time."""
 SHIPPING_MIN_PER_S = 20.0
-"""Fewest lines shipped a second with which loggers count as working. Chosen."""
+"""Loggers count as working if they ship at least this many lines a second."""
 CROWD_SHARE = 0.25
-"""Least share of the cap that loggers use if containers take up a node's CPU. Chosen: loggers with a backlog use half of the cap. If the runtime's work
-takes up the CPU, loggers are idle, and the kubelet is not starved."""
+"""Containers take up a node's CPU if the loggers use this share of the cap; with a backlog they use half. If the runtime's work takes up
+the CPU instead, the loggers are idle and the kubelet is not starved."""
 SERVERS_SLOW_MS = 100.0
-"""If reads at the servers take longer, reads through agents say nothing about the agent. Chosen: thirty times a read at the servers at rest."""
+"""If reads at the servers take longer than this, thirty times their idle latency, reads through agents say nothing about the agent."""
 RENEWAL_S = 0.6
-"""Two renewals closer together than this are the same one, read twice. Chosen: the probe's moment and the lease's own clock differ by less."""
+"""Two renewals closer together than this are the same one read twice, because the probe's clock and the lease's differ by less."""
 
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """One run: W windows, N app nodes. Unknown values are NaN.
+    """Holds the observations of one run, with W windows and N app nodes. Unknown values are NaN.
 
     Args:
         cap_cores: most CPU that a node may use.
@@ -99,7 +99,7 @@ def observe(folder: Path) -> Observed:
 
 
 class _Grid:
-    """The windows of a run, from `begin_s` to its end."""
+    """Divides a run into windows, from `begin_s` to its end."""
 
     def __init__(self, history: History, begin_s: float) -> None:
         self.history, self.begin_s = history, begin_s
@@ -107,7 +107,7 @@ class _Grid:
         self.count = int((history.end_s - begin_s) / WINDOW_S)
 
     def points(self, series: str, target: str) -> tuple[Floats, Floats, NDArray[np.int64]]:
-        """Time, value and window of each known sample within the grid."""
+        """Return the time, value and window of each known sample within the grid."""
         return self._place([(sample.at_s, sample.value) for sample in self.history.samples(series, target) if sample.value is not None])
 
     def _place(self, samples: Sequence[tuple[float, float]]) -> tuple[Floats, Floats, NDArray[np.int64]]:
@@ -117,17 +117,17 @@ class _Grid:
         return at_s[inside], value[inside], window[inside]
 
     def means(self, series: str, target: str) -> Floats:
-        """(W,) mean of a series in each window."""
+        """Return the (W,) mean of a series in each window."""
         _, value, window = self.points(series, target)
         many = np.bincount(window, minlength=self.count)
         return np.asarray(np.divide(np.bincount(window, value, self.count), many, out=np.full(self.count, np.nan), where=many > 0))
 
     def of_nodes(self, series: str) -> Floats:
-        """(W, N) the same for each node."""
+        """Return the (W, N) mean of a series in each window, for each node."""
         return np.stack([self.means(series, node) for node in self.nodes], axis=1)
 
     def pods(self) -> Floats:
-        """(W, N) pods with containers on each node half way through a window."""
+        """Return the (W, N) pods with containers on each node half way through a window."""
         events = [event for event in self.history.of("pod") if event["change"] in ("running", "evicting", "deleted")]
         here: dict[str, str] = {}
         counts, done = np.zeros((self.count, len(self.nodes))), 0
@@ -139,7 +139,7 @@ class _Grid:
         return counts
 
     def renewals_s(self, crowded: NDArray[np.bool_]) -> Floats:
-        """Times between two renewals of a node that was `crowded` (W, N) half way between them."""
+        """Return the times between two renewals of a node that was `crowded` (W, N) half way between them."""
         gaps_s = [np.zeros(0)]
         for number, node in enumerate(self.nodes):
             at_s, gap_s, _ = self.points("lease_gap_s", node)
@@ -151,7 +151,9 @@ class _Grid:
         return np.concatenate(gaps_s)
 
     def latencies(self, folder: Path, throttled: Floats) -> dict[tuple[str, bool], Floats]:
-        """Of reads and of users' pages while all nodes were full, or all calm; of calls to the runtime by the state of their node."""
+        """Return the latencies of reads and pages while all nodes were full or all calm, and those of calls to the runtime by the state
+        of their node.
+        """
         latencies_ms: dict[tuple[str, bool], Floats] = {}
         prompt = np.asarray(self.means("consul_read_ms", "servers") <= SERVERS_SLOW_MS)
         calls = [self.points("cri_latency_ms", node) for node in self.nodes]
@@ -165,7 +167,7 @@ class _Grid:
         return latencies_ms
 
     def _pages(self, folder: Path) -> tuple[Floats, NDArray[np.int64]]:
-        """Latency and window of users' page requests."""
+        """Return the latency and window of users' page requests."""
         path = find_requests(folder)
         try:
             requests = read_requests(path) if path else []

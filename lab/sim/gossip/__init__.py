@@ -1,1 +1,1 @@
-"""The gossip pool of Consul's agents, with the rules of memberlist and serf, on arrays. Start reading at pool.py."""
+"""Simulates the gossip pool of Consul's agents on arrays, with the rules of memberlist and serf. Start reading at pool.py."""

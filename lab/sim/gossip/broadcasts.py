@@ -1,6 +1,8 @@
-"""The broadcast queue of a member: one message per name, fewest transmissions first, then larger ones, then newer ones.
+"""Implements the broadcast queue of a member. It has one message per name, and sends those with the fewest transmissions first, then larger
+ones, then newer ones.
 
-Source: memberlist queue.go at 1b4c746. Before 2019-01-03 (PR #167) ties between equal transmission counts had no stated order; the same is used.
+Source: memberlist queue.go at 1b4c746. Before 2019-01-03 (PR #167) ties between equal transmission counts had no stated order; the same is
+used.
 """
 
 from lab.sim.compiled import compiled
@@ -82,7 +84,7 @@ def enqueue(pool: Arrays, member: int, subject: int, kind: int, inc: int, accuse
 
 @compiled
 def _new_place(pool: Arrays, member: int) -> int:
-    """A free place of this member; takes a new block if it has none."""
+    """Return a free place of this member, allocating a new block if it has none."""
     owner = pool.members[member]
     if owner.free_place == 0:
         first = pool.clock[0].places_made
@@ -99,9 +101,9 @@ def _new_place(pool: Arrays, member: int) -> int:
 def fill(pool: Arrays, member: int, slot: int, room: int) -> int:
     """Append queued messages to the packet in `slot`, whose `room` bytes are free, and return the bytes that are taken.
 
-    In a thinned pool (see `ThinnedPool`) k - 1 times as many messages about names that are not kept are in the complete queue, and some of them go first. For
-    the j-th message of n that are queued here, sent l times of at most m, these are (k - 1) min(j, n l / m): as many as its place in this queue tells, but
-    few if it is new. Derived.
+    In a thinned pool (see `ThinnedPool`) k - 1 times as many messages about names that are not kept are in the complete queue, and some of
+    them go first. For the j-th message of n that are queued here, sent l times of at most m, these are (k - 1) min(j, n l / m): as many as
+    its place in this queue tells, but few if it is new.
     """
     owner, others = pool.members[member], pool.setting[0].times - 1
     queued, limit = owner.queued_n, pool.tables[owner.list_n, TRANSMISSIONS]
@@ -134,12 +136,12 @@ def fill(pool: Arrays, member: int, slot: int, room: int) -> int:
         at += 1
         used += size
     pool.packet_n[slot] = at
-    _put_back(pool, member, slot, first)
+    _requeue(pool, member, slot, first)
     return int(min(room, used + before))
 
 
 @compiled
-def _put_back(pool: Arrays, member: int, slot: int, first: int) -> None:
+def _requeue(pool: Arrays, member: int, slot: int, first: int) -> None:
     """Move each message of the packet to the next list, and delete it at the limit."""
     owner = pool.members[member]
     limit = pool.tables[owner.list_n, TRANSMISSIONS]

@@ -1,4 +1,4 @@
-"""Random numbers with their state in the pool, so that the same seed gives the same run on any machine (SplitMix64)."""
+"""Draws random numbers (SplitMix64) whose state is in the pool, so that the same seed gives the same run on any machine."""
 
 import numpy as np
 
@@ -13,7 +13,7 @@ _30, _27, _31, _32, _11 = np.uint64(30), np.uint64(27), np.uint64(31), np.uint64
 
 @compiled
 def draw(pool: Arrays) -> np.uint64:
-    """64 random bits. Source: Steele, Lea, Flood, "Fast splittable pseudorandom number generators" (2014)."""
+    """Return 64 random bits. Source: Steele, Lea, Flood, "Fast splittable pseudorandom number generators" (2014)."""
     state = pool.chance[0] + _STEP
     pool.chance[0] = state
     mixed = (state ^ (state >> _30)) * _FIRST
@@ -23,11 +23,11 @@ def draw(pool: Arrays) -> np.uint64:
 
 @compiled
 def below(pool: Arrays, bound: int) -> int:
-    """A random integer from 0 to bound - 1. `bound` must be at least 1 and below 2^32."""
+    """Return a random integer from 0 to bound - 1. `bound` must be at least 1 and below 2^32."""
     return int(np.int64(((draw(pool) >> _32) * np.uint64(bound)) >> _32))
 
 
 @compiled
 def share(pool: Arrays) -> float:
-    """A random number in [0, 1)."""
+    """Return a random number in [0, 1)."""
     return float(draw(pool) >> _11) / 9007199254740992.0

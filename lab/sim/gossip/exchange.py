@@ -1,4 +1,5 @@
-"""Push/pull: two members exchange their complete lists over TCP. Also used to join, and by serf to reconnect to failed members.
+"""Implements push/pull, in which two members exchange their complete lists over TCP. It is also used to join, and to reconnect to failed
+members.
 
 Source: memberlist state.go pushPull, pushPullNode, mergeState; net.go handleConn; serf serf.go:1615 handleReconnect.
 """
@@ -8,8 +9,8 @@ from lab.sim.constants import ENTRY_US
 from lab.sim.gossip.chance import below, share
 from lab.sim.gossip.rules import merge
 from lab.sim.gossip.state import ALIVE, DEAD, NONE, PUSH_PULL_MS, Arrays
-from lab.sim.gossip.views import state_of, understand
-from lab.sim.gossip.wheel import EXCHANGE, UPKEEP, own_timer, set_timer
+from lab.sim.gossip.views import keys_match, state_of
+from lab.sim.gossip.wheel import EXCHANGE, RECONNECT, own_timer, set_timer
 
 
 @compiled
@@ -30,7 +31,7 @@ def exchange_due(pool: Arrays, member: int) -> None:
 
 @compiled
 def _partner(pool: Arrays, member: int) -> int:
-    """A random member that seems alive."""
+    """Return a random member that seems alive."""
     length = pool.members[member].list_n
     for _ in range(3 * length):
         other = pool.order[member, below(pool, length)]
@@ -41,7 +42,7 @@ def _partner(pool: Arrays, member: int) -> int:
 
 @compiled
 def _is_postponed(pool: Arrays, member: int, partner: int) -> bool:
-    """A blocked partner answers when it wakes, if that is within the TCP timeout."""
+    """Postpone the exchange if the partner is blocked and wakes within the TCP timeout. Return whether it was postponed."""
     process, other = pool.members[member], pool.members[partner]
     wait_ms = other.block_end_ms + 1 - pool.clock[0].now
     if not other.running or not other.blocked or process.partner != NONE or wait_ms > pool.setting[0].tcp_timeout_ms:
@@ -58,7 +59,7 @@ def _exchange(pool: Arrays, member: int, partner: int, times: int) -> None:
     Newer versions limit how many may wait for that.
     """
     process, other, setting, now = pool.members[member], pool.members[partner], pool.setting[0], pool.clock[0].now
-    if not other.running or other.blocked or not understand(pool, member, partner):
+    if not other.running or other.blocked or not keys_match(pool, member, partner):
         return
     cost_ms = max(1, setting.times * (process.list_n + other.list_n) * ENTRY_US // 1000)
     waiting_ms = max(0, other.served_until_ms - now)
@@ -76,26 +77,26 @@ def _exchange(pool: Arrays, member: int, partner: int, times: int) -> None:
 
 @compiled
 def join(pool: Arrays, member: int) -> None:
-    """A newcomer exchanges lists with its home, like those that it represents. If that fails, it tries again at its next upkeep."""
+    """Let a new member exchange lists with its seed member (`home`). If that fails, it tries again at its next reconnect interval."""
     process = pool.members[member]
     if process.home != NONE and not process.blocked:
         _exchange(pool, member, process.home, pool.setting[0].times)
 
 
 @compiled
-def upkeep(pool: Arrays, member: int) -> None:
-    """Serf's upkeep every 30 s: maybe try to reconnect to a failed member. The more have failed, the more likely."""
+def reconnect(pool: Arrays, member: int) -> None:
+    """Run serf's reconnect loop, which may try a failed member every 30 s. The more members have failed, the more likely it does."""
     process = pool.members[member]
     if process.list_n == 1:
         join(pool, member)
-    set_timer(pool, own_timer(pool, UPKEEP, member), pool.clock[0].now + pool.setting[0].reconnect_ms)
+    set_timer(pool, own_timer(pool, RECONNECT, member), pool.clock[0].now + pool.setting[0].reconnect_ms)
     if process.failed_n > 0 and not process.blocked and share(pool) * process.alive_n <= process.failed_n:
-        _exchange(pool, member, _failed_one(pool, member), 1)
+        _exchange(pool, member, _random_failed_member(pool, member), 1)
 
 
 @compiled
-def _failed_one(pool: Arrays, member: int) -> int:
-    """A random member that serf lists as failed: draws names until one is found."""
+def _random_failed_member(pool: Arrays, member: int) -> int:
+    """Return a random member that serf lists as failed, by drawing names until one is found."""
     total = len(pool.members)
     for _ in range(64):
         subject = below(pool, total)

@@ -1,12 +1,12 @@
-"""Run the pool. Each millisecond: the script, timers, tickers and what waits in sockets."""
+"""Runs the pool. In each millisecond it applies the script, fires timers and tickers, and reads the sockets."""
 
 from lab.sim.compiled import compiled, entry
 from lab.sim.constants import MESSAGES_PER_MS
 from lab.sim.gossip import probe, script
-from lab.sim.gossip.exchange import exchange_due, upkeep
-from lab.sim.gossip.rules import hear, suspicion_runs_out
+from lab.sim.gossip.exchange import exchange_due, reconnect
+from lab.sim.gossip.rules import expire_suspicion, handle_message
 from lab.sim.gossip.state import NONE, PING, Arrays
-from lab.sim.gossip.wheel import EXCHANGE, OWN_TIMERS, PROBE, RELAYS, UPKEEP, WAKE, pop
+from lab.sim.gossip.wheel import EXCHANGE, OWN_TIMERS, PROBE, RECONNECT, RELAYS, WAKE, pop
 
 
 @entry
@@ -15,7 +15,7 @@ def run_until(pool: Arrays, end_ms: int) -> None:
     clock = pool.clock[0]
     while clock.now < end_ms:
         clock.timers_open = 1
-        script.act(pool)
+        script.apply_due_actions(pool)
         _fire_timers(pool)
         clock.timers_open = 0
         _tick(pool)
@@ -29,7 +29,7 @@ def _fire_timers(pool: Arrays) -> None:
     timer = pop(pool)
     while timer != NONE:
         if timer >= OWN_TIMERS * total:
-            suspicion_runs_out(pool, timer - OWN_TIMERS * total)
+            expire_suspicion(pool, timer - OWN_TIMERS * total)
         elif pool.members[timer % total].running:
             _fire(pool, timer // total, timer % total)
         timer = pop(pool)
@@ -41,17 +41,17 @@ def _fire(pool: Arrays, kind: int, member: int) -> None:
         probe.step(pool, member)
     elif kind == EXCHANGE:
         exchange_due(pool, member)
-    elif kind == UPKEEP:
-        upkeep(pool, member)
+    elif kind == RECONNECT:
+        reconnect(pool, member)
     elif kind == WAKE:
         script.wake(pool, member)
     else:
-        probe.give_nack(pool, member, kind - RELAYS)
+        probe.send_nack(pool, member, kind - RELAYS)
 
 
 @compiled
 def _tick(pool: Arrays) -> None:
-    """The tickers of the probe loops, then those of the gossip loops."""
+    """Fire the tickers of the probe loops, then those of the gossip loops."""
     clock, setting = pool.clock[0], pool.setting[0]
     phase = clock.now % setting.probe_interval_ms
     for place in range(pool.probe_starts[phase], pool.probe_starts[phase + 1]):
@@ -67,7 +67,7 @@ def _tick(pool: Arrays) -> None:
 
 @compiled
 def _empty_sockets(pool: Arrays) -> None:
-    """One millisecond of work for each member that has something in its socket and is not blocked."""
+    """Do one millisecond of work for each member that has something in its socket and is not blocked."""
     kept, waiting = 0, pool.clock[0].busy_n
     for place in range(waiting):
         member = pool.busy[place]
@@ -96,10 +96,10 @@ def _drain(pool: Arrays, member: int) -> None:
         process.waiting = int(process.inbox_n > 0)
         if line[0] < PING:
             taken += pool.setting[0].times
-            hear(pool, member, line[0], line[1], line[2], line[3])
+            handle_message(pool, member, line[0], line[1], line[2], line[3])
         else:
             taken += 1
             for column in range(5):
                 pool.packets[0, 0, column] = line[column]
             pool.packet_n[0] = 1
-            probe.take_head(pool, 0, member)
+            probe.handle_head(pool, 0, member)

@@ -1,4 +1,4 @@
-"""Packets: how they are sent, wait at the receiver, and are read.
+"""Sends packets, buffers them at the receiver, and reads them.
 
 While the listener is blocked, packets wait in the socket, which is bounded in bytes. Source: memberlist net.go packetListen, packetHandler.
 """
@@ -13,7 +13,7 @@ from lab.sim.constants import (
     UDP_BUFFER_BYTES,
 )
 from lab.sim.gossip.broadcasts import fill
-from lab.sim.gossip.rules import hear
+from lab.sim.gossip.rules import handle_message
 from lab.sim.gossip.state import NONE, Arrays
 
 
@@ -27,7 +27,7 @@ def open_packet(pool: Arrays, slot: int, kind: int, sender: int, origin: int, re
 
 @compiled
 def send(pool: Arrays, slot: int, target: int, head_bytes: int) -> bool:
-    """Fill the rest of a packet with broadcasts, and send it; `head_bytes` is 0 for plain gossip. True if it is read at once.
+    """Fill the rest of a packet with broadcasts, and send it; `head_bytes` is 0 for plain gossip. Return whether it is read at once.
 
     Source: memberlist net.go:802 sendMsg: pings and acks carry gossip in the room that they leave.
     """
@@ -76,7 +76,7 @@ def _wait_in_socket(pool: Arrays, slot: int, member: int, charge_bytes: int) -> 
 
 @compiled
 def mark_busy(pool: Arrays, member: int) -> None:
-    """The member has something in its socket, so it is checked each millisecond."""
+    """Mark a member whose socket is not empty, so that it is checked each millisecond."""
     if not pool.members[member].busy:
         pool.members[member].busy = 1
         pool.busy[pool.clock[0].busy_n] = member
@@ -88,4 +88,4 @@ def read(pool: Arrays, slot: int, member: int) -> None:
     """The member handles the messages of a packet, in order."""
     for line in range(1, pool.packet_n[slot]):
         message = pool.packets[slot, line]
-        hear(pool, member, message[0], message[1], message[2], message[3])
+        handle_message(pool, member, message[0], message[1], message[2], message[3])

@@ -1,4 +1,4 @@
-"""Run a gossip pool: takes rules and members, returns counters, and the notes of observers."""
+"""Runs a gossip pool. It takes rules and members, and returns counters and the logs of observers."""
 
 import math
 from collections.abc import Iterable, Sequence
@@ -11,25 +11,26 @@ from numba.experimental import structref
 from numpy.typing import NDArray
 
 from lab.sim import formulas
-from lab.sim.constants import INDIRECT_NODES_MAX, Dials, Rules
+from lab.sim.constants import INDIRECT_NODES_MAX, Rules, Timing
 from lab.sim.gossip import script, state
 from lab.sim.gossip.loop import run_until
 from lab.sim.gossip.state import NONE, Arrays
 from lab.sim.gossip.wheel import OWN_TIMERS
 
 INBOX_LINES = 1024
-"""Most messages in a socket's buffer. Chosen: the packets that fit into the buffer have fewer messages, unless all of them are full."""
+"""A socket's buffer holds at most this many messages. The packets that fit into it have fewer, unless all of them are full."""
 NAMES_MAX = 8_000
-"""Most names that a pool holds. Chosen: a pair of names takes up to 90 bytes, so these take up to 6 GB; a storm among 1,000 members uses a tenth."""
+"""A pool holds at most this many names. A pair of names takes up to 90 bytes, so these take up to 6 GB; a storm among 1,000 members uses
+a tenth."""
 EXACT_MEMBERS = 2_500
-"""Most members at the start of an exact pool. Chosen: newcomers need names too."""
+"""An exact pool starts with at most this many members, which leaves names for new ones."""
 KEPT_MEMBERS = 500
-"""Members that are simulated of a larger pool. Chosen: shares are then known to 1 in 500, their sampling error is at most 2.2 %."""
+"""Of a larger pool, this many members are simulated. Shares are then known to 1 in 500, with a sampling error of at most 2.2 %."""
 
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """One thing done to one member.
+    """Describes one scripted action on one member.
 
     Args:
         at_ms: when.
@@ -45,12 +46,12 @@ class Action:
 
 
 Actions = Iterable[Action] | NDArray[np.int64]
-"""Actions, or (S, 4) int64 with the same columns: a second of a large pool has tens of thousands of them."""
+"""Actions may also be an (S, 4) int64 array with the same columns, because a second of a large pool has tens of thousands of them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """How much a pool may hold.
+    """States how much a pool may hold.
 
     Args:
         members: that run from the start and know each other.
@@ -66,10 +67,11 @@ class Size:
 
 
 class GossipPool:
-    """The exact pool: every member's view of every other member, on arrays. At time 0 all members know each other.
+    """Simulates the exact pool, with every member's view of every other member. At time 0 all members know each other.
 
-    Time advances in steps of one millisecond. A message arrives in the step in which it was sent, because a LAN round trip is short compared with the
-    shortest timer of 200 ms. Delays are modelled where they matter: blocked members, full sockets, slow answers to push/pulls.
+    Time advances in steps of one millisecond. A message arrives in the step in which it was sent, because a LAN round trip is short
+    compared with the shortest timer of 200 ms. Delays are modelled where they matter: blocked members, full sockets, slow answers to
+    push/pulls.
 
     Args:
         size: how many members, names and notes.
@@ -90,7 +92,7 @@ class GossipPool:
         self.arrays.members["observer"][list(observers)] = 1
         self._sent = np.zeros(size.names, np.int64)
         self.handle = _handle(self.arrays)
-        script.acquaint(self.handle, size.members)
+        script.start_steady_pool(self.handle, size.members)
 
     def run(self, until_s: float) -> None:
         """Simulate up to `until_s`."""
@@ -111,35 +113,35 @@ class GossipPool:
 
     @property
     def notes(self) -> NDArray[np.int64]:
-        """(L, 4) ms, observer, subject, event; in order of time."""
+        """Return the observers' (L, 4) log in order of time: ms, observer, subject, event."""
         return self.arrays.log[: self.arrays.clock["log_n"][0]]
 
     def total(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
-        """Sum of one count of state.MEMBER over all members, or over those of a mask."""
+        """Return the sum of one count of state.MEMBER over all members, or over those of a mask."""
         column = self.arrays.members[count]
         return int(column.sum() if members is None else column[members].sum())
 
     def packets_of(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
-        """(len(members),) packets that each of the members sent during the last call of `run`."""
+        """Return the (len(members),) packets that each of the members sent during the last call of `run`."""
         return np.asarray((self.arrays.members["packets"] - self._sent)[members], np.float64)
 
     @property
     def states(self) -> NDArray[np.int32]:
-        """(M, M) each member's view of each name, ABSENT to DEAD of state.py."""
+        """Return (M, M) each member's view of each name, ABSENT to DEAD of state.py."""
         return self.arrays.heard & state.STATE_BITS
 
     @property
     def running(self) -> NDArray[np.bool_]:
-        """(M,) whether each name's process runs."""
+        """Return (M,) whether each name's process runs."""
         return np.asarray(self.arrays.members["running"] == 1)
 
 
 class ThinnedPool(GossipPool):
-    """A pool that is too large to simulate every member: one name of every k is kept, and represents k.
+    """Simulates a pool that is too large for an exact one. One name of every k is kept, and represents k.
 
-    Names are interchangeable: each member is probed about once a second, whatever the size of the pool. So a pool of N names is treated as k pools of N / k.
-    Members probe and accuse only within their own, while packets, push/pulls and joining have room for the messages of all. Only one of the k is simulated.
-    Derived; everything that depends on the size of the pool uses the full size:
+    Names are interchangeable: each member is probed about once a second, whatever the size of the pool. So a pool of N names is treated as
+    k pools of N / k. Members probe and accuse only within their own, while packets, push/pulls and joining have room for the messages of
+    all. Only one of the k is simulated. Everything that depends on the size of the pool uses the full size:
 
     1. Time-outs, transmissions and the push/pull's period depend on the complete list, 1 + k (n - 1) names.
     2. The kept names get their turn in a packet as often as they would in the complete queue (broadcasts.py).
@@ -147,11 +149,12 @@ class ThinnedPool(GossipPool):
     4. Reading messages and answering push/pulls take k times as long, and k newcomers join at a time (loop.py, exchange.py).
     5. Counts are multiplied by k, and by k again if they grow with the number of names.
 
-    It cannot show events that affect fewer than k names, nor which names. News spreads to N / k members instead of N, which takes ln k fewer steps.
+    It cannot show events that affect fewer than k names, nor which names. News spreads to N / k members instead of N, which takes ln k
+    fewer steps.
 
-    The first HOMES names are all kept, because newcomers join through them, and one of them is the observer. Of the others, the first of the first k names is
-    kept, the second of the next, and so on, so that the choice does not coincide with any other regular order. Members have the same numbers as in the
-    complete pool. Actions on members that are not kept are ignored.
+    The first HOMES names are all kept, because newcomers join through them, and one of them is the observer. Of the others, the first of
+    the first k names is kept, the second of the next, and so on, so that the choice does not coincide with any other regular order. Members
+    have the same numbers as in the complete pool. Actions on members that are not kept are ignored.
     """
 
     HOMES = 3
@@ -170,7 +173,7 @@ class ThinnedPool(GossipPool):
         return super().total(count, members) * self.times ** (2 if count in self.OF_NAMES else 1)
 
     def packets_of(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
-        """As in the exact pool; for a member that is not kept, those of the one that represents it."""
+        """Return the packets as in the exact pool. A member that is not kept gets those of the member that represents it."""
         return super().packets_of(np.minimum(self._place_of(members), len(self.arrays.members) - 1))
 
     @property
@@ -181,16 +184,16 @@ class ThinnedPool(GossipPool):
         return notes
 
     def is_kept(self, members: NDArray[np.int64]) -> NDArray[np.bool_]:
-        """Which of these members are kept?"""
+        """Return a mask of the members that are kept."""
         block, within = np.divmod(members - self.HOMES, self.times)
         return np.asarray((members < self.HOMES) | (within == block % self.times))
 
     def _place_of(self, members: NDArray[np.int64]) -> NDArray[np.int64]:
-        """The place in the arrays of each member, or of the one that represents it."""
+        """Return the place in the arrays of each member, or of the one that represents it."""
         return np.where(members < self.HOMES, members, self.HOMES + (members - self.HOMES) // self.times)
 
     def _of_kept(self, actions: Actions) -> NDArray[np.int64]:
-        """The part of a script that is about kept members, with their places."""
+        """Return the part of a script that is about kept members, with their places."""
         rows = _script_of(actions)
         rows = rows[self.is_kept(rows[:, 2])]
         rows[:, 2] = self._place_of(rows[:, 2])
@@ -198,17 +201,17 @@ class ThinnedPool(GossipPool):
 
 
 def is_exact(members: int) -> bool:
-    """Does `pool_of` simulate every one of `members` members exactly?"""
+    """Return whether `pool_of` simulates every member of a pool of this size."""
     return members <= EXACT_MEMBERS
 
 
 def times_of(members: int) -> int:
-    """Number of members that each simulated one represents."""
+    """Return the number of members that each simulated one represents."""
     return 1 if is_exact(members) else math.ceil(members / KEPT_MEMBERS)
 
 
 def pool_of(size: Size, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()) -> GossipPool:
-    """The exact pool if it is small enough, otherwise a thinned one. Both have the same methods."""
+    """Return the exact pool if it is small enough, otherwise a thinned one. Both have the same methods."""
     if is_exact(size.members):
         return GossipPool(size, rules, chance, actions, observers)
     return ThinnedPool(Size(size.members, size.names, size.notes, times_of(size.members)), rules, chance, actions, observers)
@@ -216,11 +219,11 @@ def pool_of(size: Size, rules: Rules, chance: np.random.Generator, actions: Acti
 
 @structref.register
 class _HandleType(types.StructRef):
-    """Numba's type of a handle, with the fields of `Arrays`."""
+    """Defines Numba's type of a handle, with the fields of `Arrays`."""
 
 
 class _Handle(structref.StructRefProxy):
-    """The `pool` argument of compiled functions: one pointer. Numba would pass a tuple field by field at every call."""
+    """Passes the pool to compiled functions as one pointer. Numba would pass a tuple field by field at every call."""
 
 
 _untyped: Any = structref
@@ -228,32 +231,32 @@ _untyped.define_proxy(_Handle, _HandleType, list(Arrays._fields))
 
 
 def _handle(pool: Arrays) -> Arrays:
-    """The same arrays behind one pointer, for compiled functions only."""
+    """Return the same arrays behind one pointer, for compiled functions only."""
     proxy: Any = _Handle
     return cast("Arrays", proxy(*pool))
 
 
 def _script_of(actions: Actions) -> NDArray[np.int64]:
-    """(S, 4) ms, action, member, argument; by time, in the order given within a millisecond."""
+    """Return the (S, 4) script (ms, action, member, argument), sorted by time and otherwise in the given order."""
     if not isinstance(actions, np.ndarray):
         actions = np.array([(step.at_ms, step.action, step.member, step.argument) for step in actions], np.int64).reshape(-1, 4)
     return actions[np.argsort(actions[:, 0], kind="stable")]
 
 
 def _allocate(size: Size, rules: Rules, chance: np.random.Generator, actions: NDArray[np.int64]) -> Arrays:
-    """A pool without any running member."""
-    total, dials = size.names, rules.dials
+    """Return a pool without any running member."""
+    total, timing = size.names, rules.timing
     seed = chance.integers(0, 2**63, dtype=np.uint64)
-    by_gossip_ms, gossip_starts = _phases(total, dials.gossip_interval_ms, chance)
-    by_probe_ms, probe_starts = _phases(total, dials.probe_interval_ms, chance)
-    wanted = max(0, dials.suspicion_mult - 2) if rules.lifeguard.suspicion else 0
+    by_gossip_ms, gossip_starts = _phases(total, timing.gossip_interval_ms, chance)
+    by_probe_ms, probe_starts = _phases(total, timing.probe_interval_ms, chance)
+    wanted = max(0, timing.suspicion_mult - 2) if rules.lifeguard.suspicion else 0
     members = np.zeros(total, state.MEMBER)
     members["accepts"] = 1
     for missing in ("home", "partner", "ended_ms", "first_suspected_ms", "first_failed_ms"):
         members[missing] = NONE
     setting = np.zeros(1, state.SETTING)
-    for name in Dials.__dataclass_fields__:
-        setting[name] = getattr(dials, name)
+    for name in Timing.__dataclass_fields__:
+        setting[name] = getattr(timing, name)
     setting["probe_lha"], setting["buddy"], setting["wanted"] = rules.lifeguard.probe, rules.lifeguard.buddy, wanted
     setting["push_pulls_max"], setting["times"] = rules.push_pulls_max, size.times
     return Arrays(
@@ -270,8 +273,8 @@ def _allocate(size: Size, rules: Rules, chance: np.random.Generator, actions: ND
         inbox=np.zeros((total, INBOX_LINES, 6), np.int32),
         packets=np.zeros((2, state.LINES, 6), np.int64),
         packet_n=np.zeros(2, np.int64),
-        chosen=np.zeros(dials.gossip_nodes, np.int64),
-        tables=np.array([_table_line(length and 1 + size.times * (length - 1), dials, wanted) for length in range(total + 1)]),
+        chosen=np.zeros(timing.gossip_nodes, np.int64),
+        tables=np.array([_table_line(length and 1 + size.times * (length - 1), timing, wanted) for length in range(total + 1)]),
         by_gossip_ms=by_gossip_ms,
         by_probe_ms=by_probe_ms,
         gossip_starts=gossip_starts,
@@ -292,13 +295,13 @@ def _phases(total: int, interval_ms: int, chance: np.random.Generator) -> tuple[
     return order, np.searchsorted(phases[order], np.arange(interval_ms + 1)).astype(np.int64)
 
 
-def _table_line(members: int, dials: Dials, wanted: int) -> list[int]:
-    """Everything that depends on the length of the member list, see `state.TRANSMISSIONS` and following."""
-    shortest_ms = formulas.suspicion_timeout_ms(members, dials.probe_interval_ms, dials.suspicion_mult)
-    longest_ms = dials.suspicion_max_mult * shortest_ms
+def _table_line(members: int, timing: Timing, wanted: int) -> list[int]:
+    """Return everything that depends on the length of the member list, see `state.TRANSMISSIONS` and following."""
+    shortest_ms = formulas.suspicion_timeout_ms(members, timing.probe_interval_ms, timing.suspicion_mult)
+    longest_ms = timing.suspicion_max_mult * shortest_ms
     needed = wanted if members - 2 >= wanted else 0
     return [
-        formulas.retransmit_limit(members, dials.retransmit_mult),
-        formulas.push_pull_interval_ms(members, dials.push_pull_ms),
+        formulas.retransmit_limit(members, timing.retransmit_mult),
+        formulas.push_pull_interval_ms(members, timing.push_pull_ms),
         *(formulas.suspicion_after_ms(count, needed, shortest_ms, longest_ms) for count in range(wanted + 1)),
     ]

@@ -1,4 +1,4 @@
-"""The probe loop of a member: it pings one target per interval, asks relays after the timeout, and decides at the deadline.
+"""Implements the probe loop of a member, which pings one target per interval, asks relays after the timeout, and decides at the deadline.
 
 A blocked loop stops before sending, but its timers keep running. When it wakes up, its deadline has passed, and it accuses the target.
 Source: memberlist state.go:232-521 probe, probeNode; net.go handleIndirectPing.
@@ -8,13 +8,13 @@ from lab.sim.compiled import compiled
 from lab.sim.constants import ACCUSATION_BYTES, ACK_BYTES, INDIRECT_BYTES, NACK_BYTES, PING_BYTES, RELAY_DELAY_MS
 from lab.sim.gossip.chance import below
 from lab.sim.gossip.network import open_packet, read, send, transmit
-from lab.sim.gossip.rules import change_score, hear
+from lab.sim.gossip.rules import change_score, handle_message
 from lab.sim.gossip.state import ACK, ALIVE, DEAD, INC_SHIFT, INDIRECT, NACK, NONE, PING, STATE_BITS, SUSPECT, Arrays
-from lab.sim.gossip.views import reset_list, state_of, understand
+from lab.sim.gossip.views import keys_match, reset_list, state_of
 from lab.sim.gossip.wheel import PROBE, RELAYS, cancel, own_timer, set_timer
 
 IDLE, PING_WAITS, PINGED, RELAYS_WAIT, RELAYED = range(5)
-"""Phases of a probe. In PING_WAITS and RELAYS_WAIT, the loop is blocked before it can send."""
+"""These are the phases of a probe. In PING_WAITS and RELAYS_WAIT, the loop is blocked before it can send."""
 
 
 @compiled
@@ -44,7 +44,7 @@ def _begin(pool: Arrays, member: int) -> None:
 
 @compiled
 def _next_target(pool: Arrays, member: int) -> int:
-    """Round robin over the shuffled list; the dead and oneself are skipped without using the tick."""
+    """Return the next target, round robin over the shuffled list. Dead members and the prober itself are skipped without using the tick."""
     prober, checked = pool.members[member], 0
     while checked < prober.list_n:
         checked += 1
@@ -84,7 +84,7 @@ def _ping(pool: Arrays, member: int) -> None:
     else:
         arrived = send(pool, 0, target, PING_BYTES)
     if arrived:
-        _answer(pool, 0, target)
+        _handle_ping(pool, 0, target)
     if prober.phase == PINGED and pool.clock[0].now >= prober.deadline_ms:
         _ask_relays(pool, member)
     elif prober.phase == PINGED:
@@ -92,13 +92,13 @@ def _ping(pool: Arrays, member: int) -> None:
 
 
 @compiled
-def take_head(pool: Arrays, slot: int, member: int) -> None:
+def handle_head(pool: Arrays, slot: int, member: int) -> None:
     """The member reads a packet that is more than plain gossip."""
     kind = pool.packets[slot, 0, 0]
     if kind == PING:
-        _answer(pool, slot, member)
+        _handle_ping(pool, slot, member)
     elif kind == ACK:
-        _take_ack(pool, slot, member)
+        _handle_ack(pool, slot, member)
     elif kind == NACK:
         _count_nack(pool, member, pool.packets[slot, 0, 4])
     elif kind == INDIRECT:
@@ -106,7 +106,7 @@ def take_head(pool: Arrays, slot: int, member: int) -> None:
 
 
 @compiled
-def _answer(pool: Arrays, slot: int, member: int) -> None:
+def _handle_ping(pool: Arrays, slot: int, member: int) -> None:
     """A ping arrived: ack first, then read the gossip that came with it."""
     sender, origin, relay, serial = pool.packets[slot, 0, 1], pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
     other = 1 - slot
@@ -114,11 +114,11 @@ def _answer(pool: Arrays, slot: int, member: int) -> None:
     arrived = send(pool, other, sender, ACK_BYTES)
     read(pool, slot, member)
     if arrived:
-        _take_ack(pool, other, sender)
+        _handle_ack(pool, other, sender)
 
 
 @compiled
-def _take_ack(pool: Arrays, slot: int, member: int) -> None:
+def _handle_ack(pool: Arrays, slot: int, member: int) -> None:
     """An ack arrived: at the prober, or at a relay, which passes it on."""
     origin, relay, serial = pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
     read(pool, slot, member)
@@ -147,7 +147,7 @@ def _complete(pool: Arrays, member: int, serial: int) -> None:
 
 @compiled
 def _finish(pool: Arrays, member: int) -> None:
-    """Back to waiting for ticks; a tick that came meanwhile counts now."""
+    """Go back to waiting for ticks. A tick that came meanwhile counts now."""
     pool.members[member].phase = IDLE
     timer = own_timer(pool, PROBE, member)
     cancel(pool, timer)
@@ -226,11 +226,11 @@ def _relay_ping(pool: Arrays, slot: int, member: int) -> None:
     if setting.probe_lha and job.serial == serial and job.relay == member:
         set_timer(pool, own_timer(pool, RELAYS + number, asker), pool.clock[0].now + setting.nack_ms + RELAY_DELAY_MS)
     if arrived:
-        _answer(pool, other, target)
+        _handle_ping(pool, other, target)
 
 
 @compiled
-def give_nack(pool: Arrays, asker: int, number: int) -> None:
+def send_nack(pool: Arrays, asker: int, number: int) -> None:
     """The target did not answer the relay in time: tell the asker, so that it knows that at least the relay works."""
     job = pool.relays[asker, number]
     relay = pool.members[job.relay]
@@ -254,20 +254,20 @@ def _count_nack(pool: Arrays, member: int, serial: int) -> None:
 
 @compiled
 def _decide(pool: Arrays, member: int) -> None:
-    """The deadline passed without an ack: reachable over TCP after all, or suspected."""
+    """Suspect the target after the deadline has passed without an ack, unless it is reachable over TCP."""
     prober = pool.members[member]
     if _reachable_by_tcp(pool, member):
         change_score(pool, member, -1)
     else:
         change_score(pool, member, prober.expected - prober.nacks if prober.expected > 0 else 1)
-        hear(pool, member, SUSPECT, prober.target, prober.target_inc, member)
+        handle_message(pool, member, SUSPECT, prober.target, prober.target_inc, member)
     _finish(pool, member)
 
 
 @compiled
 def _reachable_by_tcp(pool: Arrays, member: int) -> bool:
-    """Did the target work at some time between the fallback ping and the deadline?"""
+    """Return whether the target worked at some time between the fallback ping and the deadline."""
     prober, target = pool.members[member], pool.members[pool.members[member].target]
-    if not target.running or not understand(pool, member, prober.target) or prober.blocked or prober.indirect_ms >= prober.deadline_ms:
+    if not target.running or not keys_match(pool, member, prober.target) or prober.blocked or prober.indirect_ms >= prober.deadline_ms:
         return False
     return not target.blocked or target.woke_ms >= prober.indirect_ms

@@ -1,4 +1,4 @@
-"""How a member handles messages: alive, suspect, dead. These rules decide whether a pool forgets its dead or sees them as alive again.
+"""Handles the messages alive, suspect and dead. These rules decide whether a pool forgets its dead or sees them as alive again.
 
 Source: memberlist state.go at 1b4c746, aliveNode (:940), suspectNode (:1210), deadNode, refute (:921), mergeState (:1311); suspicion.go.
 """
@@ -23,12 +23,12 @@ from lab.sim.gossip.state import (
     SUSPECTING,
     Arrays,
 )
-from lab.sim.gossip.views import add_to_list, is_news, note, set_view, state_of
+from lab.sim.gossip.views import add_to_list, is_news, notify_serf, set_view, state_of
 from lab.sim.gossip.wheel import cancel, set_timer, suspicion_timer
 
 
 @compiled
-def hear(pool: Arrays, member: int, kind: int, subject: int, inc: int, accuser: int) -> None:
+def handle_message(pool: Arrays, member: int, kind: int, subject: int, inc: int, accuser: int) -> None:
     """Handle one message, and pass it on if it is news. A member refutes what is said of itself, unless it is leaving."""
     if not is_news(pool.heard[member, subject], kind, inc):
         return
@@ -37,9 +37,9 @@ def hear(pool: Arrays, member: int, kind: int, subject: int, inc: int, accuser: 
             change_score(pool, member, 1)
             announce(pool, member, max(pool.members[member].inc, inc) + 1)
     elif kind == ALIVE:
-        _hear_alive(pool, member, subject, inc)
+        _handle_alive(pool, member, subject, inc)
     elif kind == SUSPECT:
-        _hear_suspect(pool, member, subject, inc, accuser)
+        _handle_suspect(pool, member, subject, inc, accuser)
     else:
         _drop_suspicion(pool, member, subject)
         _declare(pool, member, subject, inc, kind)
@@ -49,12 +49,12 @@ def hear(pool: Arrays, member: int, kind: int, subject: int, inc: int, accuser: 
 def merge(pool: Arrays, member: int, subject: int, heard: int) -> None:
     """Merge one entry of a push/pull. The receiver only suspects a member that is dead in the other list, as if it accused it itself."""
     kind = ALIVE if heard & STATE_BITS == ALIVE else SUSPECT
-    hear(pool, member, kind, subject, heard >> INC_SHIFT, member)
+    handle_message(pool, member, kind, subject, heard >> INC_SHIFT, member)
 
 
 @compiled
 def change_score(pool: Arrays, member: int, delta: int) -> None:
-    """Health score 0 .. 7; stays 0 without LHA-Probe.
+    """Change the health score within 0 to 7. It stays 0 without LHA-Probe.
 
     Source: memberlist awareness.go:32 ApplyDelta.
     """
@@ -71,8 +71,8 @@ def announce(pool: Arrays, member: int, inc: int) -> None:
 
 
 @compiled
-def _hear_alive(pool: Arrays, member: int, subject: int, inc: int) -> None:
-    """An unknown name is added whatever its incarnation."""
+def _handle_alive(pool: Arrays, member: int, subject: int, inc: int) -> None:
+    """Handle an alive message. An unknown name is added whatever its incarnation."""
     was = state_of(pool, member, subject)
     if was == ABSENT:
         add_to_list(pool, member, subject)
@@ -81,11 +81,11 @@ def _hear_alive(pool: Arrays, member: int, subject: int, inc: int) -> None:
     pool.members[member].updates += 1
     set_view(pool, member, subject, ALIVE, inc)
     if was not in (ALIVE, SUSPECT):
-        note(pool, member, subject, ALIVE)
+        notify_serf(pool, member, subject, ALIVE)
 
 
 @compiled
-def _hear_suspect(pool: Arrays, member: int, subject: int, inc: int, accuser: int) -> None:
+def _handle_suspect(pool: Arrays, member: int, subject: int, inc: int, accuser: int) -> None:
     """Start a suspicion, or confirm the one that runs."""
     if state_of(pool, member, subject) == SUSPECT:
         if _confirm(pool, member, subject, accuser):
@@ -104,11 +104,11 @@ def _declare(pool: Arrays, member: int, subject: int, inc: int, kind: int) -> No
     """Mark a member as dead or left, and pass it on."""
     enqueue(pool, member, subject, kind, inc, NONE)
     set_view(pool, member, subject, DEAD, inc)
-    note(pool, member, subject, kind)
+    notify_serf(pool, member, subject, kind)
 
 
 @compiled
-def suspicion_runs_out(pool: Arrays, place: int) -> None:
+def expire_suspicion(pool: Arrays, place: int) -> None:
     """Nobody refuted the suspicion in time, so this member declares the suspect dead."""
     member, subject = pool.suspicions[place, SUSPECTING], pool.suspicions[place, SUSPECTED]
     _drop_suspicion(pool, member, subject)
@@ -129,14 +129,16 @@ def _begin_suspicion(pool: Arrays, member: int, subject: int, accuser: int) -> N
     suspicion[SUSPECTING], suspicion[SUSPECTED], suspicion[SIZED], suspicion[CONFIRMED] = member, subject, sized, 0
     suspicion[ACCUSERS] = accuser
     pool.pairs[member, subject].suspicion = place + 1
-    if _wanted(pool, sized) == 0:
+    if _confirmations_wanted(pool, sized) == 0:
         pool.heard[member, subject] |= SETTLED
     set_timer(pool, suspicion_timer(pool, place), clock.now + pool.tables[sized, LONG_MS])
 
 
 @compiled
 def _confirm(pool: Arrays, member: int, subject: int, accuser: int) -> bool:
-    """A new accuser confirms the suspicion and shortens it, until it has enough confirmations. True if it did; the message is then passed on."""
+    """Let a new accuser confirm and shorten the suspicion, until it has enough confirmations. Return whether it did; the message is then
+    passed on.
+    """
     pair = pool.pairs[member, subject]
     suspicion = pool.suspicions[pair.suspicion - 1]
     for number in range(suspicion[CONFIRMED] + 1):
@@ -145,7 +147,7 @@ def _confirm(pool: Arrays, member: int, subject: int, accuser: int) -> bool:
     suspicion[CONFIRMED] += 1
     confirmed, sized = suspicion[CONFIRMED], suspicion[SIZED]
     suspicion[ACCUSERS + confirmed] = accuser
-    if confirmed >= _wanted(pool, sized):
+    if confirmed >= _confirmations_wanted(pool, sized):
         pool.heard[member, subject] |= SETTLED
     set_timer(pool, suspicion_timer(pool, pair.suspicion - 1), pair.changed_ms + pool.tables[sized, LONG_MS + confirmed])
     return True
@@ -153,7 +155,7 @@ def _confirm(pool: Arrays, member: int, subject: int, accuser: int) -> bool:
 
 @compiled
 def _drop_suspicion(pool: Arrays, member: int, subject: int) -> None:
-    """End the suspicion, whatever the result; safe if there is none."""
+    """End the suspicion, if there is one, whatever its result."""
     pair = pool.pairs[member, subject]
     place = pair.suspicion - 1
     if place == NONE:
@@ -165,7 +167,7 @@ def _drop_suspicion(pool: Arrays, member: int, subject: int) -> None:
 
 
 @compiled
-def _wanted(pool: Arrays, sized: int) -> int:
-    """Confirmations that make a suspicion shortest, in a list of that length."""
+def _confirmations_wanted(pool: Arrays, sized: int) -> int:
+    """Return the number of confirmations that make a suspicion shortest in a list of this length."""
     wanted = pool.setting[0].wanted
     return int(wanted) if sized - 2 >= wanted else 0

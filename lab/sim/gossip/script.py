@@ -1,4 +1,4 @@
-"""What is done to members at given times, and how they start, wake up and gossip."""
+"""Applies scripted actions to members at given times, and lets members start, wake up and gossip."""
 
 from lab.sim.compiled import compiled, entry
 from lab.sim.gossip import probe
@@ -8,16 +8,17 @@ from lab.sim.gossip.exchange import exchange_due, join
 from lab.sim.gossip.network import mark_busy, open_packet, read, send
 from lab.sim.gossip.rules import announce
 from lab.sim.gossip.state import ALIVE, DEAD, LEFT, NONE, PUSH_PULL_MS, Arrays
-from lab.sim.gossip.views import add_to_list, hears, reset_list, set_view
-from lab.sim.gossip.wheel import EXCHANGE, UPKEEP, WAKE, own_timer, set_timer
+from lab.sim.gossip.views import add_to_list, is_gossip_target, reset_list, set_view
+from lab.sim.gossip.wheel import EXCHANGE, RECONNECT, WAKE, own_timer, set_timer
 
 START, KILL, LEAVE, BLOCK, KEY, ACCEPT, UPDATE = range(7)
-"""Actions, some with an argument. START: the member to join through, or NONE. BLOCK: when it ends, in ms. KEY: the gossip key, 0 for plaintext. ACCEPT:
-one bit for each accepted key. KEY and ACCEPT may come before START. UPDATE makes a member announce itself again, as after a change of its tags."""
+"""These are the actions, some with an argument. START: the member to join through, or NONE. BLOCK: when it ends, in ms. KEY: the gossip
+key, 0 for plaintext. ACCEPT: one bit for each accepted key. KEY and ACCEPT may come before START. UPDATE makes a member announce itself
+again, as after a change of its tags."""
 
 
 @compiled
-def act(pool: Arrays) -> None:
+def apply_due_actions(pool: Arrays) -> None:
     """Carry out what the script has for this millisecond."""
     clock = pool.clock[0]
     while clock.script_at < len(pool.script) and pool.script[clock.script_at, 0] <= clock.now:
@@ -70,14 +71,16 @@ def _start(pool: Arrays, member: int, home: int) -> None:
 
 @compiled
 def _begin_timers(pool: Arrays, member: int, first_ms: int) -> None:
-    """Schedule the first push/pull after `first_ms`, and serf's upkeep at a random time. Source: memberlist state.go pushPullTrigger."""
+    """Schedule the first push/pull after `first_ms`, and serf's reconnect at a random time. Source: memberlist state.go pushPullTrigger."""
     set_timer(pool, own_timer(pool, EXCHANGE, member), pool.clock[0].now + first_ms)
-    set_timer(pool, own_timer(pool, UPKEEP, member), pool.clock[0].now + 1 + below(pool, pool.setting[0].reconnect_ms))
+    set_timer(pool, own_timer(pool, RECONNECT, member), pool.clock[0].now + 1 + below(pool, pool.setting[0].reconnect_ms))
 
 
 @entry
-def acquaint(pool: Arrays, count: int) -> None:
-    """Start the first `count` members in a steady pool: they know each other, have no messages queued, and are at random points of their probe laps."""
+def start_steady_pool(pool: Arrays, count: int) -> None:
+    """Start the first `count` members in a steady pool: they know each other, have no messages queued, and are at random points of their
+    probe laps.
+    """
     for member in range(count):
         process = pool.members[member]
         process.running = process.inc = 1
@@ -149,7 +152,7 @@ def _choose(pool: Arrays, member: int) -> int:
         tries += wanted - count
         for place in range(drawn, wanted):
             target = pool.chosen[place]
-            if hears(pool, member, target) and not _is_chosen(pool, target, count):
+            if is_gossip_target(pool, member, target) and not _is_chosen(pool, target, count):
                 pool.chosen[count] = target
                 count += 1
     return count

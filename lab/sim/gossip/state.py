@@ -1,6 +1,7 @@
-"""The arrays of a pool, and their layout.
+"""Defines the arrays of a pool and their layout.
 
-`M` is the number of names: every process that ever starts gets its own. Arrays of M x M are narrow, to save memory; untouched parts take none.
+`M` is the number of names: every process that ever starts gets its own. Arrays of M x M are narrow, to save memory; untouched parts take
+none.
 """
 
 from typing import Any, NamedTuple
@@ -8,25 +9,25 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.sim.constants import Dials
+from lab.sim.constants import Timing
 
 ABSENT, ALIVE, SUSPECT, DEAD, LEFT = range(5)
-"""States of a view, and the kinds of messages about it. ABSENT: never known, or forgotten."""
+"""These are the states of a view, and the kinds of messages about it. ABSENT means never known, or forgotten."""
 STATE_BITS, SETTLED, INC_SHIFT = 7, 8, 4
-"""Layout of a view in one number: the state in the low bits, one bit if a suspicion needs no more confirmations, then the incarnation."""
+"""A view is one number: the state in the low bits, one bit if a suspicion needs no more confirmations, then the incarnation."""
 PING, ACK, NACK, INDIRECT = 5, 6, 7, 8
-"""Kinds of messages that can be the head of a packet."""
+"""These kinds of messages can be the head of a packet."""
 
 NONE = -1
 LEVELS = 33
-"""Number of transmission counts in a broadcast queue. Their limit is 4 x ceil(log10(n + 1)), so 32 is enough for 10^8 members."""
+"""A broadcast queue has this many transmission counts. Their limit is 4 x ceil(log10(n + 1)), so 32 is enough for 10^8 members."""
 WHEEL_MS = 1 << 19
 """The timer wheel covers 524 s. With 41,000 members, a push/pull is due every 360 s, and the longest suspicion lasts 111 s."""
 LINES = 260
-"""Lines of a packet under construction: its head and up to 255 messages."""
+"""A packet under construction has a line for its head and for up to 255 messages."""
 BLOCK = 16
-"""Members take places in `queued` in blocks of this size, and reuse free ones first. Chosen: 512 bytes; in a calm pool, each member has about as many
-messages queued, and these few stay in the processor's cache."""
+"""Members take places in `queued` in blocks of this size (512 bytes), and reuse free ones first. A member of a calm pool has about this
+many messages queued, so they stay in the processor's cache."""
 
 
 def _record(kind: Any, names: str) -> np.dtype[np.void]:
@@ -34,15 +35,15 @@ def _record(kind: Any, names: str) -> np.dtype[np.void]:
 
 
 PAIR = _record(np.int32, "changed_ms message suspicion serf")
-"""What one member knows of another in addition to the view: when the state changed, 1 + the place of the queued message about it, 1 + the place of the
-running suspicion against it (0 if there is none), and the state that serf lists."""
+"""A pair holds what one member knows of another in addition to the view: when the state changed, 1 + the place of the queued message
+about it, 1 + the place of the running suspicion against it (0 if there is none), and the state that serf lists."""
 QUEUED = _record(np.int32, "number inc next previous subject accuser kind level")
-"""A queued message: its number in the order of queuing, its content, how often it was sent (`level`), and its neighbours in the list."""
+"""A queued message has its number in the order of queuing, its content, how often it was sent (`level`), and its neighbours in the list."""
 TIMER = _record(np.int32, "due_ms next previous")
 RELAY = _record(np.int64, "relay serial done")
 SUSPECTING, SUSPECTED, SIZED, CONFIRMED, ACCUSERS = range(5)
-"""Columns of a running suspicion: who suspects whom, the list's length at the start, confirmations, accusers. In a free place, SUSPECTING is the next
-free one."""
+"""These are the columns of a running suspicion: who suspects whom, the list's length at the start, confirmations, accusers. In a free
+place, SUSPECTING is the next free one."""
 
 MEMBER = _record(
     np.int64,
@@ -56,27 +57,30 @@ MEMBER = _record(
     tick_waits gossip_waits exchange_waits partner
     """,
 )
-"""A process, its loops and its queues. A packet's arrival needs only the first line, 64 bytes.
+"""A member holds a process with its loops and queues. A packet's arrival needs only the first line, 64 bytes.
 
-`waiting`: its socket has messages. `key`: its gossip key, 0 for plaintext. `accepts`: bit k is set if it accepts key k. `long_levels`, `short_levels`:
-bit k is set if its queue has alive, or shorter, messages sent k times. `free_place`: 1 + one of its free places in `queued`. `home`: the member that it
-joins through. `laps`: over the list since it was last reset. `alive_n`, `failed_n`: members as serf lists them. `phase` and what follows: see probe.py.
+`waiting`: its socket has messages. `key`: its gossip key, 0 for plaintext. `accepts`: bit k is set if it accepts key k. `long_levels`,
+`short_levels`: bit k is set if its queue has alive, or shorter, messages sent k times. `free_place`: 1 + one of its free places in
+`queued`. `home`: the member that it joins through. `laps`: over the list since it was last reset. `alive_n`, `failed_n`: members as serf
+lists them. `phase` and what follows: see probe.py.
 
-Counted: `packets` and `bytes` sent, `pings`, `exchanges` begun, `updates` (new incarnations heard), `false_positives` (healthy running members that it
-marked as failed), `resurrections` (ended processes that it took for alive again)."""
+Counted: `packets` and `bytes` sent, `pings`, `exchanges` begun, `updates` (new incarnations heard), `false_positives` (healthy running
+members that it marked as failed), `resurrections` (ended processes that it took for alive again)."""
 
 CLOCK = _record(np.int64, "now timers_open busy_n script_at log_n places_made suspicions_made suspicions_free")
-"""`timers_open`: this millisecond's timers have not all fired yet. `..._made`: places of a shared array that were ever used. `..._free`: 1 + the place
-to reuse next."""
+"""`timers_open`: this millisecond's timers have not all fired yet. `..._made`: places of a shared array that were ever used. `..._free`:
+1 + the place to reuse next."""
 
-SETTING = _record(np.int64, " ".join([*Dials.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "times"]))
-"""The rules as numbers, see constants.py. `wanted`: confirmations that make a suspicion shortest. `times`: see `ThinnedPool`."""
+SETTING = _record(np.int64, " ".join([*Timing.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "times"]))
+"""The setting holds the rules of constants.py as numbers. `wanted` confirmations make a suspicion shortest; `ThinnedPool` explains
+`times`."""
 TRANSMISSIONS, PUSH_PULL_MS, LONG_MS = range(3)
-"""Columns of `tables`: how often a message is sent, the push/pull period. From LONG_MS on: the length of a suspicion with 0, 1 ... confirmations."""
+"""The columns of `tables` are how often a message is sent, the push/pull period, and from LONG_MS on the length of a suspicion with 0, 1
+... confirmations."""
 
 
 class Arrays(NamedTuple):
-    """All of a pool's state.
+    """Holds all of a pool's state.
 
     Args:
         heard: (M, M) int32, each member's view of each name: incarnation, SETTLED, state.
@@ -85,8 +89,8 @@ class Arrays(NamedTuple):
         queued: (Q,) QUEUED, the messages of all queues.
         suspicions: (S, ACCUSERS + A) int32, the running suspicions of all members.
         members: (M,) MEMBER.
-        ends: (M, LEVELS, 2, 3) int32, of each list of the broadcast queue, the first message, the last one, and the one inserted last. There is a list
-            for each number of transmissions, and one each for alive and for shorter messages.
+        ends: (M, LEVELS, 2, 3) int32, of each list of the broadcast queue, the first message, the last one, and the one inserted last.
+            There is a list for each number of transmissions, and one each for alive and for shorter messages.
         timers: (T,) TIMER, see wheel.py.
         slots: (WHEEL_MS,) int32, first timer of each ms.
         relays: (M, INDIRECT_NODES_MAX) RELAY, of the member's current probe.

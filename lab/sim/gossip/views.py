@@ -1,4 +1,4 @@
-"""What one member knows of another: its view, the member list, and what serf lists."""
+"""Maintains what one member knows of another: its view, the member list, and what serf lists."""
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.chance import below
@@ -7,13 +7,15 @@ from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, INC_SHIFT, NONE, SETTLED, 
 
 @compiled
 def state_of(pool: Arrays, member: int, subject: int) -> int:
-    """ABSENT, ALIVE, SUSPECT or DEAD."""
+    """Return the state of the view: ABSENT, ALIVE, SUSPECT or DEAD."""
     return int(pool.heard[member, subject]) & STATE_BITS
 
 
 @compiled
 def is_news(heard: int, kind: int, inc: int) -> bool:
-    """Would a message change the view `heard`, or confirm a suspicion that waits for it? Most would not, as each update reaches each member a dozen times."""
+    """Return whether a message would change the view `heard`, or confirm a pending suspicion. Most do not, as each update reaches each
+    member a dozen times.
+    """
     state, heard_inc = heard & STATE_BITS, heard >> INC_SHIFT
     if kind == ALIVE:
         return state == ABSENT or inc > heard_inc
@@ -25,8 +27,8 @@ def is_news(heard: int, kind: int, inc: int) -> bool:
 
 
 @compiled
-def hears(pool: Arrays, member: int, target: int) -> bool:
-    """Would the member gossip to the target: alive, suspect, or not dead for long?"""
+def is_gossip_target(pool: Arrays, member: int, target: int) -> bool:
+    """Return whether the member gossips to the target, which must be alive, suspect, or only recently dead."""
     if target == member:
         return False
     state = state_of(pool, member, target)
@@ -37,8 +39,8 @@ def hears(pool: Arrays, member: int, target: int) -> bool:
 
 
 @compiled
-def understand(pool: Arrays, member: int, other: int) -> bool:
-    """Does each of the two members accept the other's gossip key?"""
+def keys_match(pool: Arrays, member: int, other: int) -> bool:
+    """Return whether each of the two members accepts the other's gossip key."""
     mine, theirs = pool.members[member], pool.members[other]
     return bool((theirs.accepts >> mine.key) & 1 and (mine.accepts >> theirs.key) & 1)
 
@@ -87,8 +89,8 @@ def reset_list(pool: Arrays, member: int) -> None:
 
 
 @compiled
-def note(pool: Arrays, member: int, subject: int, event: int) -> None:
-    """Serf hears that a member is alive (again), DEAD, that is, failed, or LEFT."""
+def notify_serf(pool: Arrays, member: int, subject: int, event: int) -> None:
+    """Tell serf that a member is alive (again), has failed (DEAD), or has left."""
     pair, owner, about = pool.pairs[member, subject], pool.members[member], pool.members[subject]
     if event == ALIVE and pair.serf == ALIVE:
         return

@@ -1,4 +1,4 @@
-"""Arithmetic on samples, on numbers worked out by hand."""
+"""Tests the arithmetic on samples against known numbers."""
 
 import pytest
 from hypothesis import given, settings
@@ -10,7 +10,7 @@ from lab.report.thin import thin
 
 
 def points(*values: float | None) -> list[Sample]:
-    """One value a second, from 0 on."""
+    """Return one sample a second, from 0 on."""
     return [Sample(float(at_s), value, "" if value is not None else "gone") for at_s, value in enumerate(values)]
 
 
@@ -34,11 +34,11 @@ def test_a_stretch_must_last_and_a_missing_sample_neither_breaks_nor_prolongs_it
         ((0, 9, 1, 1, 1, None), None),  # missing is not healthy
     ],
 )
-def test_back_for_good_means_until_the_end(values: tuple[float | None, ...], expected: float | None) -> None:
+def test_recovery_must_last_until_the_end(values: tuple[float | None, ...], expected: float | None) -> None:
     assert back_for_good(points(*values), 5, 1) == expected
 
 
-def test_all_targets_must_come_back() -> None:
+def test_recovery_needs_all_targets() -> None:
     lost = [Sample(at_s, 9, target="lost") for at_s in range(4)]
     assert [back_for_good([*points(9, 1, 1, 1), *others], 5, 0) for others in ([], lost)] == [1, None]
 

@@ -1,4 +1,4 @@
-"""The verdict of a run: merging, order, trust, and what is written to disk."""
+"""Tests the verdict of a run: merging, the order of links, doubts, and the stored form."""
 
 import json
 from pathlib import Path
@@ -106,7 +106,7 @@ def test_a_warning_does_not_change_the_verdict(story, warning: str) -> None:
     assert (verdict.verdict, [warning in text for text in verdict.warnings]) == ("held", [True])
 
 
-def test_a_load_that_asked_nothing_is_unknown_and_without_requests_the_rest_decides() -> None:
+def test_verdict_is_unknown_with_zero_requests_but_not_with_a_missing_requests_file() -> None:
     assert [judge(baseline().history(), requests).verdict for requests in ([], None)] == ["unknown", "held"]
 
 
@@ -120,7 +120,7 @@ def test_a_link_is_in_order_after_any_of_its_causes_or_just_before() -> None:
     assert [(link.after, link.lag_s) for link in with_lags(chain)] == [(None, None), (2, 20), (3, 10), (2, 5)]
 
 
-def test_the_times_of_a_run_are_those_of_its_phases_or_of_what_else_it_has() -> None:
+def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:
     assert RunTimes.of(cascade().history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD, RECOVERY, END)
     bare = cascade().drop_kind("step").drop_kind("phase", phase="flood").drop_kind("phase", phase="heal")
     assert RunTimes.of(bare.history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD + 0.3, RECOVERY, END)
@@ -128,7 +128,7 @@ def test_the_times_of_a_run_are_those_of_its_phases_or_of_what_else_it_has() -> 
     assert RunTimes.of(short.add(20, "fault", fault="redeploy-agents", change="healed").history()) == RunTimes(0, 4, 12, None, None, 20)
 
 
-def test_the_figures_are_those_of_the_story() -> None:
+def test_claims_match_the_events_of_the_history() -> None:
     verdict = cascade().add(80, "node", node=APP_NODES[4], ready="Unknown").add(99, "node", node=APP_NODES[4], ready="True").verdict()
     claims = verdict.evidence.claims
     assert (claims.nodes_not_ready_after_release, claims.pods_evicted_share, claims.met, verdict.logs.lost) == (5, 0.8, True, 15_000)

@@ -1,4 +1,4 @@
-"""The limits that an experiment sets itself, on hand-written histories: a broken one fails the run by its name, and a missing value is no good value."""
+"""A broken limit fails the run by its name, and a missing value does not count as a good one."""
 
 import csv
 import io
@@ -35,7 +35,8 @@ def slow_reads() -> Story:
 @pytest.mark.parametrize(
     ("limit", "status", "value", "said"),
     [
-        ({"series": "request_latency_ms_p95", "max": 11}, "kept", 11, "request_latency_ms_p95 was 11 after the steady phase; allowed is at most 11"),
+        ({"series": "request_latency_ms_p95", "max": 11}, "kept", 11,
+         "request_latency_ms_p95 was 11 after the steady phase; allowed is at most 11"),
         ({"series": "request_latency_ms_p50", "max": 7}, "broken", 8, "allowed is at most 7"),
         ({"series": "request_latency_ms_p90", "max": 11}, "kept", 11, "was 11"),
         ({"series": "request_latency_ms_p99", "max": 9999}, "broken", 10_000, "was 10000 (no answer)"),
@@ -110,7 +111,7 @@ def test_several_runs_say_how_often_each_limit_was_broken() -> None:
         ("{name: a, series: kubelet_list_age_s, max: 5}", "is not measured in this experiment: it needs shape.runtime dockerd"),
     ],
 )
-def test_a_limit_that_cannot_be_told_is_refused_before_the_run(limit: str, said: str) -> None:
+def test_a_limit_that_cannot_be_checked_is_refused_before_the_run(limit: str, said: str) -> None:
     with pytest.raises(Refused) as caught:
         load_experiment("cascade", [f"limits=[{limit}]"])
     assert said in str(caught.value)

@@ -1,4 +1,4 @@
-"""Each link on hand-written runs that hold, deviate and are unknown."""
+"""Tests each link on small histories that hold, deviate or are unknown."""
 
 import pytest
 
@@ -157,7 +157,7 @@ def test_a_link_fires_and_recovers(link: int, change, times_s: tuple[float, floa
         (10, lambda s: s.during("kafka_answer_ms", "broker", (OUTAGE, END), None, 4.0)),
     ],
 )
-def test_a_link_that_was_not_seen_enough_is_unknown(link: int, change) -> None:
+def test_a_link_with_too_few_samples_is_unknown(link: int, change) -> None:
     assert change(cascade()).link(link).status == "unknown"
 
 
@@ -181,7 +181,8 @@ def test_returns_and_false_positives_are_counted_after_the_steady_phase() -> Non
 
 
 def test_loggers_that_all_send_in_the_same_second_hide_no_queue() -> None:
-    """Every other sample finds none of their lines, the next those of two seconds. 15 seconds without the broker are over ten times the mean, and under ten times the most."""
+    """Every other sample finds none of their lines, the next those of two seconds. 15 seconds without the broker are over ten times the
+    mean, and under ten times the most."""
 
     def in_step(two_seconds: float) -> Shape:
         return lambda at_s: two_seconds if at_s % 2 < 1 else 0.0
@@ -208,7 +209,7 @@ def test_a_link_has_the_number_by_which_experiments_name_it() -> None:
     assert [link.number for link in LINKS.values()] == list(FILES)
 
 
-def test_of_very_many_nodes_a_sentence_names_the_first():
+def test_a_long_list_of_nodes_is_truncated():
     assert named(["a", "b"]) == "a, b"
     assert named([f"n{number}" for number in range(4064)]).endswith("n8, n9, and 4,054 more")
 
@@ -216,13 +217,13 @@ def test_of_very_many_nodes_a_sentence_names_the_first():
 @pytest.mark.parametrize(
     ("period_s", "steady_ms", "later_ms", "status"), [(0.1, 2, 400, "fired"), (0.5, 2, 400, "quiet"), (0.5, 380, 2500, "fired")]
 )
-def test_the_standstill_of_a_capped_node_neither_fires_link_6_nor_hides_it(period_s, steady_ms, later_ms, status):
+def test_cpu_throttling_stalls_neither_fire_link_6_nor_hide_it(period_s, steady_ms, later_ms, status):
     story = platform().asking(shape={"cap_multiple": 1.25, "cap_period_s": period_s})
     story.during("agent_read_ms", "agents", (100, 130), later_ms, steady_ms, every_s=0.5)
     assert story.verdict().link(6).status == status
 
 
-def test_on_a_teams_cluster_the_margin_is_that_of_the_tightest_node():
+def test_on_an_existing_cluster_the_margin_is_that_of_the_tightest_node():
     left = {NODE: {"cores": 16, "kept_cores": 2.2}, "busy": {"cores": 16, "kept_cores": 2.2}}
     story = platform().opened(settings={"cpu_left": left})
     story.series("system_services_cpu_cores", NODE, constant(0.1), 2).series("system_services_cpu_cores", "busy", constant(0.4), 2)

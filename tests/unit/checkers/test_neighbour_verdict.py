@@ -1,4 +1,4 @@
-"""Calm, poisoned, or not to be told: a neighbour on hand-written runs."""
+"""Tests whether a neighbour is judged calm, poisoned or unknown."""
 
 import pytest
 
@@ -22,12 +22,12 @@ def test_a_run_without_a_neighbour_has_no_verdict_on_one() -> None:
         (lambda s: s.drop("neighbour_agent_read_ms"), "unknown", "link 6"),
     ],
 )
-def test_it_is_poisoned_if_its_agents_suffer_while_its_nodes_are_well(change, condition: str, reason: str) -> None:
+def test_neighbour_is_poisoned_if_its_agents_degrade_while_its_nodes_are_healthy(change, condition: str, reason: str) -> None:
     neighbour = change(story()).verdict().evidence.neighbour
     assert (neighbour.condition, reason in neighbour.reason) == (condition, True)
 
 
-def test_its_living_agents_that_are_held_for_failed_are_counted_wherever_that_was_seen() -> None:
+def test_false_positives_about_the_neighbour_count_in_both_clusters() -> None:
     run = story()
     for kind in ("member_change", "neighbour_member_change"):
         run.add(70, kind, member="neighbour-app-1", state="failed", living=True)
@@ -37,7 +37,7 @@ def test_its_living_agents_that_are_held_for_failed_are_counted_wherever_that_wa
     assert run.verdict().evidence.neighbour.held_for_failed == 2
 
 
-def test_its_pool_after_the_kills_is_what_its_agents_saw() -> None:
+def test_neighbour_pool_figures_come_from_its_own_agents() -> None:
     run = churned(story())
     run.add(120, "neighbour_member_change", member="app-3", state="alive", living=False)
     run.series("neighbour_gossip_fp", "agents", between(110, 130, constant(1), constant(0)), 5)

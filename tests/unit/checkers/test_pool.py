@@ -1,4 +1,4 @@
-"""Calm, phantoms, waves and false alarms of a pool whose agents were killed until 100 s, on hand-written runs with exact figures."""
+"""Tests the recovery figures of a pool whose agents were killed until 100 s."""
 
 import pytest
 
@@ -39,7 +39,7 @@ def test_dead_members_that_return_after_the_last_kill_are_phantoms() -> None:
     assert "3 returns of 2 members known to be dead" in what_the_pool_did(pool)
 
 
-def test_where_the_run_says_whether_the_process_lived_that_counts() -> None:
+def test_recorded_process_state_decides_whether_a_return_is_a_phantom() -> None:
     story = killed().members(["p-a1-1"], 60, "alive").members(["p-a1-0", "b", "c"], 70, "failed")
     pool = measured(story.members(["p-a1-0"], 120, "alive", living=True).members("bc", 120, "alive", living=False))
     assert (pool.phantoms, pool.refuted) == (2, 1)

@@ -1,4 +1,4 @@
-"""The users' requests: which they are, and that one without an answer is slower than all others."""
+"""Tests which requests count as the users', and that an unanswered one counts as the slowest."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""`lab experiments`, and an experiment of one's own through every command that takes one."""
+"""Tests `lab experiments`, and a user's own experiment in every command that takes one."""
 
 import json
 import subprocess
@@ -18,7 +18,7 @@ def test_the_list_names_each_experiment_what_it_must_show_and_how_long_it_takes(
     assert rows["flapping"]["lasts_s"] == 255
 
 
-def test_what_is_shown_can_be_kept_and_run(lab: Lab) -> None:
+def test_the_output_of_show_is_a_valid_experiment(lab: Lab) -> None:
     shown = lab("experiments", "show", "cascade", "--set", "workload.pods=9")
     Path("kept.yaml").write_text(shown.text)
     assert load_experiment("./kept.yaml") == load_experiment("cascade", ["workload.pods=9"])
@@ -26,7 +26,7 @@ def test_what_is_shown_can_be_kept_and_run(lab: Lab) -> None:
     assert Experiment.model_validate_json(as_json.text) == load_experiment("./kept.yaml")
 
 
-def test_an_experiment_of_ones_own_from_its_birth_to_its_rehearsal(lab: Lab) -> None:
+def test_a_new_experiment_validates_and_passes_a_dry_run(lab: Lab) -> None:
     born = lab("experiments", "new", "My Test (2).yml", "--from", "flapping", "--set", "workload.pods=3")
     assert (born.code, born.text.strip()) == (0, "wrote My Test (2).yml; run it with: lab run './My Test (2).yml'")
     assert "never overwrites" in lab("experiments", "new", "My Test (2).yml").text
@@ -62,5 +62,5 @@ def test_make_takes_the_path_of_an_experiment_that_holds_spaces() -> None:
     assert ran.stdout == "run|my  file.yaml|--world|sim|"
 
 
-def test_each_line_of_a_title_is_a_comment_in_a_rehearsal(lab: Lab) -> None:
+def test_each_line_of_a_title_is_a_comment_in_a_dry_run(lab: Lab) -> None:
     assert "# cascade: Kafka away\n# echo this\n" in lab("run", "cascade", "--dry-run", "--set", "title=Kafka away\necho this").text

@@ -6,7 +6,7 @@ import pytest
 
 from lab.cli.example_command import RECORDED
 from lab.experiments.load import load_experiment
-from lab.sim.fit import kept
+from lab.sim.fit import store
 from tests.command_line import Lab
 from tests.sim.test_fit import as_real
 
@@ -36,6 +36,6 @@ def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
     assert "it is a simulated run" in lab("compare-worlds", "simulated").text
     assert "no such file" in lab("calibrate", "--sim", ".").text
     assert "they ran different experiments" in lab("compare-worlds", RECORDED, "simulated").text
-    for damaged in ("{}", kept.COMMITTED.read_text().replace("pod_cores", "speed")):
-        Path(kept.OWN).write_text(damaged)
+    for damaged in ("{}", store.COMMITTED.read_text().replace("pod_cores", "speed")):
+        Path(store.OWN).write_text(damaged)
         assert "fit it again" in lab("compare-worlds", RECORDED).text

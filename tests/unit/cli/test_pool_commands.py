@@ -1,4 +1,4 @@
-"""`lab pool` and `lab validate`: their tables, pages and exit codes."""
+"""Tests the tables, pages and exit codes of `lab pool` and `lab validate`."""
 
 from pathlib import Path
 
@@ -40,6 +40,6 @@ def test_a_row_that_does_not_pass_fails_unless_it_is_explained(target, code, why
 
 
 def test_the_key_goes_to_the_managed_agents_and_to_none_that_was_replaced() -> None:
-    size, actions = study._story(study.PoolArm("cured", encrypted=True), 60, np.random.default_rng(1), Costs())
+    size, actions = study._script(study.PoolArm("cured", encrypted=True), 60, np.random.default_rng(1), Costs())
     keyed, killed = (set(actions[actions[:, 1] == action, 2]) for action in (script.KEY, script.KILL))
     assert (len(keyed), keyed & killed) == (size.members, set())

@@ -1,4 +1,4 @@
-"""`lab run --world sim`: what it needs, what it leaves, and that it leaves the same again."""
+"""`lab run --world sim` needs no clients and writes the same run folder every time."""
 
 import json
 import multiprocessing
@@ -30,13 +30,13 @@ FILES = {"experiment.json", "history.jsonl", "requests.csv", "verdict.json", "re
 
 
 def simulated(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
-    """A run in a process of its own, in which no client of engine or cluster can be imported."""
+    """Simulate a run in a process of its own, in which no client of engine or cluster can be imported."""
     argv = [sys.executable, "-c", WITHOUT_CLIENTS, "run", "cascade", "--world", "sim", "--out", str(folder), *SET_SHORT, *options]
     return subprocess.run(argv, capture_output=True, text=True, timeout=600, check=False)
 
 
 def made(folder: Path, *changes: str) -> Path:
-    """The same run in this process."""
+    """Simulate the same run in this process."""
     make(jobs({1: load_experiment("cascade", [*SHORT, *changes])})[1], folder)
     return folder
 
@@ -54,8 +54,8 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
     assert digest(tmp_path / "run") == digest(made(tmp_path / "here")) == digest(made(tmp_path / "again"))
 
 
-def test_repeats_have_a_seed_and_a_folder_each_and_are_told_together(tmp_path: Path) -> None:
-    """With a pool so large that not every member is simulated."""
+def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -> None:
+    """The pool is so large that not every member is simulated."""
     ran = simulated(tmp_path / "runs", "--seed", "7", "--repeat", "2", "--set", "agents=3000")
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["seed-7", "seed-8"]
     assert "fired in 2 of 2" in ran.stdout
@@ -64,6 +64,7 @@ def test_repeats_have_a_seed_and_a_folder_each_and_are_told_together(tmp_path: P
     assert seventh != eighth == digest(made(tmp_path / "here", "seed=8", "agents=3000"))
     verdict = json.loads((tmp_path / "runs" / "seed-7" / "verdict.json").read_text())
     assert verdict["links"][1]["peak"] == pytest.approx(3000 / 25 * open_run(made(tmp_path / "small")).links[1].peak, rel=0.1)
+    assert "of 5 sampled nodes (of 600) starved" in verdict["links"][2]["reason"]
     assert any("Gossip is approximated: one member in 7 is simulated" in line for line in verdict["fidelity"])
 
 

@@ -1,4 +1,4 @@
-"""New experiment files: begun from a known one, found by editors."""
+"""A new experiment file is a copy of an existing one, with a schema that editors find."""
 
 import json
 import re
@@ -14,7 +14,7 @@ from lab.experiments.load import EXPERIMENTS, SCHEMA, load_experiment
 
 
 @pytest.mark.parametrize("base", sorted(EXPERIMENTS))
-def test_a_draft_is_its_base_under_a_new_name_with_its_comments_and_obeys_the_schema(tmp_path: Path, base: str) -> None:
+def test_a_draft_copies_its_base_with_comments_and_matches_the_schema(tmp_path: Path, base: str) -> None:
     mine = tmp_path / "mine.yaml"
     write_new(mine, draft(mine, base, []))
     found, known = load_experiment(str(mine)), load_experiment(base)
@@ -27,7 +27,7 @@ def test_a_draft_is_its_base_under_a_new_name_with_its_comments_and_obeys_the_sc
     assert [comment for comment in comments if comment not in mine.read_text()] == []
 
 
-def test_within_the_checkout_the_schema_is_named_from_where_the_file_is() -> None:
+def test_the_schema_path_is_relative_within_the_checkout() -> None:
     assert schema_for(project() / "mine.yaml") == "lab/experiments/experiment.schema.json"
     assert schema_for(project() / "lab" / "experiments" / "x.yaml") == "experiment.schema.json"
 

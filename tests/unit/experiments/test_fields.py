@@ -1,4 +1,4 @@
-"""What may be set: every field of the models, in words that name type, range and choices."""
+"""Every field is listed with its type, range and choices."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def test_every_setting_of_every_fault_is_listed(name: str) -> None:
     assert {field.path.rpartition(".")[2] for field in fault_fields(name)} == set(FAULTS[name].model_fields)
 
 
-def test_what_is_said_to_be_the_default_is_what_a_file_gets_that_leaves_it_out() -> None:
+def test_documented_defaults_are_the_real_defaults() -> None:
     plain = Experiment.model_validate({"name": "x", "title": "x", "hypothesis": "x", "expected": {"verdict": "held"}})
     given = [f"{field.path}={field.default}" for field in fields() if field.default and field.path != "expected.links"]
     assert load_experiment("baseline", given).model_dump(exclude={"name", "title", "hypothesis"}) == plain.model_dump(

@@ -1,4 +1,4 @@
-"""What a person gets for a wrong experiment: the line, the field, and what is allowed."""
+"""The error for an invalid experiment names the line, the field and the allowed values."""
 
 import pytest
 
@@ -28,7 +28,7 @@ def test_experiments_that_are_compared_differ_only_in_their_subject(name: str, o
     assert load_experiment(name).model_dump(include=fields) == load_experiment(other).model_dump(include=fields)
 
 
-def test_the_cascade_orders_no_flood() -> None:
+def test_cascade_has_no_synthetic_log_burst() -> None:
     assert load_experiment("cascade").workload.flood_lines_per_s == 0
 
 
@@ -54,7 +54,7 @@ def test_a_wrong_field_is_named_with_its_line_and_what_is_allowed(old: str, new:
     assert refusal(CASCADE.replace(old, new)).startswith(f"line {line}: {said}")
 
 
-def test_all_that_is_wrong_is_named_at_once() -> None:
+def test_all_errors_are_reported_at_once() -> None:
     answer = refusal(CASCADE.replace("hypothesis:", "hypothesi:").replace("pods: 25", "pods: -1"))
     assert len(answer.splitlines()) == 3
     assert "line 1: hypothesis: the field is missing" in answer
@@ -102,5 +102,5 @@ def test_fields_can_be_set_from_the_command_line() -> None:
         ("shared-gossip", "neighbour.pods=0", "expected.neighbour (poisoned) needs a neighbour: neighbour.pods is 0"),
     ],
 )
-def test_a_wrong_setting_is_refused_by_its_own_words(name: str, change: str, said: str) -> None:
+def test_an_invalid_override_gets_a_specific_message(name: str, change: str, said: str) -> None:
     assert said in refusal(EXPERIMENTS[name].read_text(), change)

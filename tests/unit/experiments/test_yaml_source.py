@@ -1,4 +1,4 @@
-"""An experiment file as people, Windows, spreadsheets and other programs save it is the same experiment; what is refused names its cause."""
+"""An experiment loads the same however an editor or program saved it, and a refusal names its cause."""
 
 import contextlib
 import io
@@ -70,7 +70,7 @@ def test_text_stays_as_it_was_written(tmp_path: Path) -> None:
     assert load_experiment(str(file)).title.startswith("😀 Kafka")
 
 
-def test_what_a_program_that_reads_yaml_1_1_made_of_on_and_off_is_understood(tmp_path: Path) -> None:
+def test_yaml_1_1_booleans_are_accepted_for_on_and_off(tmp_path: Path) -> None:
     (tmp_path / "mine.yaml").write_text(f"{CASCADE}\nconsul: {{encryption: true}}\nrecovery_ends_early: yes\n")
     found = load_experiment(str(tmp_path / "mine.yaml"))
     assert (found.consul.encryption, found.recovery_ends_early) == ("on", True)
@@ -139,7 +139,7 @@ def test_a_folder_and_a_near_name_say_which_file_may_be_meant(tmp_path: Path) ->
         ("30", None), ("", None), ("s", None), ("1:30", None), ("30s5m", None), ("5m30", None), ("-5s", None),
     ],
 )  # fmt: skip
-def test_a_time_says_its_unit(text: str, found: float | None) -> None:
+def test_durations_accept_units(text: str, found: float | None) -> None:
     assert seconds(text) == found
 
 
@@ -152,7 +152,7 @@ WHERE = st.lists(NAMES | st.integers(0, 3).map(str), min_size=1, max_size=3).map
 
 
 def answers(text: str, *changes: str) -> None:
-    """An experiment or a refusal; anything else fails the test."""
+    """Load the text, which must give an experiment or a refusal."""
     with contextlib.suppress(Refused):
         load_experiment(Written("generated", decode(text.encode("utf-8", "surrogatepass"), "read it")), changes)
 
@@ -160,7 +160,7 @@ def answers(text: str, *changes: str) -> None:
 @seed(1)
 @given(text=st.one_of(st.text(max_size=40), st.text(alphabet="ab:-?[]{}#&*!|>'\"%@` \n\t0,", max_size=25)))
 @settings(max_examples=40)
-def test_no_text_is_worse_than_refused(text: str) -> None:
+def test_parser_never_crashes_on_random_text(text: str) -> None:
     answers(text)
     answers(f"{CASCADE}\nconsul: {text}")
 
@@ -168,7 +168,7 @@ def test_no_text_is_worse_than_refused(text: str) -> None:
 @seed(2)
 @given(tree=st.dictionaries(NAMES, TREES, max_size=5))
 @settings(max_examples=40)
-def test_no_field_is_worse_than_refused(tree: dict[str, object]) -> None:
+def test_loader_never_crashes_on_random_field_values(tree: dict[str, object]) -> None:
     base = YAML(typ="safe").load(CASCADE)
     answers(json.dumps({**base, **tree}))
 
@@ -176,6 +176,6 @@ def test_no_field_is_worse_than_refused(tree: dict[str, object]) -> None:
 @seed(3)
 @given(place=WHERE, value=SCALARS.map(str) | st.text(max_size=20))
 @settings(max_examples=40)
-def test_no_setting_is_worse_than_refused(place: str, value: str) -> None:
+def test_loader_never_crashes_on_random_overrides(place: str, value: str) -> None:
     answers(CASCADE, f"{place}={value}")
     answers(CASCADE, place)

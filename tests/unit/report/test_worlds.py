@@ -1,4 +1,4 @@
-"""The lab against the simulator: medians, residuals, order, curves, and their page."""
+"""Tests the comparison of the lab with the simulator: medians, residuals, order, curves and the page."""
 
 import pytest
 
@@ -26,11 +26,11 @@ def row(lab: tuple[float, ...], sim: tuple[float, ...], *, timed: bool = True) -
     ],
 )
 def test_a_residual_is_that_of_the_medians_and_says_when_it_is_large(lab: tuple[float, ...], sim: tuple[float, ...], said: str) -> None:
-    assert worlds.words(row(lab, sim))[3] == said
+    assert worlds.format_row(row(lab, sim))[3] == said
 
 
 def test_a_row_says_in_how_many_runs_it_is_known() -> None:
-    cells = worlds.words(row((60.0, 70.0), ()))
+    cells = worlds.format_row(row((60.0, 70.0), ()))
     assert cells[1].replace("\u00a0", " ") == "65 s (60 s to 70 s) in 2 of 4"
     assert cells[2] == "in none of 5"
 

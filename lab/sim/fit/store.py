@@ -11,12 +11,12 @@ from lab.sim.fit.equations import Estimate
 
 COMMITTED = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
 OWN = "simulator-calibration.json"
-"""Name of the user's own calibration in the cache."""
+"""The user's own calibration has this name in the cache."""
 
 
 @dataclass(frozen=True, slots=True)
 class FittedRun:
-    """A run that went into the fit: name of its folder, digest of its history."""
+    """Identifies a run that went into the fit, by the name of its folder and the digest of its history."""
 
     name: str
     sha256: str
@@ -24,7 +24,7 @@ class FittedRun:
 
 @dataclass(frozen=True, slots=True)
 class Fit:
-    """Fitted parameters, and where they come from.
+    """Holds the fitted parameters and their origin.
 
     Args:
         parameters: by name.
@@ -37,15 +37,15 @@ class Fit:
     made_with: Mapping[str, str]
 
     def costs(self) -> Costs:
-        """The simulator's costs, with the fitted values."""
+        """Return the simulator's costs, with the fitted values."""
         return Costs(**{name: estimate.value for name, estimate in self.parameters.items()})  # type: ignore[arg-type]
 
     def used(self, sha256: str) -> bool:
-        """Did a run with this history go into the fit?"""
+        """Return whether a run with this history went into the fit."""
         return any(run.sha256 == sha256 for run in self.runs)
 
     def to_json(self) -> str:
-        """The text to store."""
+        """Return the text to store."""
         return json.dumps(asdict(self), indent=1) + "\n"
 
 
@@ -66,7 +66,7 @@ def load(path: Path) -> Fit:
 
 
 def newest(cache: Path) -> tuple[Fit, Path]:
-    """The calibration fitted on this machine, or else the one that comes with the lab, and its path.
+    """Return the calibration fitted on this machine, or else the one that comes with the lab, and its path.
 
     Raises:
         Refused: the file exists but is not a calibration.

@@ -1,7 +1,7 @@
-"""Latencies: reads through agents, users' requests, calls to the runtime.
+"""Models the latencies of reads through agents, of users' requests and of calls to the runtime.
 
-All are log-normal, with one median and spread on a node at rest, and others on a full node. Chosen, not derived: a process on a throttled node
-waits many times, and none of these waits is known.
+All are log-normal, with one median and spread on a node at rest, and others on a full node. The distribution is assumed, not derived,
+because a process on a throttled node waits many times, and none of these waits is known.
 """
 
 from dataclasses import dataclass, field
@@ -13,13 +13,13 @@ from lab.sim.chain.platform import Platform, Rows
 from lab.sim.chain.pods import RUNNING
 
 REQUESTS_WRITTEN_MAX = 60
-"""Users' requests recorded per second. Chosen: all at the lab's size, a sample in larger runs."""
+"""At most this many users' requests are recorded per second: all at the lab's size, and a sample in larger runs."""
 TIMEOUT_MS = 10_000.0
-"""Time-out of reads and of users' requests. Source: lab/probes/table.py, loadtests/shared.py."""
+"""Reads and users' requests time out after this long (lab/probes/table.py, loadtests/shared.py)."""
 
 
 @dataclass(slots=True)
-class Answers:
+class Latencies:
     """Draws random latencies.
 
     Args:
@@ -33,19 +33,19 @@ class Answers:
     requests: list[str] = field(default_factory=list)
 
     def agent_read_ms(self, platform: Platform) -> float | None:
-        """Latency of a read through the agent of a random running pod; None if no pod runs."""
-        return self._of_any_ms("read", platform.pods.of(RUNNING), platform)
+        """Return the latency of a read through the agent of a random running pod, or None if no pod runs."""
+        return self._draw_for_random_pod_ms("read", platform.pods.of(RUNNING), platform)
 
     def page_ms(self, platform: Platform) -> float | None:
-        """Latency of a page from a random serving pod; None if no pod serves."""
-        return self._of_any_ms("page", platform.serving(), platform)
+        """Return the latency of a page from a random serving pod, or None if no pod serves."""
+        return self._draw_for_random_pod_ms("page", platform.serving(), platform)
 
     def cri_ms(self, platform: Platform, node: int) -> float:
-        """Latency of a call to a node's runtime."""
+        """Return the latency of a call to a node's runtime."""
         return self._draw_ms("cri", platform, node)
 
-    def ask(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int]) -> None:
-        """Simulate a second's requests of users, each to a random serving pod. If no pod serves, they fail."""
+    def send_requests(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int]) -> None:
+        """Simulate the users' requests of one second, each to a random serving pod. They fail if no pod serves."""
         rows, costs = platform.serving(), self.costs
         for name, count in counts.items():
             written = min(count, REQUESTS_WRITTEN_MAX)
@@ -60,10 +60,10 @@ class Answers:
                 end = "200," if took_ms <= TIMEOUT_MS else "0,timed out"
                 self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, TIMEOUT_MS):.2f},{end}")
 
-    def _of_any_ms(self, what: str, rows: Rows, platform: Platform) -> float | None:
+    def _draw_for_random_pod_ms(self, what: str, rows: Rows, platform: Platform) -> float | None:
         return self._draw_ms(what, platform, platform.pods.node[rows[int(self.chance.integers(len(rows)))]]) if len(rows) else None
 
     def _draw_ms(self, what: str, platform: Platform, node: int) -> float:
-        """`what` begins the names of a median and its spread in `Costs`."""
+        """Draw a latency. `what` is the prefix of a median and its spread in `Costs`."""
         name = f"starved_{what}" if platform.nodes.full[node] else what
         return float(getattr(self.costs, f"{name}_ms") * self.chance.lognormal(0, getattr(self.costs, f"{name}_spread")))
