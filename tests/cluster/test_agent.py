@@ -1,12 +1,14 @@
-"""The node agent on a real engine: who may replace it, what outlives it, and whom it reaches."""
+"""Tests the node agent on a real Docker daemon: its replacement, the faults that outlive it, and the containers that it reaches."""
 
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 
 from lab.adapters.docker import AGENT, AGENT_IMAGE, Docker
+from lab.agent.commands import Handlers
 from lab.clusters.kind.cluster import KindCluster, open_main
 from lab.core.errors import Refused, Unavailable
 from tests.cluster.command import docker, lab, status
@@ -19,7 +21,7 @@ HOUR_S = 3600.0
 
 @pytest.fixture(scope="module")
 def cluster(up: Callable[[], None]) -> KindCluster:
-    """With a session of this process."""
+    """Return the cluster, claimed by this process."""
     up()
     cluster = open_main()
     cluster.nodes.claim()
@@ -28,7 +30,7 @@ def cluster(up: Callable[[], None]) -> KindCluster:
 
 @pytest.fixture
 def newer_image() -> Iterator[None]:
-    """What `lab images build` leaves after an update."""
+    """Tag another image as the agent's, as `lab images build` does after an update."""
     before = docker("image", "inspect", "--format", "{{.Id}}", AGENT_IMAGE)
     docker("tag", OTHER_IMAGE, AGENT_IMAGE)
     yield
@@ -38,11 +40,11 @@ def newer_image() -> Iterator[None]:
 def test_an_agent_that_somebody_uses_is_not_replaced(cluster: KindCluster, newer_image: None) -> None:
     before = cluster.docker.inspect(AGENT)["Id"]
     assert status()["clusters"] == ["cascade-lab"]
-    assert lab("heal").code == Refused.exit_code  # this process has claimed the lab, without the lock's file
+    assert lab("heal").code == Refused.exit_code  # This process holds the agent's lock, but not the lock file.
     assert cluster.docker.inspect(AGENT)["Id"] == before
 
 
-def test_a_fault_outlives_its_agent_and_who_only_looks_and_is_healed(cluster: KindCluster) -> None:
+def test_a_fault_outlives_its_agent_and_lab_status_and_is_healed(cluster: KindCluster) -> None:
     broker = ([cluster.core], "java")
     undo: list[dict[str, object]] = []
     cluster.nodes.recording(undo).signal(*broker, signal.SIGCONT)
@@ -50,8 +52,8 @@ def test_a_fault_outlives_its_agent_and_who_only_looks_and_is_healed(cluster: Ki
     try:
         cluster.nodes.signal(*broker, signal.SIGSTOP)
         docker("rm", "--force", AGENT)
-        assert status()["open_faults"] == []  # the ledger does not know it
-        with suppress(Unavailable):  # the engine keeps the connection open, so the first order finds out
+        assert status()["open_faults"] == []  # The fault is not in the ledger.
+        with suppress(Unavailable):  # Docker keeps the connection open, so the first command times out.
             cluster.nodes.stopped(*broker)
         assert cluster.nodes.stopped(*broker)
         cluster.nodes.undo_all()
@@ -60,11 +62,23 @@ def test_a_fault_outlives_its_agent_and_who_only_looks_and_is_healed(cluster: Ki
         cluster.nodes.signal(*broker, signal.SIGCONT)
 
 
-def test_a_container_of_somebody_else_is_out_of_reach(cluster: KindCluster) -> None:
+def test_a_cap_is_written_exactly_and_read_back(cluster: KindCluster) -> None:
+    node = cluster.app_nodes[0]
+    before = cluster.nodes.cpu_settings(node)
+    assert set(before.cpus) <= set(before.machine_cpus)
+    try:
+        cluster.nodes.write_cap(node, 0.5312, 0.25)
+        assert cluster.nodes.cpu_settings(node) == replace(before, cap_cores=0.5312, period_s=0.25)
+    finally:
+        cluster.nodes.write_cap(node, before.cap_cores, before.period_s)
+    assert cluster.nodes.cpu_batch(cluster.app_nodes).keys() == set(cluster.app_nodes)
+
+
+def test_a_container_that_is_not_a_lab_node_is_out_of_reach(cluster: KindCluster) -> None:
     name = "not-the-lab-s"
     docker("run", "--detach", "--name", name, OTHER_IMAGE, "sleep", "600")
     try:
         with pytest.raises(Unavailable, match="it is not a node of the lab"):
-            cluster.nodes.transport("run", node=Docker().inspect(name)["Id"], argv=["true"], timeout_s=5.0)
+            cluster.nodes.send(Handlers.run, node=Docker().inspect(name)["Id"], argv=["true"], timeout_s=5.0)
     finally:
         docker("rm", "--force", name)

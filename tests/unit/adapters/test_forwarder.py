@@ -1,4 +1,4 @@
-"""Both ends of the tunnel as real processes, between a client and a server on loopback."""
+"""Runs both ends of the tunnel as real processes, between a client and a server on loopback."""
 
 import socket
 import subprocess
@@ -13,7 +13,7 @@ from lab.agent import tunnel
 
 @pytest.fixture
 def ends():
-    """A server, and a function that connects to it through the tunnel."""
+    """Yield a server, and a function that connects to it through the tunnel."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         with socket.create_server(("127.0.0.1", 0)) as spare:
             here, there = spare.getsockname()[1], server.getsockname()[1]

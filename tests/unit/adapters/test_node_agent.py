@@ -1,4 +1,4 @@
-"""The connection to the node agent, with a small agent at the other end of a socket."""
+"""Tests the connection to the node agent, with a fake agent at the other end of a socket."""
 
 import json
 import os
@@ -16,7 +16,7 @@ from lab.core.errors import Unavailable
 
 
 class Engine:
-    """Each conversation is with a new agent. It echoes, fails, is silent or ends, as its orders say."""
+    """Starts a new fake agent for each session. The agent echoes, fails, hangs or exits, depending on the command."""
 
     def __init__(self):
         self.sessions = 0
@@ -36,15 +36,15 @@ class Engine:
         return not self.killed
 
     def _serve(self, line):
-        with line, line.makefile("r") as orders:
-            orders.readline()  # the program
-            for order in map(json.loads, orders):
-                if order["order"] == "end":
+        with line, line.makefile("r") as requests:
+            requests.readline()  # The first line is the agent's program.
+            for request in map(json.loads, requests):
+                if request["order"] == "end":
                     line.sendall(self._frame(2, b"MemoryError"))
                     return
-                if order["order"] != "hang":
-                    said = {"failed": ["read x", "no"]} if order["order"] == "fail" else {"answer": order}
-                    framed = self._frame(1, json.dumps({"id": order["id"], **said}).encode() + b"\n")
+                if request["order"] != "hang":
+                    reply = {"failed": ["read x", "no"]} if request["order"] == "fail" else {"answer": request}
+                    framed = self._frame(1, json.dumps({"id": request["id"], **reply}).encode() + b"\n")
                     line.sendall(framed[:20])
                     line.sendall(framed[20:])
         self.over.set()
@@ -61,7 +61,7 @@ def agent():
     agent.close()
 
 
-def test_each_order_gets_its_own_answer(agent):
+def test_each_command_gets_its_own_reply(agent):
     found = {}
     threads = [threading.Thread(target=lambda n=n: found.update({n: agent("echo", n=n)["n"]})) for n in range(20)]
     for thread in threads:
@@ -72,7 +72,7 @@ def test_each_order_gets_its_own_answer(agent):
     assert agent._docker.sessions == 1
 
 
-def test_failed_and_late_orders_are_unavailable_and_the_session_goes_on(agent):
+def test_failed_and_late_commands_are_unavailable_and_the_session_goes_on(agent):
     with pytest.raises(Unavailable) as failed:
         agent("fail")
     assert (failed.value.tried, failed.value.cause) == ("read x", "no")
@@ -88,7 +88,7 @@ def test_closing_ends_the_agent_s_input(agent):
     assert agent._docker.over.wait(5)
 
 
-def test_after_the_agent_has_ended_the_next_order_starts_another(agent):
+def test_after_the_agent_has_ended_the_next_command_starts_another(agent):
     began_s = time.monotonic()
     with pytest.raises(Unavailable, match="it has ended: MemoryError"):
         agent("end")
@@ -97,7 +97,7 @@ def test_after_the_agent_has_ended_the_next_order_starts_another(agent):
     assert agent._docker.sessions == 2
 
 
-def test_a_killed_agent_whose_line_stays_open_is_replaced_after_the_first_late_answer(agent):
+def test_a_killed_agent_whose_connection_stays_open_is_replaced_after_the_first_late_answer(agent):
     agent("echo")
     agent._docker.killed = True
     with pytest.raises(Unavailable, match="did not answer"):
@@ -110,9 +110,9 @@ def test_a_killed_agent_whose_line_stays_open_is_replaced_after_the_first_late_a
 
 
 def test_a_session_brings_its_own_program(tmp_path):
-    """Twice, as the second one finds it unpacked."""
+    """The second session finds the program already unpacked."""
     for _ in range(2):
-        order = b'{"id": 1, "order": "claim", "who": "a test"}\n'
+        request = b'{"id": 1, "order": "claim", "who": "a test"}\n'
         env = {"LAB_AGENT_FOLDER": "/dev/null/none", "TMPDIR": str(tmp_path), "PATH": os.environ["PATH"]}
-        ran = subprocess.run([sys.executable, *COMMAND[1:]], input=program() + order, env=env, capture_output=True, check=True)
+        ran = subprocess.run([sys.executable, *COMMAND[1:]], input=program() + request, env=env, capture_output=True, check=True)
         assert "NotADirectoryError" in json.loads(ran.stdout)["failed"][1]

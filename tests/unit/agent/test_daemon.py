@@ -1,4 +1,4 @@
-"""Coordinator and agent on loopback; the agent's orders only write into a list."""
+"""Tests the coordinator and an agent in one process. The agent's commands only write to a queue."""
 
 import asyncio
 import contextlib
@@ -15,7 +15,7 @@ from lab.agent.coordinator import Coordinator
 from lab.agent.daemon import Sessions
 from lab.agent.undo import Undo
 
-HOLD = {
+REGISTER_UNDO = {
     "id": 1,
     "to": "one",
     "order": "register_undo",
@@ -27,13 +27,13 @@ HOLD = {
 
 @pytest.fixture
 def coordinator():
-    """Connects to it as an `agent` or a `session`."""
+    """Yield a function that connects to a coordinator as an `agent` or a `session`."""
     loop, serving, ends = asyncio.new_event_loop(), Coordinator("secret"), contextlib.ExitStack()
     thread, served = threading.Thread(target=loop.run_forever), []
     thread.start()
 
     async def serve(kind, there):
-        await getattr(serving, kind)(*await asyncio.open_connection(sock=there))
+        await getattr(serving, f"serve_{kind}")(*await asyncio.open_connection(sock=there))
 
     def connect(kind):
         here, there = socket.socketpair()
@@ -51,55 +51,55 @@ def coordinator():
     loop.close()
 
 
-def ask(session, order):
-    session.sendall(json.dumps(order).encode() + b"\n")
+def call(session, request):
+    session.sendall(json.dumps(request).encode() + b"\n")
     return json.loads(session.recv(65536))
 
 
 def agent(coordinator, folder, token="secret", silence_s=60.0):
-    notes = Queue()
+    calls = Queue()
 
-    class Noting(Handlers):
+    class Recording(Handlers):
         def __init__(self, owner):
             super().__init__(owner)
             self.undo, self.claimed = Undo(self.dispatch, owner, folder), Claim(owner, folder)
 
         def save_text(self, text):
-            notes.put(text)
+            calls.put(text)
 
     def serve():
         with contextlib.suppress(OSError):
-            Sessions(connection, Noting, silence_s).serve()
-        notes.put("disconnected")
+            Sessions(connection, Recording, silence_s).serve()
+        calls.put("disconnected")
 
     connection = coordinator("agent")
     connection.sendall(json.dumps({"node": "one", "token": token}).encode() + b"\n")
     threading.Thread(target=serve, daemon=True).start()
-    return notes
+    return calls
 
 
-def holding(coordinator):
+def registered(coordinator):
     session = coordinator("session")
-    assert any("answer" in ask(session, HOLD) for _ in range(1000))  # until the agent is connected
+    assert any("answer" in call(session, REGISTER_UNDO) for _ in range(1000))  # Retry until the agent is connected.
     return session
 
 
 def test_a_fault_is_undone_when_its_session_ends_and_not_when_another_does(coordinator, tmp_path):
-    notes = agent(coordinator, tmp_path)
-    session, other = holding(coordinator), coordinator("session")
-    ask(other, {"id": 1, "to": "one", "order": "save_text", "text": "first"})
+    calls = agent(coordinator, tmp_path)
+    session, other = registered(coordinator), coordinator("session")
+    call(other, {"id": 1, "to": "one", "order": "save_text", "text": "first"})
     other.close()
-    ask(session, {"id": 2, "to": "one", "order": "save_text", "text": "second"})
+    call(session, {"id": 2, "to": "one", "order": "save_text", "text": "second"})
     session.close()
-    assert [notes.get(timeout=20) for _ in range(3)] == ["first", "second", "undone"]
+    assert [calls.get(timeout=20) for _ in range(3)] == ["first", "second", "undone"]
 
 
-def test_a_fault_is_undone_when_nobody_speaks_although_the_connection_stays(coordinator, tmp_path):
-    notes = agent(coordinator, tmp_path, silence_s=1.0)
-    holding(coordinator)
-    assert {notes.get(timeout=20) for _ in range(2)} == {"undone", "disconnected"}
+def test_a_fault_is_undone_when_heartbeats_stop_on_an_open_connection(coordinator, tmp_path):
+    calls = agent(coordinator, tmp_path, silence_s=1.0)
+    registered(coordinator)
+    assert {calls.get(timeout=20) for _ in range(2)} == {"undone", "disconnected"}
 
 
-def test_an_agent_without_the_token_gets_no_orders(coordinator, tmp_path):
+def test_an_agent_without_the_token_gets_no_commands(coordinator, tmp_path):
     assert agent(coordinator, tmp_path, token="guessed").get(timeout=20) == "disconnected"
-    assert ask(coordinator("session"), HOLD)["failed"] == ["reach the agent on one", "it is not connected"]
+    assert call(coordinator("session"), REGISTER_UNDO)["failed"] == ["reach the agent on one", "it is not connected"]

@@ -1,4 +1,4 @@
-"""Logs of Consul agents in a node's file system: each dropped message counts once."""
+"""Tests that each dropped message in the Consul agents' logs counts exactly once."""
 
 import pytest
 
@@ -11,7 +11,7 @@ OTHER = "2026-01-01T00:00:00Z stdout F [WARN] memberlist: Refuting a suspect mes
 
 @pytest.fixture
 def log(tmp_path):
-    """Creates the log of a container."""
+    """Return a function that creates the log of a container."""
 
     def create(text, pod="lab_app-1_uid", container="consul", node="n1"):
         file = tmp_path / node / "var/log/pods" / pod / container / "0.log"
@@ -39,7 +39,7 @@ def test_a_line_counts_once_it_is_complete_and_stays_counted(tmp_path, log):
     with file.open("a") as opened:
         opened.write(FULL[60:])
     assert logs.dropped(tmp_path / "n1") == 2
-    file.write_text(FULL)  # a new log with the inode of a deleted one
+    file.write_text(FULL)  # This new log reuses the inode of a deleted one.
     assert logs.dropped(tmp_path / "n1") == 3
     file.unlink()
     assert logs.dropped(tmp_path / "n1") == 3
@@ -48,7 +48,7 @@ def test_a_line_counts_once_it_is_complete_and_stays_counted(tmp_path, log):
 def test_a_rotated_log_is_read_to_its_end(tmp_path, log):
     file, logs = log(FULL + OTHER), AgentLogs()
     assert logs.dropped(tmp_path / "n1") == 1
-    with file.open("a") as writer:  # the runtime writes to the old file until it is told to open the new one
+    with file.open("a") as writer:  # The runtime writes to the old file until it reopens the log.
         rotated = file.rename(f"{file}.20260101-000000")
         writer.write(FULL)
     file.write_text(FULL + OTHER + OTHER + FULL)

@@ -1,4 +1,4 @@
-"""Counters and settings of this machine; the route in a network of its own."""
+"""Tests the machine's counters and settings. The route is tested in a separate network namespace."""
 
 import os
 import subprocess
@@ -14,13 +14,13 @@ ALONE = ["unshare", "--user", "--map-root-user", "--net"]
 ROUTE = """
 from agent import machine
 from agent.machine import blackhole, has_blackhole
-for there in (True, True, False, False):
-    blackhole("198.18.0.0/15", there=there)
+for present in (True, True, False, False):
+    blackhole("198.18.0.0/15", present=present)
     print(has_blackhole("198.18.0.0/15"), has_blackhole("198.20.0.0/15"))
-machine._OF_ADMIN = 3  # as the routes of released versions
-blackhole("198.18.0.0/15", there=True)
-machine._OF_ADMIN = 4
-blackhole("198.18.0.0/15", there=False)
+machine._PROTO_STATIC = 3  # Released versions created routes with this protocol.
+blackhole("198.18.0.0/15", present=True)
+machine._PROTO_STATIC = 4
+blackhole("198.18.0.0/15", present=False)
 print(has_blackhole("198.18.0.0/15"), False)
 """
 
@@ -34,7 +34,7 @@ def test_cpu_time_is_idle_stolen_or_used():
 def test_the_priority_of_another_process_is_set_until_it_has_ended():
     with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as child:
         started_s = psutil.Process(child.pid).create_time()
-        set_niceness(child.pid, started_s - 60, 18)  # of a process on another machine that has this pid by chance
+        set_niceness(child.pid, started_s - 60, 18)  # A process on another machine may have the same pid.
         assert os.getpriority(os.PRIO_PROCESS, child.pid) == os.getpriority(os.PRIO_PROCESS, 0)
         set_niceness(child.pid, started_s, 19)
         assert os.getpriority(os.PRIO_PROCESS, child.pid) == 19
@@ -43,9 +43,9 @@ def test_the_priority_of_another_process_is_set_until_it_has_ended():
 
 
 def test_no_route_outside_of_the_lab_s_range_is_touched():
-    for there in (True, False):
+    for present in (True, False):
         with pytest.raises(ValueError, match="not in the lab's range"):
-            blackhole("0.0.0.0/0", there=there)
+            blackhole("0.0.0.0/0", present=present)
 
 
 @pytest.mark.skipif(subprocess.run([*ALONE, "true"], check=False, capture_output=True).returncode != 0, reason="no user namespaces here")

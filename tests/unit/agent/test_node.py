@@ -1,4 +1,4 @@
-"""A node's control groups of both versions, in trees of files."""
+"""Tests a node's cgroups, v1 and v2, on made-up file trees."""
 
 import json
 from functools import partial
@@ -9,6 +9,7 @@ from lab.agent import nodes
 from lab.agent.commands import Handlers
 from lab.agent.failure import Failed, Gone
 from lab.agent.nodes import CpuCounters, CpuSettings, Node, thaw
+from lab.core.nodes import Nodes
 
 ID = "4f" * 32
 
@@ -43,7 +44,7 @@ def v2(root, path):
 @pytest.mark.parametrize("lay_out", [v1, v2])
 @pytest.mark.parametrize("path", [f"/docker/{ID}", f"/system.slice/docker-{ID}.scope"])
 def test_counters_and_weights_are_those_of_the_container(tmp_path, lay_out, path):
-    process(tmp_path, 3, f"0::/docker/{ID}/kubelet.slice/pod1\n", "3\t55\t1")  # the first process of a pod in it
+    process(tmp_path, 3, f"0::/docker/{ID}/kubelet.slice/pod1\n", "3\t55\t1")  # This is the init process of a pod.
     lay_out(tmp_path, path)
     node = Node(ID, tmp_path / "proc", tmp_path / "cg")
     assert node.cpu() == CpuCounters(used_s=2.5, periods=100, throttled_periods=40, pods_used_s=1.25)
@@ -96,17 +97,29 @@ def test_a_cap_is_written_exactly_and_read_back(tmp_path, lay_out, files):
 
 def test_a_node_that_was_restarted_is_looked_up_again(tmp_path, monkeypatch):
     monkeypatch.setattr(nodes, "Node", partial(Node, proc=tmp_path / "proc", groups=tmp_path / "cg"))
-    orders = Handlers()
+    handlers = Handlers()
     (tmp_path / "proc").mkdir()
     with pytest.raises(Gone):
-        orders.dispatch({"order": "cpu", "node": ID})
+        handlers.dispatch({"order": "cpu", "node": ID})
     process(tmp_path, 7, f"0::/docker/{ID}\n", "7\t1")
     write(tmp_path / "proc/7/root/etc/name", "old")
-    assert orders.dispatch({"order": "read", "node": ID, "path": "/etc/name"}) == "old"
+    assert handlers.dispatch({"order": "read", "node": ID, "path": "/etc/name"}) == "old"
     process(tmp_path, 7, "0::/somebody\n", "7")
     process(tmp_path, 8, f"0::/docker/{ID}\n", "8\t1")
-    orders.dispatch({"order": "write", "node": ID, "path": "/etc/name", "text": "new"})
+    handlers.dispatch({"order": "write", "node": ID, "path": "/etc/name", "text": "new"})
     assert (tmp_path / "proc/8/root/etc/name").read_text() == "new"
+
+
+def test_a_batch_has_the_counters_of_the_nodes_that_are_running(tmp_path, monkeypatch):
+    monkeypatch.setattr(nodes, "Node", partial(Node, proc=tmp_path / "proc", groups=tmp_path / "cg"))
+    v2(tmp_path, f"/docker/{ID}")
+    handlers = Handlers()
+
+    def transport(command, within_s, **params):
+        return json.loads(json.dumps(handlers.dispatch({"order": command, **params})))
+
+    client = Nodes(transport, lambda: {"running": ID, "stopped": "5a" * 32})
+    assert client.cpu_batch(["stopped", "running"]) == {"running": client.cpu("running")} == {"running": CpuCounters(2.5, 100, 40, 1.25)}
 
 
 def test_frozen_groups_below_a_container_are_thawed(tmp_path):
@@ -118,16 +131,16 @@ def test_frozen_groups_below_a_container_are_thawed(tmp_path):
     assert thaw("abc", tmp_path) == 0
 
 
-def test_no_order_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypatch):
+def test_no_command_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypatch):
     ours, other, removed = ("1a" * 32, "2b" * 32, "3c" * 32)
     for container, labels in ((ours, {"io.x-k8s.kind.cluster": "cascade-lab-neighbour"}), (other, None)):
         write(tmp_path / container / "config.v2.json", json.dumps({"Config": {"Labels": labels}}))
     monkeypatch.setattr(nodes, "require_lab_node", partial(nodes.require_lab_node, containers=tmp_path))
-    orders = Handlers()
+    handlers = Handlers()
     signal = {"order": "send_signal", "program": "no such program", "number": 0}
-    assert orders.dispatch({**signal, "nodes": [ours, removed]}) == 0
-    for wrong in (other, "", "../x"):  # an empty text would be part of every process's control group
+    assert handlers.dispatch({**signal, "nodes": [ours, removed]}) == 0
+    for wrong in (other, "", "../x"):  # An empty id would match every cgroup.
         with pytest.raises(Failed, match="reach the container"):
-            orders.dispatch({**signal, "nodes": [ours, wrong]})
+            handlers.dispatch({**signal, "nodes": [ours, wrong]})
         with pytest.raises(Failed, match="reach the container"):
-            orders.dispatch({"order": "cpu", "node": wrong})
+            handlers.dispatch({"order": "cpu", "node": wrong})

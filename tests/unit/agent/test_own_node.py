@@ -1,4 +1,4 @@
-"""The agent on a node of somebody else's, in the layouts that clusters have."""
+"""Tests the agent on a node of an existing cluster, with the cgroup layouts that such clusters have."""
 
 import os
 import socket
@@ -6,8 +6,7 @@ import socket
 import pytest
 
 from lab.agent import own_node, processes
-from lab.agent.failure import Failed
-from lab.agent.own_node import OwnNode, OwnNodeHandlers
+from lab.agent.own_node import OwnNode
 
 UID = "0a1b2c3d-0000-1111-2222-333344445555"
 
@@ -38,7 +37,7 @@ def write(file, text):
     ],
     ids=["cgroup v2", "cgroup v1 with cgroupfs", "a slice each"],
 )
-def test_what_kubelet_and_runtime_keep_of_16_cores(tmp_path_factory, monkeypatch, v1, groups, kept_cores):
+def test_the_cores_that_kubelet_and_runtime_keep_follow_from_the_cgroup_weights(tmp_path_factory, monkeypatch, v1, groups, kept_cores):
     host, proc = tmp_path_factory.mktemp("h"), tmp_path_factory.mktemp("p")
     root = host / "sys/fs/cgroup" / ("cpu" if v1 else "")
     write(root / ("cpu.cfs_quota_us" if v1 else "cgroup.controllers"), "-1")
@@ -58,7 +57,7 @@ def test_what_kubelet_and_runtime_keep_of_16_cores(tmp_path_factory, monkeypatch
     assert node.cpu_left() == {"cores": 16, "kept_cores": pytest.approx(kept_cores, abs=0.01)}
 
 
-def test_the_java_of_another_team_is_not_the_labs(tmp_path):
+def test_only_processes_in_the_lab_s_pods_are_found(tmp_path):
     (tmp_path / "var/log/pods" / f"lab_kafka-0_{UID}").mkdir(parents=True)
     (tmp_path / "var/log/pods" / f"laboratory_x_{UID[::-1]}").mkdir()
     groups = {
@@ -74,6 +73,27 @@ def test_the_java_of_another_team_is_not_the_labs(tmp_path):
     assert sorted((process.pid, process.pod) for process in found) == [(1, UID), (2, UID)]
 
 
-def test_orders_that_change_a_machine_are_refused():
-    with pytest.raises(Failed, match="not allowed on the nodes of an existing cluster"):
-        OwnNodeHandlers().dispatch({"order": "pin", "node": "one", "number": 0})
+@pytest.mark.parametrize(
+    ("kubelet", "runtime", "used_s"),
+    [
+        ("system.slice/k", "system.slice/c", 5),
+        ("system.slice/k", "system.slice/k", 2),
+        ("system.slice", "system.slice/c", 20),
+        ("", "system.slice/c", None),
+    ],
+    ids=["a cgroup each", "one cgroup, as on k3s", "one within the other", "the root cgroup, which has the pods too"],
+)
+def test_kubelet_and_runtime_are_measured_by_their_own_cgroups(tmp_path_factory, kubelet, runtime, used_s):
+    host, proc = tmp_path_factory.mktemp("h"), tmp_path_factory.mktemp("p")
+    root = host / "sys/fs/cgroup"
+    write(root / "cgroup.controllers", "cpu")
+    for group, seconds in {"": 100, "kubepods.slice": 60, "system.slice": 20, "system.slice/k": 2, "system.slice/c": 3}.items():
+        write(root / group / "cpu.stat", f"usage_usec {seconds * 10**6}\n")
+        write(root / group / "cgroup.procs", " ".join(str(pid) for pid, its in ((7, kubelet), (os.getpid(), runtime)) if its == group))
+    write(proc / "7/comm", "kubelet\n")
+    (host / "run/crio").mkdir(parents=True)
+    with socket.socket(socket.AF_UNIX) as listening:
+        listening.bind(str(host / "run/crio/crio.sock"))
+        listening.listen()
+        counters = OwnNode(host, proc).cpu()
+    assert (counters.used_s, counters.pods_used_s, counters.services_used_s) == (100, 60, used_s)

@@ -1,4 +1,4 @@
-"""Processes of nodes by their control groups, in a process table of files; loops with real processes."""
+"""Tests process lookup on a made-up /proc, and loops with real processes."""
 
 import os
 import signal
@@ -14,16 +14,16 @@ from lab.agent.loops import Loops
 from lab.agent.processes import ConsulAgents, Process, in_sessions, kill_all, of_program, pods, process_tree, shells, used_s
 
 ONE, OTHER = "1f" * 32, "2e" * 32
-NOBODY = 2**22 + 1
-"""Above the kernel's largest pid."""
+UNUSED_PID = 2**22 + 1
+"""This is above the kernel's largest pid."""
 
 
-def process(proc, pid, groups="", state="S", words=("sh",), comm=None):
+def process(proc, pid, groups="", state="S", argv=("sh",), comm=None):
     folder = proc / str(pid)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "cgroup").write_text(groups)
     (folder / "comm").write_text(f"{comm or words[0]}\n")
-    (folder / "cmdline").write_text("\0".join([*words, ""]))
+    (folder / "cmdline").write_text("\0".join([*argv, ""]))
     (folder / "stat").write_text(f"{pid} (a name) S x) {state} 1 2 3")
 
 
@@ -33,12 +33,12 @@ def test_a_program_is_found_in_any_pod_of_a_node(tmp_path):
     process(tmp_path, 2, pod, "S", ["consul-template"])
     process(tmp_path, 3, pod.replace(ONE, OTHER), "T", ["consul"])
     process(tmp_path, 4, pod, "Z", ["consul"])
-    (tmp_path / "5").mkdir()  # it has ended since the folder was listed
+    (tmp_path / "5").mkdir()  # This process exited after /proc was listed.
     assert of_program([ONE], "consul", tmp_path) == [Process(1, "T")]
 
 
 def test_pods_are_those_with_a_running_process(tmp_path):
-    """The control group has the pod's uid with `_`; that of a guaranteed pod is one level higher."""
+    """A pod's cgroup spells its uid with `_`, and that of a Guaranteed pod is one level higher."""
     one, two, three = (f"{number}5a2c209-d5be-46aa-89aa-dbd1f0bec144" for number in (1, 2, 3))
     slices = "0::/docker/{}/kubelet.slice/kubelet-kubepods{}-pod{}.slice/cri-containerd-2.scope\n"
     process(tmp_path, 1, slices.format(ONE, "-burstable.slice/kubelet-kubepods-burstable", one.replace("-", "_")))
@@ -49,31 +49,31 @@ def test_pods_are_those_with_a_running_process(tmp_path):
     assert pods([ONE], tmp_path) == {one, two}
 
 
-def test_agents_are_known_by_their_last_name(tmp_path):
-    process(tmp_path, 10, words=["consul", "agent", "-node=pod-a", "-node=pod-a-a3-1"])
-    process(tmp_path, 11, words=["consul", "agent", "--node=pod-b"])
-    process(tmp_path, 12, words=["python3", "-node=no"])
-    process(tmp_path, 13, words=["", ""], comm="consul")
+def test_agents_are_named_by_their_last_node_option(tmp_path):
+    process(tmp_path, 10, argv=["consul", "agent", "-node=pod-a", "-node=pod-a-a3-1"])
+    process(tmp_path, 11, argv=["consul", "agent", "--node=pod-b"])
+    process(tmp_path, 12, argv=["python3", "-node=no"])
+    process(tmp_path, 13, argv=["", ""], comm="consul")
     assert ConsulAgents(tmp_path).running() == {"pod-a-a3-1", "pod-b"}
 
 
 def test_a_new_process_is_checked_again_for_a_while(tmp_path):
     now_s = 0.0
-    process(tmp_path, 10, words=["java"])
-    process(tmp_path, 11, words=["runc", "init"])
+    process(tmp_path, 10, argv=["java"])
+    process(tmp_path, 11, argv=["runc", "init"])
     agents = ConsulAgents(tmp_path, lambda: now_s)
     assert agents.running() == set()
-    process(tmp_path, 11, words=["consul", "agent", "-node=in-time"])
+    process(tmp_path, 11, argv=["consul", "agent", "-node=in-time"])
     now_s = 9.0
     assert agents.running() == {"in-time"}
-    process(tmp_path, 10, words=["consul", "agent", "-node=too-late"])
+    process(tmp_path, 10, argv=["consul", "agent", "-node=too-late"])
     now_s = 11.0
     assert agents.running() == {"in-time"}
 
 
-def test_the_family_has_the_children_and_their_words():
+def test_the_process_tree_has_the_children_and_their_command_lines():
     with subprocess.Popen([sys.executable, "-c", "print(); input()", "a-child"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
-        child.stdout.readline()  # before that the child may still have the command line of this process
+        child.stdout.readline()  # Until then, the child may have this process's command line.
         found, elsewhere = process_tree(os.getpid()), local_processes.family(os.getpid())
         child.communicate(b"\n")
     assert found[child.pid].endswith("a-child")
@@ -84,27 +84,27 @@ def test_the_family_has_the_children_and_their_words():
 
 def test_used_cpu_is_that_of_the_kernel():
     before_s = time.process_time()
-    assert before_s - 0.02 <= used_s(os.getpid()) <= time.process_time() + 0.02  # the kernel counts in hundredths, user and system each
-    assert used_s(NOBODY) == 0
+    assert before_s - 0.02 <= used_s(os.getpid()) <= time.process_time() + 0.02  # The kernel counts in steps of 10 ms.
+    assert used_s(UNUSED_PID) == 0
 
 
 def test_processes_that_start_during_the_end_are_killed_too():
     started = [subprocess.Popen(["sleep", "60"])]
-    looks = []
+    scans = []
 
-    def look():
-        looks.append(len(started))
-        if len(looks) == 2:
+    def find():
+        scans.append(len(started))
+        if len(scans) == 2:
             started.append(subprocess.Popen(["sleep", "60"]))
         return [Process(one.pid, "S") for one in started if one.poll() is None]
 
-    assert kill_all(look, within_s=5.0) == []
+    assert kill_all(find, within_s=5.0) == []
     assert [one.wait(5) for one in started] == [-signal.SIGKILL] * 2
-    assert kill_all(lambda: [Process(NOBODY, "D")], within_s=0.0) == [Process(NOBODY, "D")]
+    assert kill_all(lambda: [Process(UNUSED_PID, "D")], within_s=0.0) == [Process(UNUSED_PID, "D")]
 
 
-class Here:
-    """A node whose programs run on this machine."""
+class LocalNode:
+    """Stands for a node, and runs its programs on this machine."""
 
     def __init__(self):
         self.charged = []
@@ -118,7 +118,7 @@ class Here:
 
 @pytest.mark.parametrize("group", ["", "kubelet.slice"])
 def test_a_loop_runs_until_it_is_ended_and_starts_only_once(group, tmp_path):
-    name, loops, node = f"lab-test-{os.getpid()}", Loops(), Here()
+    name, loops, node = f"lab-test-{os.getpid()}", Loops(), LocalNode()
     try:
         script = f"while :; do echo >> {tmp_path}/turns; sleep 0.01; done"
         loops.start(name, [node], script, group)
@@ -138,13 +138,13 @@ def test_a_loop_runs_until_it_is_ended_and_starts_only_once(group, tmp_path):
             started.wait()
 
 
-def test_what_a_loop_has_started_is_ended_even_if_its_shell_has_gone_first():
-    """The shell can end between two looks, and then no process says whose child this one was."""
+def test_the_children_of_a_loop_are_found_after_its_shell_has_exited():
+    """The shell can exit between two scans, which leaves its child without a known parent."""
     name = f"lab-test-orphan-{os.getpid()}"
     script = "sleep 60 & echo $!; read -r _"
     with subprocess.Popen(["sh", "-c", script, name], start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
         orphan = int(shell.stdout.readline())
-        (session,) = set(shells(name).values())  # the child has the shell's name too, until it is `sleep`
+        (session,) = set(shells(name).values())  # The child has the shell's name until it executes `sleep`.
         shell.kill()
     assert [process.pid for process in in_sessions([session])] == [orphan]
     os.kill(orphan, signal.SIGKILL)

@@ -1,4 +1,4 @@
-"""The question to a container runtime, at a socket that answers, refuses, hangs and is missing."""
+"""Tests the call to a container runtime against a socket that replies, refuses, hangs or is missing."""
 
 import socket
 import threading
@@ -17,8 +17,8 @@ GOAWAY = bytes.fromhex("000008070000000000") + bytes(8)
 
 @pytest.fixture
 def runtime(tmp_path_factory):
-    """Starts a runtime that answers one call with `pieces`, and then closes the connection unless it hangs."""
-    place, over, threads = tmp_path_factory.mktemp("r") / "s", threading.Event(), []  # a socket's path may have 107 characters
+    """Start a runtime that answers one call with `pieces`, and then closes the connection unless it hangs."""
+    place, over, threads = tmp_path_factory.mktemp("r") / "s", threading.Event(), []  # A socket path has at most 107 bytes.
 
     def serve(listener, pieces, hang):
         connected, _ = listener.accept()

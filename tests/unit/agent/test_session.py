@@ -1,4 +1,4 @@
-"""A session of the node agent as a real process: the undo of each fault is on disk, and somebody carries it out."""
+"""Runs sessions of the node agent as real processes, and tests that each fault's undo commands are stored and executed."""
 
 import json
 import os
@@ -20,21 +20,21 @@ LATER_S = 3600.0
 
 
 class Session:
-    """As in its container: no installed packages, and only the folder `agent` to import."""
+    """Runs the agent as its container does, without installed packages and with only the folder `agent` to import."""
 
     def __init__(self, folder, owner):
         env = {"PYTHONPATH": str(project() / "lab"), "LAB_AGENT_FOLDER": str(folder), "PATH": os.environ["PATH"]}
         argv = [sys.executable, "-S", "-m", "agent", owner]
         self.process = subprocess.Popen(argv, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def ask(self, order, **words):
-        self.process.stdin.write(json.dumps({"id": 7, "order": order, **words}) + "\n")
+    def call(self, command, **params):
+        self.process.stdin.write(json.dumps({"id": 7, "order": command, **params}) + "\n")
         self.process.stdin.flush()
         return json.loads(self.process.stdout.readline())
 
-    def hold(self, loop, after_s=LATER_S, name="a fault"):
-        """A fault that is undone by ending a loop."""
-        return self.ask("register_undo", name=name, commands=[{"order": "end_loop", "name": loop.name}], after_s=after_s)
+    def register_undo(self, loop, after_s=LATER_S, name="a fault"):
+        """Register a fault that is undone by ending a loop."""
+        return self.call("register_undo", name=name, commands=[{"order": "end_loop", "name": loop.name}], after_s=after_s)
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def start(tmp_path):
 
 @pytest.fixture
 def loop():
-    """What a fault has started."""
+    """Yield a background script as a fault would have started it."""
     name = f"lab-test-{os.getpid()}"
     with subprocess.Popen(["sh", "-c", "sleep 60", name], start_new_session=True) as process:
         process.name = name
@@ -60,23 +60,32 @@ def loop():
         process.kill()
 
 
-def test_the_undo_is_on_disk_when_hold_answers_and_gone_after_release(start, loop, tmp_path):
+def test_the_undo_is_on_disk_when_registering_returns_and_deleted_when_cleared(start, loop, tmp_path):
     session = start()
-    assert session.hold(loop) == {"id": 7, "answer": None}
+    assert session.register_undo(loop) == {"id": 7, "answer": None}
     (file,) = (tmp_path / "undo").iterdir()
     assert json.loads(file.read_text())["orders"] == [{"order": "end_loop", "name": loop.name}]
-    session.ask("clear_undo", name="a fault")
+    session.call("clear_undo", name="a fault")
     assert list((tmp_path / "undo").iterdir()) == []
 
 
-def test_hold_fails_if_nothing_can_be_written(start, loop, tmp_path):
+def test_an_undo_file_of_the_released_agent_is_executed(start, loop, tmp_path):
+    steps = [{"order": "send_signal", "nodes": ["4f" * 32], "program": "java", "number": 18}, {"order": "end_loop", "name": loop.name}]
+    (tmp_path / "undo").mkdir()
+    (tmp_path / "undo/run%2F0.json").write_text(json.dumps({"name": "run/0", "orders": steps, "by_s": 1e12, "owner": "dead"}))
+    assert start().call("undo_all")["answer"] == []
+    assert loop.wait(1) == -signal.SIGKILL
+    assert list((tmp_path / "undo").iterdir()) == []
+
+
+def test_registering_fails_if_nothing_can_be_written(start, loop, tmp_path):
     (tmp_path / "undo").touch()
-    assert "FileExistsError" in start().hold(loop)["failed"][1]
+    assert "FileExistsError" in start().register_undo(loop)["failed"][1]
 
 
 def test_a_session_undoes_its_faults_when_its_input_ends(start, loop, tmp_path):
     session = start()
-    session.hold(loop)
+    session.register_undo(loop)
     session.process.communicate(timeout=20)
     assert loop.wait(1) == -signal.SIGKILL
     assert list((tmp_path / "undo").iterdir()) == []
@@ -84,34 +93,34 @@ def test_a_session_undoes_its_faults_when_its_input_ends(start, loop, tmp_path):
 
 def test_the_next_session_undoes_the_faults_of_a_killed_one_but_not_those_of_a_living_one(start, loop, tmp_path):
     session, other = start(), start()
-    session.hold(loop)
-    assert other.ask("undo_all")["answer"] == []
+    session.register_undo(loop)
+    assert other.call("undo_all")["answer"] == []
     assert (loop.poll(), len(list((tmp_path / "undo").iterdir()))) == (None, 1)
     session.process.kill()
     session.process.wait()
     assert len(list((tmp_path / "undo").iterdir())) == 1
-    assert other.ask("undo_all")["answer"] == []
+    assert other.call("undo_all")["answer"] == []
     assert loop.wait(1) == -signal.SIGKILL
     assert list((tmp_path / "undo").iterdir()) == []
 
 
 def test_a_fault_is_undone_when_its_time_is_up(start, loop):
     session = start()
-    session.hold(loop, after_s=0.1)
+    session.register_undo(loop, after_s=0.1)
     assert loop.wait(10) == -signal.SIGKILL
     assert session.process.poll() is None
 
 
-def test_an_unknown_order_and_wrong_words_are_answered(start):
+def test_an_unknown_command_and_wrong_parameters_get_an_error_reply(start):
     session = start()
-    assert "does not know '_node'" in session.ask("_node", container="x")["failed"][1]
-    assert "TypeError" in session.ask("cpu")["failed"][1]
+    assert "does not know '_node'" in session.call("_node", container="x")["failed"][1]
+    assert "TypeError" in session.call("cpu")["failed"][1]
 
 
 def test_a_fault_outlives_its_session_until_its_owner_or_undo_all_comes(start, loop):
     """`lab status` opens a session too, and its end must not end the fault of a run whose session has died."""
     session = start()
-    session.hold(loop)
+    session.register_undo(loop)
     session.process.kill()
     session.process.wait()
     start("somebody who looks").process.communicate(timeout=20)
@@ -120,14 +129,14 @@ def test_a_fault_outlives_its_session_until_its_owner_or_undo_all_comes(start, l
     assert loop.wait(1) == -signal.SIGKILL
 
 
-def test_a_fault_that_cannot_be_undone_holds_up_no_other(tmp_path, monkeypatch):
+def test_a_fault_that_cannot_be_undone_delays_no_other(tmp_path, monkeypatch):
     monkeypatch.setattr("lab.agent.undo.RETRY_INTERVAL_S", 0.01)
     silent, undone = threading.Event(), []
 
-    def dispatch(order):
-        if order["order"] == "slow" and not silent.wait(20):
+    def dispatch(command):
+        if command["order"] == "slow" and not silent.wait(20):
             raise Failed("undo", "the node does not answer")
-        undone.append(order["order"])
+        undone.append(command["order"])
 
     undo = Undo(dispatch, folder=tmp_path)
     undo.register("slow", [{"order": "slow"}], 0)
@@ -145,37 +154,37 @@ def test_a_fault_that_cannot_be_undone_holds_up_no_other(tmp_path, monkeypatch):
     assert undone == ["quick", "slow"]
 
 
-def test_what_is_kept_and_counted_on_the_nodes_machine_outlives_a_session(start, tmp_path):
-    start().ask("save_text", name="machine", text="as it was")
+def test_saved_texts_and_counters_outlive_a_session(start, tmp_path):
+    start().call("save_text", name="machine", text="as it was")
     counters = tmp_path / "undo" / "tally"
-    assert start().ask("counters")["answer"] == {}
-    start().ask("delete_counters")
+    assert start().call("counters")["answer"] == {}
+    start().call("delete_counters")
     assert counters.stat().st_mode & 0o7777 == 0o1777, "pods of any user write there"
     (counters / "app-1").write_bytes(b"x" * 20_000 + b"end")
     session = start()
-    assert session.ask("load_text", name="machine")["answer"] == "as it was"
-    assert session.ask("load_text", name="another")["answer"] == ""
-    assert b64decode(session.ask("counters")["answer"]["app-1"]) == b"x" * 16_381 + b"end"
-    session.ask("delete_counters")
+    assert session.call("load_text", name="machine")["answer"] == "as it was"
+    assert session.call("load_text", name="another")["answer"] == ""
+    assert b64decode(session.call("counters")["answer"]["app-1"]) == b"x" * 16_381 + b"end"
+    session.call("delete_counters")
     assert list(counters.iterdir()) == []
 
 
 def test_one_owner_has_the_lab_until_its_last_session_ends(start):
     first, again, other = start("one"), start("one"), start("two")
-    assert first.ask("claim", who="process 1")["answer"] is None
-    assert again.ask("claim", who="process 1")["answer"] is None
-    assert other.ask("claim", who="process 2")["answer"] == "process 1"
+    assert first.call("claim", who="process 1")["answer"] is None
+    assert again.call("claim", who="process 1")["answer"] is None
+    assert other.call("claim", who="process 2")["answer"] == "process 1"
     first.process.communicate(timeout=20)
-    assert other.ask("claim", who="process 2")["answer"] == "process 1"
+    assert other.call("claim", who="process 2")["answer"] == "process 1"
     again.process.kill()
     again.process.wait()
-    assert other.ask("claim", who="process 2")["answer"] is None
-    assert start("one").ask("claim", who="process 1")["answer"] == "process 2"
+    assert other.call("claim", who="process 2")["answer"] is None
+    assert start("one").call("claim", who="process 1")["answer"] == "process 2"
 
 
-def test_no_order_ends_a_shell_that_is_no_loop(start):
+def test_end_loop_refuses_a_name_without_the_lab_prefix(start):
     with subprocess.Popen(["sh", "-c", "sleep 60; true", "sh"], start_new_session=True) as somebody_s:
-        assert "names of loops begin with lab-" in start().ask("end_loop", name="sh")["failed"][1]
+        assert "names of loops begin with lab-" in start().call("end_loop", name="sh")["failed"][1]
         assert somebody_s.poll() is None
         os.killpg(somebody_s.pid, signal.SIGKILL)
 

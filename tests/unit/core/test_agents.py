@@ -1,4 +1,4 @@
-"""Members and the pods they live in."""
+"""Tests the mapping from gossip members to pods."""
 
 import pytest
 

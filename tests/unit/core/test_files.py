@@ -10,7 +10,7 @@ from lab.core.files import write_whole
 from tests.fakes import largest_file
 
 
-def test_a_disk_that_is_full_leaves_the_old_file_and_no_draft(tmp_path: Path) -> None:
+def test_a_disk_that_is_full_leaves_the_old_file_and_no_temporary_file(tmp_path: Path) -> None:
     path = tmp_path / "report.html"
     write_whole(path, "old")
     with largest_file(1000), pytest.raises(OSError):
@@ -19,7 +19,7 @@ def test_a_disk_that_is_full_leaves_the_old_file_and_no_draft(tmp_path: Path) ->
     assert [place.name for place in tmp_path.iterdir()] == ["report.html"]
 
 
-def test_an_interrupt_leaves_the_old_file_and_no_draft(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupt_leaves_the_old_file_and_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(_file: int) -> None:
         raise KeyboardInterrupt
 

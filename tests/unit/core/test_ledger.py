@@ -1,4 +1,4 @@
-"""The ledger: on disk before anything happens, readable whatever happened to it."""
+"""Tests that the ledger reaches the disk before a fault is injected, and stays readable after any damage."""
 
 import json
 from pathlib import Path
@@ -21,7 +21,7 @@ def test_another_process_reads_what_was_opened_and_not_closed(ledger: Ledger) ->
     ledger.open(ENTRY)
     ledger.open(OTHER)
     ledger.close(ENTRY.id)
-    ledger.close(ENTRY.id)  # by the watchdog too
+    ledger.close(ENTRY.id)  # The watchdog may close it too.
     assert Ledger(ledger._path).open_entries() == [OTHER]
 
 

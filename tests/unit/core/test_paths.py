@@ -1,4 +1,4 @@
-"""Where the lab's files are, and how to add to its packages."""
+"""Tests the lab's folders, and the command that adds an optional package."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Raw lines of the load generator, as it wrote them and as other programs saved them."""
+"""Tests the parser of requests on files from the load generator and from spreadsheets."""
 
 import csv
 import io
@@ -29,7 +29,7 @@ ROWS = list(csv.reader(LINES.splitlines()[:-1]))
 
 
 def saved(rows: list[list[str]], separator: str = ",", *, comma: bool = False, **style: object) -> list[str]:
-    """Rows as a spreadsheet saves them, with decimal commas if asked."""
+    """Format rows as a spreadsheet saves them, optionally with decimal commas."""
     text = io.StringIO()
     marked = [[cell.replace(".", ",") if comma and cell[:1].isdecimal() else cell for cell in row] for row in rows]
     csv.writer(text, delimiter=separator, **style).writerows(marked)
@@ -84,7 +84,7 @@ def test_a_table_that_a_spreadsheet_saved_is_the_same(lines: list[str]) -> None:
         (["at_s;latency_ms", "1,000;2,000"], "1,000 may be a decimal number or thousands"),
     ],
 )
-def test_what_cannot_be_read_for_sure_is_refused_by_its_row(lines: list[str], cause: str) -> None:
+def test_an_ambiguous_value_is_refused_with_its_row_number(lines: list[str], cause: str) -> None:
     with pytest.raises(ValueError, match=cause):
         parse(lines)
 
@@ -95,12 +95,12 @@ CELLS = st.text(max_size=6) | st.floats().map(str) | st.sampled_from(["1,5", "1.
 @settings(max_examples=80, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.lists(CELLS, max_size=5).map(";".join), max_size=5))
 @example(["status;at_s;latency_ms", "1e999;1;2"])
-def test_any_text_is_read_or_refused_with_a_reason(lines: list[str]) -> None:
+def test_the_parser_never_crashes_on_random_input(lines: list[str]) -> None:
     try:
         parse(["at_s;latency_ms;status", *lines])
         parse(lines)
     except ValueError as error:
-        assert str(error)  # noqa: PT017  # either way is right
+        assert str(error)  # noqa: PT017  # Both parsing and refusing are correct.
 
 
 def test_a_run_is_judged_from_its_history_alone_as_from_its_file(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Files of stored runs, plain and compressed."""
+"""Tests opening the plain and compressed files of stored runs."""
 
 import gzip
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Commands go to the agents that they concern, and come back as one answer."""
+"""Tests that commands go to the agents that they concern, and that the replies are merged."""
 
 from signal import SIGCONT
 
@@ -12,17 +12,17 @@ NODES = ["core", "one", "two"]
 
 
 def nodes_answering(answers, sent):
-    def ask_each(orders, within_s):
-        sent.update(orders)
+    def send_each(requests, within_s):
+        sent.update(requests)
         if isinstance(answers, Exception):
             raise answers
-        return [answers.get(node) for node in orders]
+        return [answers.get(node) for node in requests]
 
-    return Nodes(Agents(ask_each, "core", NODES), lambda: {node: node for node in NODES})
+    return Nodes(Agents(send_each, "core", NODES), lambda: {node: node for node in NODES})
 
 
 @pytest.mark.parametrize(
-    ("ask", "answers", "joined"),
+    ("call", "answers", "merged"),
     [
         (lambda nodes: nodes.signal(["one", "two"], "consul", SIGCONT), {"one": 2, "two": 3}, 5),
         (lambda nodes: nodes.stopped(["core"], "java"), {"core": ["T"]}, True),
@@ -32,19 +32,19 @@ def nodes_answering(answers, sent):
         (lambda nodes: nodes.dropped_messages("two"), {"two": 7}, 7),
     ],
 )
-def test_answers_are_joined(ask, answers, joined):
+def test_replies_are_merged(call, answers, merged):
     sent = {}
-    assert ask(nodes_answering(answers, sent)) == joined
+    assert call(nodes_answering(answers, sent)) == merged
     assert sent.keys() == answers.keys()
 
 
-def test_each_agent_holds_only_its_own_part_of_an_undo():
+def test_each_agent_stores_only_its_own_part_of_an_undo():
     sent, undo = {}, []
     nodes = nodes_answering({}, sent)
     nodes.recording(undo).end("lab-flap")
     nodes.recording(undo).signal(["core"], "java", SIGCONT)
     nodes.register_undo("run/0", undo, 60)
-    assert {node: [step["order"] for step in order["commands"]] for node, order in sent.items()} == {
+    assert {node: [step["order"] for step in request["commands"]] for node, request in sent.items()} == {
         "core": ["end_loop", "send_signal"],
         "one": ["end_loop"],
         "two": ["end_loop"],

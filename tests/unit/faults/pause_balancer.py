@@ -1,4 +1,4 @@
-"""A made-up fault, as a newcomer would write it. Only test_made_up.py adds it to a table."""
+"""Defines a made-up fault as a user would write it. Only test_made_up.py adds it to a table."""
 
 from signal import SIGCONT, SIGSTOP
 from typing import TYPE_CHECKING, Literal

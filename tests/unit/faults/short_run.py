@@ -26,7 +26,7 @@ COMMANDS = (
 
 
 def opened(run: Path) -> dict[str, str]:
-    """What every command that opens a run says of it, by its first word, and the files that it leaves."""
+    """Return the output of every command that opens a run, by command name, and the files that the commands write."""
     history, _ = read(run)
     seen = history.first("fault", change="witnessed")
     outputs = {}

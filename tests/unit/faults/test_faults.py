@@ -1,4 +1,4 @@
-"""Each fault acts, is seen, and is healed by whoever has its settings: its run, another process, or the node agent alone."""
+"""Tests that each fault takes effect and can be healed by its run, by another process, or by the node agent alone."""
 
 import shlex
 import shutil
@@ -35,11 +35,11 @@ iptables() {
   esac
 }
 """
-"""What a node has, as shell functions that keep their state in files. Add what a new fault runs."""
+"""These shell functions fake a node's programs, and keep their state in files. Add the programs that a new fault runs."""
 
 
 class Shell(FakeAgent):
-    """Runs the scripts of faults, a loop up to its sleep number `sleeps`. No other program can be found."""
+    """Runs the scripts of faults with only the fake programs. A loop ends at its sleep number `sleeps`."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__()
@@ -94,7 +94,7 @@ every = pytest.mark.parametrize("name", FAULTS)
 
 
 @every
-def test_it_acts_and_ends_however_often_it_is_asked(cluster: Any, name: str) -> None:
+def test_inject_and_heal_are_idempotent(cluster: Any, name: str) -> None:
     chosen = fault(name)
     chosen.heal(cluster)
     assert not chosen.is_active(cluster)
@@ -107,7 +107,7 @@ def test_it_acts_and_ends_however_often_it_is_asked(cluster: Any, name: str) -> 
 
 
 @every
-def test_the_node_agent_can_undo_it_alone(cluster: Any, agent: Shell, name: str) -> None:
+def test_the_node_agent_can_undo_the_fault_alone(cluster: Any, agent: Shell, name: str) -> None:
     chosen = fault(name)
     cluster.nodes.register_undo("run/0", undo_commands(chosen, cluster), 60.0)
     chosen.inject(cluster)
@@ -116,8 +116,8 @@ def test_the_node_agent_can_undo_it_alone(cluster: Any, agent: Shell, name: str)
 
 
 @every
-def test_it_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_path: Path, name: str) -> None:
-    """With settings that are unknown here, and without the times."""
+def test_a_fault_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_path: Path, name: str) -> None:
+    """The ledger entry has settings that this version does not know, and lacks the times."""
     chosen = fault(name)
     chosen.inject(cluster)
     ledger = Ledger(tmp_path / "ledger.jsonl")
@@ -136,7 +136,9 @@ def test_it_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_path:
         ("churn-pods", {"half_period_s": 15}, ["scale 10", "sleep 15", "scale 35", "sleep 15"]),
     ],
 )
-def test_a_loop_does_this_in_turn(cluster: Any, agent: Shell, name: str, settings: dict[str, float], cycle: list[str]) -> None:
+def test_a_repeating_fault_runs_its_steps_in_order(
+    cluster: Any, agent: Shell, name: str, settings: dict[str, float], cycle: list[str]
+) -> None:
     agent.sleeps = 2
     fault(name, **settings).inject(cluster)
     assert agent.log == cycle
@@ -155,17 +157,17 @@ def test_a_churn_that_ended_with_fewer_pods_is_not_healed(cluster: Any, tmp_path
     assert fault("churn-pods").is_active(cluster)
 
 
-def test_what_was_killed_or_frozen_earlier_is_no_effect(cluster: Any, agent: Shell) -> None:
-    """The nodes keep the counters."""
+def test_signals_of_an_earlier_injection_do_not_count_as_an_effect(cluster: Any, agent: Shell) -> None:
+    """The nodes still have the counters of the earlier injection."""
     chosen = fault("kill-agents")
     chosen.inject(cluster)
     chosen.heal(cluster)
-    agent.start_loop = lambda **_: None  # type: ignore[method-assign]  # nothing was hit yet
+    agent.start_loop = lambda **_: None  # type: ignore[method-assign]  # No signal was sent yet.
     chosen.inject(cluster)
     assert not chosen.has_effect(cluster)
 
 
-def test_a_frozen_broker_that_still_answers_is_no_witness(cluster: Any) -> None:
+def test_a_frozen_broker_that_still_answers_shows_no_effect(cluster: Any) -> None:
     cluster.deaf = True
     chosen = fault("pause-broker")
     chosen.inject(cluster)
@@ -173,7 +175,7 @@ def test_a_frozen_broker_that_still_answers_is_no_witness(cluster: Any) -> None:
 
 
 def test_a_reader_never_finds_the_count_of_agents_half_written(cluster: Any, agent: Shell, tmp_path: Path) -> None:
-    """Who has opened the file before a wave reads the old number, whole."""
+    """A reader that opened the file before a wave gets the complete old number."""
     count = tmp_path / "lab-kill-agents.count"
     count.write_text("3\n")
     with count.open() as reader:

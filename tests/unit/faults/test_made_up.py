@@ -14,7 +14,7 @@ HERE = Path(__file__).parent
 
 
 def copy_with_the_fault(root: Path) -> None:
-    """The lab as its newcomer leaves it."""
+    """Create a copy of the lab with the new fault added."""
     for folder in (root / "lab", root / "lab/faults"):
         folder.mkdir()
         for file in (project() / folder.relative_to(root)).iterdir():

@@ -1,4 +1,4 @@
-"""Which Kubernetes events are worth a line, and how many."""
+"""Tests which Kubernetes events are recorded, and at what rate."""
 
 import pytest
 from probe_fakes import Events

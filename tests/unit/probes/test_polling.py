@@ -1,4 +1,4 @@
-"""Questions that hang never delay the next ones, and none is forgotten."""
+"""Tests that hanging measurements never delay later ones, and that no result is lost."""
 
 import threading
 

@@ -1,4 +1,4 @@
-"""Canary deploys: each completes or says where it failed, and removes what it has made."""
+"""Tests that each canary deploy completes or names its failed step, and cleans up."""
 
 from types import SimpleNamespace
 
@@ -11,7 +11,7 @@ from tests.fakes import silent
 
 
 class Platform:
-    """Vault, catalog and balancer in one; an instance is served `lag_s` after it was registered. The first Vault is silent."""
+    """Fakes Vault, the catalog and the balancer. An instance is served `lag_s` after its registration, and the first Vault is silent."""
 
     def __init__(self, clock, lag_s=1.5):
         self.clock, self.lag_s = clock, lag_s

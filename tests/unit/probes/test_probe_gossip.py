@@ -1,4 +1,4 @@
-"""The gossip pool: its changes, and its errors about which agents run."""
+"""Tests the probes of membership changes, and of the pool's errors about which agents run."""
 
 import threading
 from types import SimpleNamespace

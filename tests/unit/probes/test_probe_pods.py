@@ -1,4 +1,4 @@
-"""What a watch of pods records, and what the counts say."""
+"""Tests the events and counts that come from the pod watch."""
 
 import pytest
 from probe_fakes import Events, listed, pod, sampled

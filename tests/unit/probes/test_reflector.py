@@ -1,4 +1,4 @@
-"""A watch that ends or breaks goes on, and stops when it is asked to."""
+"""Tests that a watch resumes after it ends or fails, and stops on request."""
 
 import threading
 from types import SimpleNamespace
@@ -13,7 +13,7 @@ from tests.fakes import silent
 
 
 class FakeStream(threading.Event):
-    """Gives its events and calls `then`; set when it is closed."""
+    """Yields its events and calls `then`. It is set when it is closed."""
 
     close = threading.Event.set
 
