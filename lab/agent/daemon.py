@@ -26,6 +26,7 @@ SILENCE_TIMEOUT_S = 10.0
 """A session or connection ends after this long without traffic, which is five missed heartbeats."""
 POLL_INTERVAL_S = 1.0
 CONNECT_TIMEOUT_S = 3.0
+_UNDO_THREAD = "end-session"
 
 
 class Sessions:
@@ -79,7 +80,7 @@ class Sessions:
     def _end(self, name: str) -> None:
         self._last_seen_s.pop(name, None)
         if session := self._open.pop(name, None):
-            threading.Thread(target=session.end).start()  # Python waits for this thread before it exits.
+            threading.Thread(target=session.end, name=_UNDO_THREAD).start()
 
     def _reply(self, name: str, reply: dict[str, Any]) -> None:
         """Write one complete line, however slow the link is. If the write fails, disconnect, so that nothing follows a partial line."""
@@ -100,6 +101,15 @@ def main() -> None:
     """Undo the faults that a killed agent has left, then serve the coordinator and reconnect whenever the connection ends."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     OwnNodeHandlers().undo_all()
+    try:
+        _serve_forever()
+    finally:
+        for thread in threading.enumerate():  # Once Python has begun to exit, its thread pools accept no more undo commands.
+            if thread.name == _UNDO_THREAD:
+                thread.join()
+
+
+def _serve_forever() -> None:
     host, _, port = os.environ["COORDINATOR"].rpartition(":")
     handshake = json.dumps({"node": os.environ["NODE_NAME"], "token": os.environ["TOKEN"]}).encode() + b"\n"
     while True:

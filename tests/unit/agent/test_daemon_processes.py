@@ -24,7 +24,7 @@ NODES = ("core", "one")
 
 @pytest.fixture
 def installed(tmp_path_factory):
-    """Yield the nodes, the relay that stands for `kubectl exec`, and the folder that has each agent's undo folder."""
+    """Yield the nodes, the processes by role, and the parent of the undo folders. The relay stands for `kubectl exec`."""
     folder = tmp_path_factory.mktemp("a")
     shutil.copytree(project() / "lab/agent", folder / "agent", ignore=shutil.ignore_patterns("__pycache__"))
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -40,8 +40,7 @@ def installed(tmp_path_factory):
 
         start("agent.coordinator")
         eventually(lambda: accepts(port))
-        for node in NODES:
-            start("agent.daemon", NODE_NAME=node, LAB_AGENT_FOLDER=str(folder / node))
+        daemons = [start("agent.daemon", NODE_NAME=node, LAB_AGENT_FOLDER=str(folder / node)) for node in NODES]
         relay = start("agent.coordinator", "relay")
         client = RpcClient(relay.stdin.write)
         reader = threading.Thread(target=lambda: [client.feed(line) for line in relay.stdout])
@@ -54,7 +53,7 @@ def installed(tmp_path_factory):
 
         nodes = Nodes(Agents(send_each, "core", NODES), lambda: {node: node for node in NODES})
         eventually(lambda: all_connected(nodes))
-        yield nodes, relay, folder
+        yield nodes, {"relay": [relay], "agents": daemons}, folder
 
 
 def accepts(port):
@@ -67,8 +66,9 @@ def all_connected(nodes):
         return not nodes.runs("lab-none")
 
 
-def test_commands_are_executed_or_denied_and_faults_are_undone_when_the_client_dies(installed):
-    nodes, relay, folder = installed
+@pytest.mark.parametrize("terminated", ["relay", "agents"])
+def test_commands_are_executed_or_denied_and_faults_are_undone_when_either_side_exits(installed, terminated):
+    nodes, processes, folder = installed
     assert 0 < nodes.machine_cpu().idle_s < nodes.machine_cpu().all_s
     assert [argv.split()[-1] for argv, _ in nodes.agent_family().values()] == ["agent.daemon"]
     nodes.claim()
@@ -81,6 +81,7 @@ def test_commands_are_executed_or_denied_and_faults_are_undone_when_the_client_d
         nodes.register_undo("run/0", undo, 3600)
         assert len(list(folder.glob("*/*.json"))) == len(NODES)
         assert eventually(lambda: nodes.runs(name))
-        relay.kill()
+        for process in processes[terminated]:
+            process.terminate()
         assert script.wait(60) == -signal.SIGKILL
     eventually(lambda: not list(folder.glob("*/*.json")))
