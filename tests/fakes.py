@@ -1,4 +1,4 @@
-"""Small stand-ins with state; what a test wants to see is an attribute."""
+"""Provides small stateful fakes. Tests inspect their attributes."""
 
 import inspect
 import json
@@ -24,7 +24,7 @@ from lab.probes.polling import SimpleProbe
 
 @contextmanager
 def largest_file(size_bytes: int) -> Iterator[None]:
-    """A disk that is full after `size_bytes`: the kernel refuses with EFBIG."""
+    """Simulate a disk that is full after `size_bytes`, by making the kernel refuse writes with EFBIG."""
     handler = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, before[1]))
@@ -36,12 +36,12 @@ def largest_file(size_bytes: int) -> Iterator[None]:
 
 
 def silent(*_: Any, **__: Any) -> Any:
-    """A service that does not answer."""
+    """Fail like a service that does not answer."""
     raise Unavailable("ask a silent service", "timed out")
 
 
 def eventually(look: Any) -> Any:
-    """What `look` returns as soon as that is true; for real processes and threads."""
+    """Poll `look` until its result is true, and return it. Use this for real processes and threads."""
     for _ in range(6000):
         if result := look():
             return result
@@ -57,7 +57,7 @@ def has_ended(process: psutil.Process) -> bool:
 
 
 class FakeClock:
-    """Jumps instead of sleeping."""
+    """Advances its time instead of sleeping."""
 
     def __init__(self, start_s: float = 1000.0) -> None:
         self.now = start_s
@@ -83,7 +83,7 @@ class FakeStep:
 
 
 class FakeProgress:
-    """Remembers the titles of its steps."""
+    """Records the titles of its steps."""
 
     def __init__(self) -> None:
         self.titles: list[str] = []
@@ -108,15 +108,15 @@ class FakeLoad:
 
 
 class FakeAgent:
-    """The node agent, with state instead of nodes.
+    """Fakes the node agent, with state instead of nodes.
 
     Args:
-        frozen: programs that are stopped.
-        loops: script of each running loop. The files that it names hold 7.
-        held: the orders that undo each fault.
-        claimed_by: another process that uses the lab.
-        stuck: SIGCONT does nothing.
-        immune: SIGSTOP does nothing.
+        frozen: holds the programs that are stopped.
+        loops: holds the script of each running loop. Files that a script names then contain 7.
+        held: holds the commands that undo each fault.
+        claimed_by: names another process that uses the lab.
+        stuck: makes SIGCONT do nothing.
+        immune: makes SIGSTOP do nothing.
     """
 
     def __init__(self) -> None:
@@ -187,13 +187,13 @@ class FakeAgent:
         return []
 
     def undo(self, name: str) -> None:
-        """What the agent does when its connection ends."""
+        """Undo a fault, as the agent does when its connection ends."""
         for params in self.held.pop(name):
             self(params.pop(COMMAND_KEY), **params)
 
 
 class FakeCluster:
-    """Four nodes behind an agent, with a broker that answers while it is not frozen, and always if `deaf`."""
+    """Fakes four nodes behind an agent. Its broker answers while it is not frozen, or always if `deaf` is set."""
 
     core, control, app_nodes = "core", "control", ("one", "two")
 
@@ -208,7 +208,7 @@ class FakeCluster:
 
 
 class FakeWorld:
-    """A steady system around a fake cluster. `pods_missing` breaks the steady state."""
+    """Fakes a steady system around a fake cluster. `pods_missing` breaks the steady state."""
 
     def __init__(self) -> None:
         self.cluster: Any = FakeCluster()
@@ -224,7 +224,7 @@ class FakeWorld:
 
     @property
     def frozen(self) -> bool:
-        """Is the broker frozen?"""
+        """Return whether the broker is frozen."""
         return "java" in self.agent.frozen
 
     def provide(self) -> None:
@@ -256,7 +256,7 @@ class FakeWorld:
 
 
 class FakeGuard:
-    """A watchdog that does nothing."""
+    """Fakes a watchdog that does nothing."""
 
     def start(self) -> None: ...
     def ensure(self) -> None: ...

@@ -1,1 +1,1 @@
-"""Types, protocols, errors, history and ledger. Starts no process and opens no socket."""
+"""Holds the types, protocols, errors and the ledger that all other packages share. It starts no process and opens no socket."""

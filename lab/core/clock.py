@@ -1,19 +1,19 @@
-"""Time as a parameter, so that tests jump instead of sleeping."""
+"""Makes time a parameter, so that tests can advance it instead of sleeping."""
 
 from datetime import datetime
 from typing import Protocol
 
 
 class Clock(Protocol):
-    """A monotonic clock for durations, and the wall time."""
+    """Provides a monotonic clock for durations, and the wall time."""
 
     def now_s(self) -> float:
-        """Monotonic seconds; only differences are meaningful."""
+        """Return monotonic seconds. Only differences are meaningful."""
         ...
 
     def sleep(self, seconds: float) -> None:
-        """Return after `seconds`; at once when it is zero or less."""
+        """Sleep for `seconds`, or return at once if that is zero or less."""
 
     def utc(self) -> datetime:
-        """Wall time with its zone, UTC."""
+        """Return the wall time as a timezone-aware UTC datetime."""
         ...

@@ -1,4 +1,4 @@
-"""What faults, probes and the runner know of a cluster, whatever made it."""
+"""Defines what faults, probes and the runner may know about a cluster of any kind."""
 
 from typing import Literal, Protocol
 
@@ -7,16 +7,16 @@ from lab.core.nodes import Nodes
 
 
 class Redeployment(Protocol):
-    """The replacement of all Consul agents and servers, a share at a time; the cluster itself knows how far it is."""
+    """Replaces all Consul agents and servers in a rolling update. Its progress is stored in the cluster itself."""
 
     def begin(self, mark: str, key: Literal["new", "unchanged"], share: float, *, verify: bool) -> None:
-        """Start it. Idempotent for one `mark`.
+        """Start the redeployment. The call is idempotent for one `mark`.
 
         Args:
-            mark: name of this redeployment.
-            key: `new` for an unused key, unless the arm uses one key everywhere.
-            share: share of the pods that may be down at the same time.
-            verify: reject unencrypted gossip.
+            mark: identifies this redeployment.
+            key: is `new` to switch to an unused gossip key, unless the overlay uses one key everywhere.
+            share: limits the share of pods that may be down at the same time.
+            verify: makes the agents reject unencrypted gossip.
 
         Raises:
             Aborted: the servers did not get the key in time.
@@ -24,23 +24,23 @@ class Redeployment(Protocol):
         """
 
     def is_under_way(self) -> bool:
-        """Are pods still being replaced?"""
+        """Return whether pods are still being replaced."""
         ...
 
     def stop(self) -> None:
-        """Stop it; replaced pods stay. Idempotent."""
+        """Stop the redeployment, if it is running. Replaced pods stay."""
 
     def replaced(self) -> int:
-        """Number of pods replaced so far."""
+        """Return the number of pods replaced so far."""
         ...
 
 
 class Cluster(Protocol):
-    """A cluster that runs the lab's platform.
+    """Represents a cluster that runs the lab's platform.
 
     Attributes:
-        nodes: the way to its nodes.
-        clock: the clock of its nodes' machine.
+        nodes: reads and acts on its nodes.
+        clock: tells the time of the machine that its nodes run on.
     """
 
     nodes: Nodes
@@ -48,23 +48,23 @@ class Cluster(Protocol):
 
     @property
     def control(self) -> str:
-        """The node with the control plane."""
+        """Return the name of the control-plane node."""
         ...
 
     @property
     def core(self) -> str:
-        """The node with Kafka, Consul's servers, Vault and the load balancer."""
+        """Return the name of the node that runs Kafka, Consul's servers, Vault and the load balancer."""
         ...
 
     @property
     def app_nodes(self) -> list[str]:
-        """The nodes of the workload."""
+        """Return the names of the nodes that run the workload."""
         ...
 
     def broker_answers(self, timeout_s: float) -> bool:
-        """True if Kafka answers a metadata request within `timeout_s`."""
+        """Return whether Kafka answers a metadata request within `timeout_s`."""
         ...
 
     def redeployment(self) -> Redeployment:
-        """The redeployment of its agents."""
+        """Return the object that redeploys the cluster's Consul agents."""
         ...

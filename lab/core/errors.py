@@ -1,4 +1,4 @@
-"""The lab's errors, by what the caller should do about them.
+"""Defines the lab's errors, grouped by what the caller should do about them.
 
 LabError                 any failure that the lab expects                      exit 4
 |- Refused               correct the request: it is wrong or unsafe            exit 2
@@ -11,12 +11,12 @@ from typing import ClassVar
 
 
 class LabError(Exception):
-    """What failed, why, and what to try.
+    """Reports what failed, why, and what to try.
 
     Args:
-        tried: the action that failed and its object, as a phrase that follows "could not" ("start the engine").
-        cause: why it failed, such as the system's answer, shortened by the caller.
-        next_step: what to try: a command that can be pasted, or one sentence.
+        tried: names the failed action and its object, as a phrase that follows "could not" ("start the engine").
+        cause: says why it failed, such as the system's error message, shortened by the caller.
+        next_step: says what to try, as a command that can be pasted or as one sentence.
     """
 
     exit_code: ClassVar[int] = 4
@@ -29,7 +29,7 @@ class LabError(Exception):
 
     @property
     def failure(self) -> str:
-        """What failed, as a clause."""
+        """Return what failed, as a clause."""
         return f"could not {self.tried}"
 
     def __str__(self) -> str:
@@ -60,7 +60,6 @@ class TimedOut(Aborted):
 
     @property
     def failure(self) -> str:
-        """What was awaited, and for how long."""
         return f"timed out {self.tried}"
 
 

@@ -1,7 +1,7 @@
-"""The ledger: a file of all faults that must be healed. Each fault is recorded before it is injected.
+"""The ledger is a file of all faults that must be healed. Each fault is recorded before it is injected.
 
-One JSON object per line, synced to disk. `open` has everything that another process needs to heal the fault; `closed` confirms that it is
-healed.
+It has one JSON object per line, synced to disk. An `open` line has everything that another process needs to heal the fault, and a
+`closed` line confirms that the fault is healed.
 """
 
 import errno
@@ -14,13 +14,13 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One open fault.
+    """Describes one open fault.
 
     Args:
-        id: unique in the ledger.
-        fault: name in the fault table.
-        record: the settings of the fault.
-        heal_by_s: time on the system's monotonic clock after which the watchdog heals the fault, even if the runner is alive.
+        id: is unique in the ledger.
+        fault: names the fault's class in the fault table.
+        record: holds the settings of the fault.
+        heal_by_s: gives the monotonic time after which the watchdog heals the fault, even if the runner is alive.
     """
 
     id: str
@@ -30,7 +30,7 @@ class Entry:
 
 
 class Ledger:
-    """Append-only file of opened and closed faults."""
+    """Reads and writes the append-only file of opened and closed faults."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -39,22 +39,22 @@ class Ledger:
         """Write `entry` to disk. Inject the fault only after this returns.
 
         Raises:
-            OSError: it cannot be written; nothing may be injected.
+            OSError: the entry cannot be written, so nothing may be injected.
         """
         self._append({"change": "open", **asdict(entry)})
 
     def close(self, entry_id: str) -> None:
-        """Record that a fault is confirmed as healed. Idempotent, because runner and watchdog may both heal it.
+        """Record that a fault is confirmed as healed. The call is idempotent, because the runner and the watchdog may both heal it.
 
         Raises:
-            OSError: it cannot be written; the fault stays open until the next heal.
+            OSError: the line cannot be written, so the fault stays open until the next heal.
         """
         self._append({"change": "closed", "id": entry_id})
 
     def open_entries(self) -> list[Entry]:
-        """Open faults, oldest first.
+        """Return the open faults, oldest first.
 
-        Skips an incomplete line: its `open` never returned, so its fault was not injected.
+        An incomplete line is skipped: its `open` call never returned, so its fault was not injected.
         """
         entries: dict[str, Entry] = {}
         if not self._path.exists():
@@ -72,7 +72,7 @@ class Ledger:
 
     def _append(self, line: dict[str, Any]) -> None:
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        text = ("\n" if self._torn() else "") + json.dumps(line) + "\n"
+        text = ("\n" if self._ends_mid_line() else "") + json.dumps(line) + "\n"
         file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         try:
             written = os.write(file, text.encode())
@@ -83,7 +83,7 @@ class Ledger:
             os.close(file)
         self._sync_folder()
 
-    def _torn(self) -> bool:
+    def _ends_mid_line(self) -> bool:
         if not self._path.exists() or self._path.stat().st_size == 0:
             return False
         with self._path.open("rb") as file:

@@ -199,7 +199,7 @@ class Nodes:
         return set(self.send(Handlers.consul_agents))
 
     def agent_family(self) -> dict[int, tuple[str, float]]:
-        """Return the command line and CPU seconds of the node agent and its descendants, by negated pid to avoid clashes with local pids."""
+        """Return the command line and CPU seconds of the node agent and its descendants. Pids are negated, to differ from local ones."""
         return {-int(pid): (argv, used_s) for pid, (argv, used_s) in self.send(Handlers.family).items()}
 
     def counters(self) -> dict[str, bytes]:
@@ -224,7 +224,7 @@ class Nodes:
 
         def record(command: str, /, *, within_s: float = 0.0, **params: Any) -> Any:  # noqa: ARG001  # `Transport` requires it.
             commands.append({COMMAND_KEY: command, **params})
-            return {"run": [0, ""], "read": ""}.get(command, 0)
+            return {"run": [0, ""], "read": "0"}.get(command, 0)
 
         return Nodes(record, self._ids)
 

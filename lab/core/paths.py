@@ -1,4 +1,4 @@
-"""The lab's folders: a cache, which is kept, and a state folder, which `lab down` removes.
+"""Locates the lab's folders: a cache, which is kept, and a state folder, which `lab down` removes.
 
 The cache has downloads, builds and the images of the lab's own engine. The state folder has what a running cluster needs: ledger, lock,
 secrets, counters.
@@ -12,31 +12,31 @@ from importlib.util import find_spec
 from pathlib import Path
 
 STATE = Path("/var/tmp/cascade-lab")
-"""Fixed, as there is one lab per machine. /var/tmp survives a reboot, like open faults."""
+"""This path is fixed because there is one lab per machine. /var/tmp survives a reboot, as open faults do."""
 
 LEDGER = STATE / "ledger.jsonl"
 LOCK = STATE / "run.lock"
 KUBECONFIG = STATE / "kubeconfig"
 VAULT_KEYS = STATE / "vault.json"
-"""Vault's unseal key, root token and deployer credentials; mode 0600."""
+"""This file holds Vault's unseal key, root token and deployer credentials, with mode 0600."""
 CLUSTER_STAMP = STATE / "whole"
-"""Records the nodes after a complete bring-up: configuration, container ids and start times. If it does not match, the cluster is
-incomplete, restarted or outdated."""
+"""This file records the nodes' configuration, container ids and start times after a complete bring-up. If it does not match, the cluster
+is incomplete, restarted or outdated."""
 
 
 def cache() -> Path:
-    """The cache folder: `CASCADE_LAB_CACHE`, else `~/.cache/cascade-lab` (XDG)."""
+    """Return the cache folder: `CASCADE_LAB_CACHE`, or else `~/.cache/cascade-lab` (XDG)."""
     chosen = os.environ.get("CASCADE_LAB_CACHE")
     return given(chosen) if chosen else given(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "cascade-lab"
 
 
 def contexts() -> Path:
-    """Has a state folder for each cluster of a team on which the lab is."""
+    """Return the folder that has a state folder for each existing cluster on which the lab is installed."""
     return cache() / "contexts"
 
 
 INSTALLED = Path(__file__).resolve().parents[1] / "project"
-"""Exists only in an installed package (pyproject.toml)."""
+"""This folder exists only in an installed package (pyproject.toml)."""
 
 
 def given(path: str | Path) -> Path:
@@ -45,23 +45,21 @@ def given(path: str | Path) -> Path:
 
 
 def project() -> Path:
-    """The folder that holds manifests/, images/ and kind-config.yaml: the checkout, or its copy in an installed package."""
+    """Return the folder with manifests/, images/ and kind-config.yaml: the checkout, or its copy in an installed package."""
     return INSTALLED if INSTALLED.is_dir() else INSTALLED.parents[1]
 
 
-def in_project(place: str) -> Path:
-    """`place` relative to the current folder, or if it does not exist, to the project. So the lab's manifests work from any folder."""
-    here = Path(place).expanduser()
-    return here if here.exists() or not (project() / place).exists() else project() / place
+def in_project(path: str) -> Path:
+    """Resolve `path` against the current folder, or else against the project, so that the lab's manifests work from any folder."""
+    local = Path(path).expanduser()
+    return local if local.exists() or not (project() / path).exists() else project() / path
 
 
-def add_packages(which: str, package: str) -> str:
-    """The command that installs an optional package for the lab. In a checkout this is `which`, an extra or group of the locked
-    packages.
-    """
+def add_packages(uv_option: str, package: str) -> str:
+    """Return the command that installs an optional package. In a checkout, `uv_option` selects its extra or group."""
     if not INSTALLED.is_dir():
-        return f"cd {project()} && {cache() / 'tools' / 'bin' / 'uv'} sync --frozen --inexact {which}"
-    if (Path(sys.prefix) / "uv-receipt.toml").exists():  # uv makes this environment anew with the next `uv tool install`
+        return f"cd {project()} && {cache() / 'tools' / 'bin' / 'uv'} sync --frozen --inexact {uv_option}"
+    if (Path(sys.prefix) / "uv-receipt.toml").exists():  # The next `uv tool install` recreates this environment.
         source = json.loads(distribution("cascade-lab").read_text("direct_url.json") or "{}").get("url", "cascade-lab")
         return f"uv tool install --with {package} {source}"
     pip = f"{sys.executable} -m pip install" if find_spec("pip") else f"uv pip install --python {sys.executable}"

@@ -1,6 +1,6 @@
-"""The interface for reporting progress.
+"""Defines the interface for reporting progress.
 
-Implemented by the command line with Rich, and by tests with a list.
+The command line implements it with Rich, and tests with a list.
 """
 
 from contextlib import AbstractContextManager
@@ -8,7 +8,7 @@ from typing import Protocol
 
 
 class Step(Protocol):
-    """A running step."""
+    """Represents a running step."""
 
     def say(self, text: str) -> None:
         """Replace the step's detail, such as its last state or its log file."""

@@ -1,4 +1,4 @@
-"""What the runner needs of probes, watches and load."""
+"""Defines the interfaces between the runner and its probes, watches and load generators."""
 
 import threading
 from collections.abc import Callable, Sequence
@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """One value of a series from a probe: `value`, or None and the `reason`."""
+    """Holds one value of a series, or None and the reason why the value is missing."""
 
     series: str
     target: str
@@ -17,7 +17,7 @@ class Reading:
 
 
 class Probe(Protocol):
-    """A read-only measurement, taken every `interval_s`.
+    """Takes a read-only measurement every `interval_s`.
 
     `sample` never raises and returns within `timeout_s`; a failed measurement is a `Reading` without a value. One call can return several
     series. Each probe has its own thread, so a slow one delays no other.
@@ -34,30 +34,30 @@ class Probe(Protocol):
 
 
 Emit = Callable[[str, dict[str, Any]], None]
-"""`emit(kind, fields)`: record an event; called from the watch's thread."""
+"""A watch calls `emit(kind, fields)` from its own thread to record an event."""
 
 
 class Watch(Protocol):
-    """A stream of events from the cluster."""
+    """Streams events from the cluster."""
 
     @property
     def name(self) -> str: ...
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
-        """Emit events until `stop` is set, then return within 2 s. Reconnects on its own."""
+        """Emit events until `stop` is set, then return within 2 s. A watch reconnects on its own."""
 
 
 class LoadGenerator(Protocol):
-    """User traffic and other clients, in separate processes with their own process groups."""
+    """Runs user traffic and other clients in separate processes, each with its own process group."""
 
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` (steady or flood) for `duration_s`, and stop the running one."""
         ...
 
     def stop(self) -> None:
-        """Stop the processes and wait for them. Idempotent."""
+        """Stop the processes, if they are running, and wait for them."""
         ...
 
     def problem(self) -> str | None:
-        """Why a process ended too early, or None."""
+        """Return why a process exited early, if one did."""
         ...

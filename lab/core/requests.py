@@ -14,26 +14,25 @@ from typing import NamedTuple
 from lab.core.stored import find_stored, open_stored
 
 COLUMNS = ("at_s", "profile", "name", "latency_ms", "status", "error")
-NEEDED = frozenset({"at_s", "latency_ms"})
+REQUIRED_COLUMNS = frozenset({"at_s", "latency_ms"})
 SEPARATORS = ",;\t|"
 TIMEOUT_MS = 10_000.0
-"""How long a user waits for an answer. Source: loadtests/shared.py."""
-HEADER_WITHIN = 20
-"""Number of rows in which to look for the column names. Chosen: allows a title, a date and some empty rows."""
+"""A user waits this long for a response (loadtests/shared.py)."""
+HEADER_ROWS_MAX = 20
+"""The column names must be within this many rows, which allows for a title, a date and some empty rows."""
 BLANK = frozenset({"", "-", "na", "n/a", "nan", "null", "none", "inf", "-inf", "infinity", "-infinity"})
-"""Texts that mean an empty cell."""
-_GROUPS = re.compile(r"(?<=\d)[\s'](?=\d)")
-"""Thousands separators."""
+"""These texts count as an empty cell."""
+_THOUSANDS_SEPARATOR = re.compile(r"(?<=\d)[\s'](?=\d)")
 REQUESTS_FILES = ("requests.csv", "locust.csv")
-"""The file with the users' requests in the folder of a run; older runs have the second name."""
+"""A run's folder stores the users' requests under the first name. Older runs use the second."""
 
 
 RECORDED_MAX = 1_000_000
-"""More requests stay in their file alone. Chosen: they take 40 MB, a tenth of the largest history that is read."""
+"""Beyond this number, requests are not copied into the history. They would take over 40 MB, a tenth of the largest readable history."""
 
 
 class LoadRequest(NamedTuple):
-    """One request. `latency_ms` is None without an answer; `at_s` is as in the file (run clock or epoch)."""
+    """Describes one request. `latency_ms` is None without a response, and `at_s` is as in the file (run clock or Unix time)."""
 
     at_s: float
     profile: str
@@ -43,24 +42,24 @@ class LoadRequest(NamedTuple):
 
     @property
     def by_user(self) -> bool:
-        """False for the requests that make the flood, which are the lab's own."""
+        """Return False for the lab's own requests, which produce the synthetic log burst."""
         return (self.profile, self.name) != ("flood", "log")
 
     @property
     def waited_ms(self) -> float:
-        """The latency; at least the time-out without an answer or with an error, because nothing is slower for a user."""
+        """Return the latency. A failed or unanswered request counts as at least the time-out, because nothing is slower for a user."""
         if self.latency_ms is None or self.failed:
             return max(TIMEOUT_MS, self.latency_ms or 0.0)
         return self.latency_ms
 
 
 def find_requests(folder: Path) -> Path | None:
-    """Path of a run's file with the users' requests, or None. It may be compressed."""
+    """Return the path of a run's requests file, if it exists in plain or compressed form."""
     return next((folder / name for name in REQUESTS_FILES if find_stored(folder / name)), None)
 
 
 def to_record(folder: Path) -> list[LoadRequest] | None:
-    """The rows of the event `requests`, from the file in a run's folder; None if it is unreadable or too long. Never raises."""
+    """Return the rows for the history's `requests` event from a run's folder, or None if the file is unreadable or too long."""
     try:
         requests = read_requests(folder / REQUESTS_FILES[0])
     except (OSError, EOFError, ValueError, MemoryError):
@@ -72,8 +71,8 @@ def read_requests(path: Path) -> list[LoadRequest]:
     """Read the requests of a plain or compressed file.
 
     Raises:
-        OSError, EOFError: it cannot be read.
-        ValueError: as for `parse`.
+        OSError, EOFError: the file cannot be read.
+        ValueError: the file is not a valid table of requests.
     """
     with open_stored(path) as file:
         return parse(file.read().decode(errors="replace").splitlines())
@@ -88,21 +87,23 @@ def parse(lines: Iterable[str]) -> list[LoadRequest]:
     lines = list(lines)
     if not any(map(str.strip, lines)):
         return []
-    rows, begin, heads = _table(lines)
-    at, profile, name, latency, status, error = (heads.index(head) if head in heads else len(heads) for head in COLUMNS)
-    full = [(number, row) for number, row in enumerate(rows[begin:], begin + 1) if "".join(row).strip()]
-    if (len(full) > 1 and len(full[-1][1]) < min(len(full[-2][1]), len(heads))) or (len(full) == 1 and len(full[0][1]) < len(heads)):
-        full.pop()  # incomplete: the load generator was killed
-    comma = _has_decimal_commas([cell for _, row in full for place in (at, latency) if place < len(row) and "," in (cell := row[place])])
+    rows, begin, columns = _table(lines)
+    at, profile, name, latency, status, error = (columns.index(column) if column in columns else len(columns) for column in COLUMNS)
+    filled = [(number, row) for number, row in enumerate(rows[begin:], begin + 1) if "".join(row).strip()]
+    if (len(filled) > 1 and len(filled[-1][1]) < min(len(filled[-2][1]), len(columns))) or (
+        len(filled) == 1 and len(filled[0][1]) < len(columns)
+    ):
+        filled.pop()  # The load generator was killed in the middle of this line.
+    comma = _has_decimal_commas([cell for _, row in filled for index in (at, latency) if index < len(row) and "," in (cell := row[index])])
     found: list[LoadRequest] = []
-    for number, cells in full:
-        row = cells[: len(heads)]
-        row += [""] * (len(heads) + 1 - len(row))  # the last cell is for all missing columns
+    for number, cells in filled:
+        row = cells[: len(columns)]
+        row += [""] * (len(columns) + 1 - len(row))  # The last cell stands for every missing column.
         try:
             at_s = _number(row[at], comma=comma)
             latency_ms = _number(row[latency], comma=comma)
-        except ValueError as wrong:
-            raise ValueError(f"row {number}: {wrong} is not a number") from wrong
+        except ValueError as invalid:
+            raise ValueError(f"row {number}: {invalid} is not a number") from invalid
         if at_s is None:
             raise ValueError(f"row {number}: at_s is empty")
         failed = not (row[error] == "" or _is_blank(row[error])) or not (row[status] == "200" or _ok(row[status], comma=comma))
@@ -111,30 +112,30 @@ def parse(lines: Iterable[str]) -> list[LoadRequest]:
 
 
 def _table(lines: Sequence[str]) -> tuple[list[list[str]], int, list[str]]:
-    """All rows, the index of the first one below the header, and the column names."""
+    """Return all rows, the index of the first row below the header, and the column names."""
     for separator in SEPARATORS:
         try:
             rows = list(csv.reader(lines, delimiter=separator))
-        except csv.Error:  # an unclosed quote
+        except csv.Error:  # A quote is not closed.
             continue
-        for place, row in enumerate(rows[:HEADER_WITHIN], 1):
-            heads = [cell.strip().lower().replace(" ", "_") for cell in row]
-            if set(heads) >= NEEDED:
-                return rows, place, heads
-    raise ValueError(f"none of its first rows names the columns {' and '.join(sorted(NEEDED))}")
+        for index, row in enumerate(rows[:HEADER_ROWS_MAX], 1):
+            columns = [cell.strip().lower().replace(" ", "_") for cell in row]
+            if set(columns) >= REQUIRED_COLUMNS:
+                return rows, index, columns
+    raise ValueError(f"none of its first rows names the columns {' and '.join(sorted(REQUIRED_COLUMNS))}")
 
 
 def _has_decimal_commas(cells: Sequence[str]) -> bool:
-    """Is the comma in these numbers a decimal mark?
+    """Return whether the comma in these numbers is a decimal mark.
 
     Raises:
         ValueError: all have three digits after the comma, so it may be a thousands separator.
     """
     for cell in cells:
-        whole, _, last = cell.strip().rpartition(",")
-        if "." in last or "," in whole:
+        integer, _, last = cell.strip().rpartition(",")
+        if "." in last or "," in integer:
             return False
-        if "." in whole or len(last) != 3:
+        if "." in integer or len(last) != 3:
             return True
     if cells:
         raise ValueError(f"{cells[0].strip()} may be a decimal number or thousands: save the file with decimal points")
@@ -142,7 +143,7 @@ def _has_decimal_commas(cells: Sequence[str]) -> bool:
 
 
 def _number(cell: str, *, comma: bool) -> float | None:
-    """Parse the number in a cell; None if it is empty.
+    """Parse the number in a cell, or return None if the cell is empty.
 
     Raises:
         ValueError: it is not a number; the message quotes it.
@@ -154,7 +155,7 @@ def _number(cell: str, *, comma: bool) -> float | None:
         pass
     if _is_blank(cell):
         return None
-    text = _GROUPS.sub("", cell.strip())
+    text = _THOUSANDS_SEPARATOR.sub("", cell.strip())
     try:
         return float(text.replace(".", "").replace(",", ".") if comma else text.replace(",", ""))
     except ValueError:
@@ -166,7 +167,7 @@ def _is_blank(cell: str) -> bool:
 
 
 def _ok(status: str, *, comma: bool) -> bool:
-    """Is the HTTP status below 400? Without a status, only the error column counts."""
+    """Return whether the HTTP status is below 400. Without a status, only the error column counts."""
     try:
         number = _number(status, comma=comma)
     except ValueError:

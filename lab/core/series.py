@@ -1,9 +1,9 @@
-"""What the lab measures, by series name. An experiment can set a limit on any of them."""
+"""Describes what the lab measures, by series name. An experiment can set a limit on any series."""
 
 from collections.abc import Mapping
 
 STATISTICS = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, "max": 1.0, "mean": None}
-"""What a limit can be on, at the end of a series' name: a percentile with its share, or the mean."""
+"""A limit can append one of these statistics to a series name. Each maps to its quantile, or to None for the mean."""
 
 HELP = {
     "kafka_answer_ms": "Duration of a metadata request to the Kafka broker.",
@@ -13,7 +13,7 @@ HELP = {
     "log_backlog_bytes_max": "The largest log backlog of a single pod.",
     "sidecar_cpu_cores": "CPU cores used by the logging sidecars of a node.",
     "node_cpu_cores": "CPU cores used by a node.",
-    "system_services_cpu_cores": "CPU cores used by a node's kubelet, container runtime and other system services: its use less that of its pods.",
+    "system_services_cpu_cores": "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
     "node_throttled_ratio": "Share of scheduler periods in which a node was CPU-throttled.",
     "lease_gap_s": "Time since the kubelet last renewed its node's lease.",
     "cri_latency_ms": "Duration of a call to a node's container runtime.",
@@ -58,32 +58,32 @@ HELP = {
     "deploys_failed": "Failed canary deploys since the start of the run.",
     "host_stolen_ratio": "Share of this machine's CPU time that the hypervisor gave to other machines (steal time).",
 }
-"""Descriptions of the series in the history. Names end with the unit."""
+"""This describes each series in the history. A name ends with its unit."""
 
 REQUESTS = {
     "request_latency_ms": "Duration of the users' requests; one that failed or got no answer counts with the time-out, 10 s.",
     "requests_failed_ratio": "Share of the users' requests that failed.",
 }
-"""Descriptions of the series of the users' requests, which are stored in a file of their own, one line per request."""
+"""This describes the series that are computed from the users' requests, which are stored in their own file."""
 
 
 OF_KAFKA = frozenset(
     {"kafka_answer_ms", "kafka_end_offset", "shipped_lines_per_s", "log_backlog_bytes", "log_backlog_bytes_max", "sidecar_cpu_cores"}
 )
-"""Series that an experiment without Kafka does not have."""
+"""An experiment without Kafka lacks these series."""
 
 OF_RUNTIME = frozenset(
     {"container_status_ms", "kubelet_list_age_s", "runtime_cpu_cores", "kubelet_cpu_cores", "pods_not_stopped", "pods_not_started"}
 )
-"""Series that are only measured with another container runtime or log collectors, to keep the load on the nodes low."""
+"""These series are only measured with another container runtime or with log collectors, to keep the load on the nodes low."""
 
 OF_LOG_FILES = frozenset({"gossip_handoff_dropped"})
-"""Series that are read from the containers' log files on the nodes."""
+"""These series are read from the containers' log files on the nodes."""
 
 NOT_SIMULATED = frozenset(
     {"system_services_cpu_cores", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"} | OF_RUNTIME | OF_LOG_FILES
 )
-"""Series that a simulated run does not have."""
+"""A simulated run lacks these series."""
 
 TIMED_OUT_MS = {
     "kafka_answer_ms": 1_800,
@@ -91,7 +91,7 @@ TIMED_OUT_MS = {
     **dict.fromkeys(("consul_read_ms", "consul_write_ms", "agent_read_ms", "cri_latency_ms", "container_status_ms"), 10_000),
     **dict.fromkeys(("vault_login_ms", "lb_answer_ms", "request_latency_ms"), 10_000),
 }
-"""What a sample without an answer counts, as it took at least as long: the time-out of its probe."""
+"""A sample without a response counts as its probe's time-out, because it took at least that long."""
 
 UNITS: Mapping[str, tuple[str, Mapping[str, float]]] = {
     "_ratio": ("share", {"%": 0.01}),
@@ -100,8 +100,8 @@ UNITS: Mapping[str, tuple[str, Mapping[str, float]]] = {
     "_s": ("s", {"ms": 0.001, "s": 1, "min": 60}),
     "_bytes": ("B", {"kB": 1e3, "MB": 1e6, "GB": 1e9}),
 }
-"""By the end of a series' name: its unit for `lab.core.words.number`, and the units that a limit can have, with their size. The first match
-counts.
+"""This maps the suffix of a series name to its display unit, and to the units that a limit may use with their factors. The first match
+wins.
 """
 
 
@@ -112,5 +112,5 @@ def statistic_of(name: str) -> tuple[str, str | None]:
 
 
 def unit_of(series: str) -> tuple[str, Mapping[str, float]]:
-    """The entry of `UNITS` for this series."""
+    """Return the entry of `UNITS` for this series."""
     return next((unit for ending, unit in UNITS.items() if series.removesuffix("_max").endswith(ending)), ("", {}))

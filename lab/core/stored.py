@@ -11,8 +11,8 @@ COMPRESSED = ".gz"
 
 
 def find_stored(path: Path) -> Path | None:
-    """Path of the file, or of its compressed form; None if neither exists."""
-    return next((place for place in (path, path.with_name(path.name + COMPRESSED)) if place.is_file()), None)
+    """Return the path of the file or of its compressed form, if either exists."""
+    return next((candidate for candidate in (path, path.with_name(path.name + COMPRESSED)) if candidate.is_file()), None)
 
 
 def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
@@ -20,24 +20,24 @@ def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
 
     Raises:
         OSError: neither the file nor its compressed form exists, or it cannot be read.
-        ValueError: it starts like UTF-16, but is not.
+        ValueError: the file has a UTF-16 byte order mark, but is not UTF-16.
     """
     stored = find_stored(path) or path
-    file = gzip.open(stored) if stored.suffix == COMPRESSED else stored.open("rb")  # noqa: SIM115  # the caller closes it
-    mark = file.peek(4)
-    if mark.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+    file = gzip.open(stored) if stored.suffix == COMPRESSED else stored.open("rb")  # noqa: SIM115  # The caller closes it.
+    prefix = file.peek(4)
+    if prefix.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         with file:
             return BufferedReader(BytesIO(file.read().decode("utf-16").encode()))
-    if mark.startswith(codecs.BOM_UTF8):
+    if prefix.startswith(codecs.BOM_UTF8):
         file.read(len(codecs.BOM_UTF8))
     return file
 
 
 def stored_bytes(path: Path) -> int:
-    """Decompressed size of the file; for a compressed one from its header, modulo 4 GiB.
+    """Return the decompressed size of the file. For a compressed file it comes from the gzip trailer, modulo 4 GiB.
 
     Raises:
-        OSError: it does not exist, or cannot be read.
+        OSError: the file does not exist, or cannot be read.
     """
     stored = find_stored(path) or path
     if stored.suffix != COMPRESSED:
@@ -48,12 +48,12 @@ def stored_bytes(path: Path) -> int:
 
 
 def folders_with(name: str, folder: Path) -> Iterator[Path]:
-    """Subfolders with a file `name`, plain or compressed, sorted by name; includes unreadable ones."""
-    places = sorted(folder.iterdir()) if folder.is_dir() else []
-    for place in places:
+    """Yield the subfolders that have the file `name`, plain or compressed, sorted by name. Unreadable subfolders are included."""
+    candidates = sorted(folder.iterdir()) if folder.is_dir() else []
+    for candidate in candidates:
         try:
-            stored = find_stored(place / name)
+            stored = find_stored(candidate / name)
         except OSError:
-            stored = place
+            stored = candidate
         if stored:
-            yield place
+            yield candidate

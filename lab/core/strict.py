@@ -1,4 +1,4 @@
-"""The base class of all data from experiment files."""
+"""Defines the base class of all models for experiment files."""
 
 from pydantic import BaseModel, ConfigDict
 

@@ -5,15 +5,15 @@ from collections.abc import Sequence
 from lab.core.requests import TIMEOUT_MS
 
 GAP = "\u00a0"
-"""Between a number and its unit, to keep them on one line."""
+"""This no-break space keeps a number and its unit on one line."""
 
 _BYTES = ("B", "kB", "MB", "GB", "TB")
 
 
 def number(value: float | None, unit: str = "") -> str:
-    """`value` with three significant figures and its unit; shares in percent; a dash for None.
+    """Format a value with three significant figures and its unit. A share becomes a percentage, and None becomes a dash.
 
-    `answer ms` is how long users waited: `>10 s` if there was no answer within the time-out.
+    The unit `answer ms` is for users' waiting times, and gives `>10 s` if there was no response within the time-out.
     """
     if value is None:
         return "-"
@@ -31,28 +31,28 @@ def number(value: float | None, unit: str = "") -> str:
 
 
 def spread(low: float, high: float, unit: str) -> str:
-    """`2 ms to 33 ms`, or a single value if both look the same."""
+    """Format a range as `2 ms to 33 ms`, or as a single value if both ends look the same."""
     first, last = number(low, unit), number(high, unit)
     return first if first == last else f"{first} to {last}"
 
 
 def seconds(value: float | None) -> str:
-    """A time or duration with a tenth of a second."""
+    """Format a time or duration to a tenth of a second."""
     return "-" if value is None else f"{value:.1f}{GAP}s"
 
 
 def listed(parts: Sequence[str]) -> str:
-    """`a, b and c`."""
+    """Join parts as `a, b and c`."""
     return " and ".join([", ".join(parts[:-1]), parts[-1]]) if len(parts) > 1 else "".join(parts)
 
 
 def counted(count: int, noun: str) -> str:
-    """`1 node`, `2 nodes`."""
+    """Format a count with its noun, as in `1 node` and `2 nodes`."""
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
 def short_node(node: str) -> str:
-    """A node's name without the cluster's, such as `worker2`; `control` for the control plane."""
+    """Return a node's name without the cluster's prefix, such as `worker2` or `control`."""
     return node.removeprefix("cascade-lab-").removesuffix("-plane")
 
 

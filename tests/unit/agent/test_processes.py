@@ -22,7 +22,7 @@ def process(proc, pid, groups="", state="S", argv=("sh",), comm=None):
     folder = proc / str(pid)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "cgroup").write_text(groups)
-    (folder / "comm").write_text(f"{comm or words[0]}\n")
+    (folder / "comm").write_text(f"{comm or argv[0]}\n")
     (folder / "cmdline").write_text("\0".join([*argv, ""]))
     (folder / "stat").write_text(f"{pid} (a name) S x) {state} 1 2 3")
 
