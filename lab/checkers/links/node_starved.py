@@ -72,8 +72,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if baseline is None or not values(later):
         return LINK.result("unknown", "too few lease_gap_s samples")
     nodes = by_target(gaps)
-    shortages = _throttled_periods(throttled, times) | _saturated(history, throttled, times)
-    slow = _slow_runtime(cri, times)
+    saturated, slow = _saturated(history, throttled, times), _slow_runtime(cri, times)
+    shortages = _throttled_periods(throttled, times) | saturated
+    for node, at_s in _blocked_since(history, {}, times).items():
+        if node in saturated:  # A runtime that stalls while all cores are busy is starved, not blocked.
+            slow.setdefault(node, []).append((at_s, at_s + BLOCKED_S))
     starved = {node: _starved_since(points, shortages.get(node, []), slow.get(node, []), times) for node, points in nodes.items()}
     onsets = {node: at_s for node, at_s in starved.items() if at_s is not None}
     shares = services_shares(history, times)
