@@ -18,7 +18,7 @@ from lab.cli.example_command import RECORDED
 from lab.cli.main import app
 from lab.core.paths import project
 from lab.core.series import HELP, REQUESTS
-from lab.experiments.fields import FieldWords, fault_fields, fields, limit_fields, remedy_fields
+from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
 from lab.experiments.load import load_experiment
 from lab.faults.table import FAULTS, REMEDIES
@@ -98,7 +98,7 @@ def _help(path: str, command: Any) -> str:
     return str(command.get_help(context)).rstrip()
 
 
-def _table(described: Iterable[FieldWords]) -> str:
+def _table(described: Iterable[FieldDoc]) -> str:
     rows = [
         (f"`{field.path}`", field.allowed, f"`{field.default}`" if field.default else "required", field.description) for field in described
     ]

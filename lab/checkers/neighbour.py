@@ -44,7 +44,7 @@ def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | Non
 
 
 def _judge(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:
-    own_history = as_the_neighbours(history, number)
+    own_history = neighbour_history(history, number)
     links = [check(own_history, times) for check in (node_starved.check, nodes_not_ready.check, gossip_churn.check, consul_slow.check)]
     condition, reason = _condition(links)
     return NeighbourVerdict(
@@ -57,7 +57,7 @@ def _judge(history: History, times: RunTimes, pool: Literal["shared", "own"], nu
     )
 
 
-def as_the_neighbours(history: History, number: int = 1) -> History:
+def neighbour_history(history: History, number: int = 1) -> History:
     """Return a neighbour's part of the history, with the prefix removed from the names of its samples and events."""
     return History([own for event in history.events if (own := _neighbour_event(event, mark(number))) is not None])
 

@@ -7,7 +7,7 @@ import typer
 from lab.core.errors import LabError
 from lab.core.stored import folders_with
 from lab.experiments.experiment import Experiment
-from lab.experiments.fields import FieldWords, fields
+from lab.experiments.fields import FieldDoc, fields
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.history.history import HISTORY_FILE
 
@@ -49,7 +49,7 @@ def _try_load(name: str) -> Experiment | None:
         return None
 
 
-def _current_value(experiment: Experiment | None, field: FieldWords) -> str:
+def _current_value(experiment: Experiment | None, field: FieldDoc) -> str:
     """Return the field's value in the experiment, or else its default, if that is a single word."""
     node: object = experiment
     for key in field.path.split("."):

@@ -14,7 +14,7 @@ from lab.cli.help import LOADED, examples
 from lab.core.errors import Refused
 from lab.experiments.dump import draft, resolved, write_new
 from lab.experiments.experiment import Experiment
-from lab.experiments.fields import FieldWords, fault_fields, fields, limit_fields, remedy_fields, schema_text
+from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields, schema_text
 from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.faults.table import FAULTS, REMEDIES
@@ -193,7 +193,7 @@ def fields_command(as_json: AsJson = False) -> None:
         console.line("".join(segment.text for segment in line).rstrip())
 
 
-def _sections() -> Iterator[tuple[tuple[str, ...], list[FieldWords]]]:
+def _sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
     """Yield all fields, then those of each fault, each remedy and a limit, with headings."""
     yield (), fields()
     for fault, spec in FAULTS.items():
@@ -220,5 +220,5 @@ def _expected(experiment: Experiment) -> str:
     return ", ".join(map(str, experiment.expected.links)) or {"held": "none", "deviated": "any"}[experiment.expected.verdict]
 
 
-def _plain(field: FieldWords) -> dict[str, object]:
+def _plain(field: FieldDoc) -> dict[str, object]:
     return {"field": field.path, "allowed": field.allowed, "default": field.default, "description": field.description}

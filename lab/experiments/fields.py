@@ -18,7 +18,7 @@ Schema = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class FieldWords:
+class FieldDoc:
     """Describes one field of an experiment.
 
     Args:
@@ -36,22 +36,22 @@ class FieldWords:
     description: str
 
 
-def fields(faults: Sequence[str] = ()) -> list[FieldWords]:
+def fields(faults: Sequence[str] = ()) -> list[FieldDoc]:
     """Return every field in the order of the schema, with those of each fault in `faults` under its number."""
     return list(_fields_under((), experiment_schema(), faults))
 
 
-def fault_fields(fault: str) -> list[FieldWords]:
+def fault_fields(fault: str) -> list[FieldDoc]:
     """Return the fields of one kind of fault, under the number `N`."""
     return list(_fields_under(("faults", "N"), fault_schema(fault), ()))
 
 
-def remedy_fields() -> list[FieldWords]:
+def remedy_fields() -> list[FieldDoc]:
     """Return the fields of a remedy, under the number `N`; there is only one kind."""
     return list(_fields_under(("remedies", "N"), schema_at(("remedies", 0)), ()))
 
 
-def limit_fields() -> list[FieldWords]:
+def limit_fields() -> list[FieldDoc]:
     """Return the fields of a limit, under the number `N`."""
     return list(_fields_under(("limits", "N"), schema_at(("limits", 0)), ()))
 
@@ -94,7 +94,7 @@ def allowed(schema: Schema) -> str:
     return plain.get(str(kind)) or f"the fields {', '.join(schema.get('properties', {})) or 'of a fault, such as fault: pause-broker'}"
 
 
-def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldWords]:
+def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldDoc]:
     for name, raw in node.get("properties", {}).items():
         part = resolved(raw)
         if "properties" in part:
@@ -106,11 +106,11 @@ def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> It
                 yield from _fields_under((*location, name, number), fault_schema(kind), ())
 
 
-def _describe(path: str, name: str, owner: Schema) -> FieldWords:
+def _describe(path: str, name: str, owner: Schema) -> FieldDoc:
     part = resolved(owner["properties"][name])
     default = "" if name in owner.get("required", ()) else _yaml(part.get("default", []))
     choices = [_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
-    return FieldWords(path, allowed(part), default, tuple(choices), part.get("description", ""))
+    return FieldDoc(path, allowed(part), default, tuple(choices), part.get("description", ""))
 
 
 def schema_at(location: Location, fault: str = "") -> Schema:

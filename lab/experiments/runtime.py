@@ -20,7 +20,7 @@ class NodeRuntime:
         part: the part that builds this image.
         socket: path of its CRI socket in the node, without a leading slash.
         programs: its processes on a node, by their kernel names (at most 15 characters).
-        take_in: command that imports an image archive from stdin.
+        import_command: command that imports an image archive from stdin.
         listing: command that prints the names of all images on the node.
         logs_to_files: does it store container logs below /var/log/pods?
     """
@@ -31,7 +31,7 @@ class NodeRuntime:
     part: str
     socket: str
     programs: tuple[str, ...]
-    take_in: tuple[str, ...]
+    import_command: tuple[str, ...]
     listing: tuple[str, ...]
     logs_to_files: bool = True
 

@@ -74,7 +74,7 @@ def _import_image(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage,
     """Import and unpack the image. containerd stores it under its full name, `docker.io/library/NAME:VERSION`, as Kubernetes expects."""
     node, runtime = to
     shell.run(
-        ["docker", "exec", "--interactive", node, *runtime.take_in],
+        ["docker", "exec", "--interactive", node, *runtime.import_command],
         timeout_s=IMPORT_ALLOWED_S,
         stdin=archive,
     )

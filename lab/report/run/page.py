@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import Any
 
 from lab.checkers.links import metastable
-from lab.checkers.neighbour import as_the_neighbours
+from lab.checkers.neighbour import neighbour_history
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
@@ -162,7 +162,7 @@ def _neighbour_panels(history: History) -> list[Panel]:
     def coloured(line: Line) -> Line:
         return replace(line, tone=NODE_TONES[0]) if line.label.endswith("-worker") else line
 
-    charts = panels(as_the_neighbours(history))
+    charts = panels(neighbour_history(history))
     return [replace(panel, id=f"neighbour-{panel.id}", lines=[coloured(line) for line in panel.lines]) for panel in charts]
 
 
