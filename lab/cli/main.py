@@ -24,10 +24,14 @@ EXIT_CODES = (
     f"{CRASHED} a bug in the lab"
 )
 FILES_AND_ENVIRONMENT = (
-    f"Files: runs/UTC-NAME has the files of a run, ~/.cache/cascade-lab downloads, builds and calibrations, "
-    f"{STATE} the state of the running cluster.",
-    "Environment: CASCADE_LAB_CACHE sets the cache folder, CASCADE_LAB_REGISTRY a registry with the official images, "
-    "DOCKER_HOST the container engine, NO_COLOR disables colours.",
+    (
+        f"Files: runs/UTC-NAME has the files of a run, ~/.cache/cascade-lab downloads, builds and calibrations, "
+        f"{STATE} the state of the running cluster."
+    ),
+    (
+        "Environment: CASCADE_LAB_CACHE sets the cache folder, CASCADE_LAB_REGISTRY a registry with the official images, "
+        "DOCKER_HOST the container engine, NO_COLOR disables colours."
+    ),
     "Documentation: run make docs in a checkout.",
 )
 
