@@ -82,7 +82,7 @@ CLAIMS = (
     _claim("nodes NotReady after the release", "nodes_not_ready_after_release"),
     _claim("pods evicted", "pods_evicted_share", "share"),
     _claim("read p99 over its steady value", "agent_read_p99_ratio", "x"),
-    _claim("members failed or left", "members_gone_share", "share"),
+    _claim("departures (also replacements) vs. pool", "members_gone_share", "share"),
 )
 """These figures show how well a run reproduces the incident."""
 
