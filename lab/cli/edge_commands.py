@@ -1,9 +1,8 @@
-"""`lab edge`: searches how far a setting can go before nodes are lost."""
+"""Implements `lab edge`, which searches how far a setting can go before nodes are lost."""
 
 import json
 import re
-from dataclasses import replace
-from functools import partial
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -15,16 +14,22 @@ from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import command
 from lab.cli.output import path_option
 from lab.cli.run_commands import NOT_EXPECTED, UNKNOWN, Arms, World
-from lab.core.errors import Refused
+from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_whole
 from lab.experiments.load import read
-from lab.live.console import terminal
-from lab.studies.edge import page
-from lab.studies.edge import search as searching
-from lab.studies.sweep.plan import Sweep, keep
+from lab.live.console import LabConsole, terminal
+from lab.studies.edge import answer, search
+from lab.studies.edge.estimate import RUNS_MAX
+from lab.studies.edge.page import render_page
+from lab.studies.edge.result import Search
+from lab.studies.edge.spec import SearchSpec
+from lab.studies.study import Study
+from lab.studies.sweep.plan import Plan
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
+
+DEFAULT_RANGE = "outage_s=5..300"
 
 
 @command(
@@ -32,69 +37,78 @@ if TYPE_CHECKING:
     "lab edge cascade --world sim",
     "lab edge cascade --arm 'as it is' --arm 'limit: components=[manifests/mitigations/sidecar-limit]' --out remedies",
     "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 100 --out lines",
-    "lab edge cascade --vary outage_s=60..900 --context staging",
-    exits="0 done, 1 the edge is lower than --at-least, 2 usage or refused, 3 no run has a clear result, 4 failed or interrupted, 5 not healed",
+    "lab edge cascade --vary outage_s=1m..15m --context staging --dry-run",
+    exits="0 done, 1 nodes were lost up to --at-least, 2 usage or refused, 3 no clear result, 4 failed or interrupted, 5 not healed",
     see=("lab run", "lab sweep", "lab experiments fields"),
 )
 @with_context_options
-def edge(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them from the signature
+def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     experiment: Named,
+    *,
     varied: Annotated[
-        str,
-        typer.Option(
-            "--vary",
-            metavar="FIELD=FROM..TO",
-            help="a number of the experiment, from harmless to harmful; a fault that lasts as long as the outage changes with it",
-        ),
-    ] = "outage_s=5..300",
+        list[str] | None,
+        typer.Option("--vary", metavar="FIELD=FROM..TO", help=f"a numeric field, from harmless to harmful; default: {DEFAULT_RANGE}"),
+    ] = None,
     arms: Arms = None,
     changes: Changes = None,
     world: World = "kind",
     out: Annotated[Path | None, path_option("folder of the search; default: runs/edge-NAME, in the simulator runs/edge-NAME-sim")] = None,
     at_least: Annotated[
-        float | None, typer.Option(metavar="VALUE", help="for CI: exit code 1 if nodes are lost before this value, with any --arm")
+        str | None, typer.Option(metavar="VALUE", help="for CI: exit code 1 if any run of any --arm loses nodes up to this value")
     ] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="print only the result, as JSON; everything else goes to standard error")] = False,
-    *,
     target: "RemoteTarget | None",
 ) -> None:
     """Find how long Kafka may be away until nodes are lost.
 
-    Or how far any other number of an experiment can go. The simulator shows where to begin; then each run on containers is where the
-    earlier ones leave the most doubt. Writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
-    search.
+    `--vary` finds the threshold of any other numeric field. The search is a bisection that tolerates noisy results, and on kind it starts
+    at the simulator's estimate. It writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
+    search, unless the experiment, a component or an image has changed.
     """
-    place = target.context.server if target else world
-    plan = Sweep(experiment, tuple(changes or ()), (varied,), 0, place, tuple(arms or ()))
-    question = searching.SearchSpec.of(plan, read(experiment))
-    if at_least is not None and not question.axis.has(at_least):
-        raise Refused(f"see if nodes survive {question.field}={at_least:g}", f"it is not within --vary {varied}", "choose a wider range")
-    chosen = {arm: question.base(arm) for arm in question.arms}
-    name = next(iter(chosen.values())).name
-    where = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" * (world == "sim")
-    folder = out or Path("runs") / f"edge-{name}{where}"
+    where = target.context.server if target else world
+    plan = Plan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_RANGE]), 0, where, tuple(arms or ()))
+    spec = SearchSpec.parse(plan, read(experiment), at_least)
+    for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
+        refuse_unsupported(at_end, world, of_a_team=target is not None)
+    experiments = {arm: spec.experiment(arm) for arm in spec.arms}
+    name = next(iter(experiments.values())).name
+    suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
+    study = Study("edge search", out or Path("runs") / f"edge-{name}{suffix}", spec.plan, experiments)
     console = terminal(on_stderr=as_json)
 
-    def write(by_arm: searching.Searches) -> None:
-        searches = list(by_arm.values())
-        write_whole(folder / "edge.html", page.render_page(name, plan.changes, searches, simulated=world == "sim"))
-        write_whole(folder / "edge.json", json.dumps(page.as_json(name, place, searches), indent=1, ensure_ascii=False) + "\n")
-        write_whole(folder / "junit.xml", page.as_junit(name, place, searches, at_least))
+    def publish(searches: Sequence[Search]) -> None:
+        write_whole(study.folder / "edge.html", render_page(name, plan.changes, searches))
+        write_whole(study.folder / "edge.json", json.dumps(answer.as_json(name, where, searches), indent=1, ensure_ascii=False) + "\n")
+        write_whole(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
 
-    for variant in chosen.values():
-        refuse_unsupported(variant, world, of_a_team=target is not None)
-    keep(replace(plan, varied=(question.field,)), chosen, folder)  # another range may continue it
-    search = partial(searching.on_existing, target) if target else searching.simulate if world == "sim" else searching.on_containers
-    by_arm = search(question, folder, console, write)
-    for result in by_arm.values():
-        console.line(f"{result.arm}: {page.sentence(result)}" if result.arm else page.sentence(result))
-        if hint := page.hint_sentence(result):
+    runner = container_runner(study, spec.source, console, target)
+    study.open(console, dry_run=dry_run)
+    if dry_run:
+        action = "continue" if study.has_runs() else "start"
+        console.line(
+            f"This would {action} a search of {spec.field} from {spec.axis.harmless:g} to {spec.axis.harmful:g} in {study.folder}."
+        )
+        if runner:
+            console.line(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
+            runner.print_plan(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
+        return
+    if runner:
+        with runner:
+            searches = search.on_containers(spec, study, runner, console, publish)
+    else:
+        searches = search.in_simulator(spec, study, study.folder, console, publish)
+    _print_answers(searches, study.folder, console, as_json=as_json)
+    results = {answer.check_result(result, spec.at_least) for result in searches}
+    if results != {"passed"}:
+        raise typer.Exit(NOT_EXPECTED if "failure" in results else UNKNOWN)
+
+
+def _print_answers(searches: Sequence[Search], folder: Path, console: LabConsole, *, as_json: bool) -> None:
+    for result in searches:
+        console.line(f"{result.arm}: {answer.answer(result)}" if result.arm else answer.answer(result))
+        if hint := answer.describe_hint(result):
             console.line(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)
-    survive = [result.survives(question.axis.harmless if at_least is None else at_least) for result in by_arm.values()]
-    if None in survive:
-        raise typer.Exit(UNKNOWN)
-    if at_least is not None and not all(survive):
-        raise typer.Exit(NOT_EXPECTED)

@@ -1,30 +1,40 @@
-"""`lab sweep`: runs an experiment several times with every combination of arms and values, and writes comparison tables."""
+"""Implements `lab sweep`, which compares every combination of arms and values over several runs."""
 
 import shlex
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from lab.backends.dispatch import refuse_unsupported
+from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.cli.context_options import with_context_options
 from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import command
 from lab.cli.output import path_option
-from lab.cli.run_commands import Arms, World
+from lab.cli.run_commands import UNKNOWN, Arms, World
 from lab.core.errors import Refused
-from lab.experiments.load import load_experiment, location, read
-from lab.live.console import terminal
-from lab.studies.sweep.plan import Sweep, cells, keep
+from lab.core.words import counted
+from lab.experiments.load import Written, load_experiment, location, read
+from lab.live.console import LabConsole, terminal
+from lab.studies.study import Study
+from lab.studies.sweep.plan import ATTEMPTS_MAX, Plan, parse_variants
+
+if TYPE_CHECKING:
+    from lab.backends.existing.remote import RemoteTarget
+    from lab.studies.containers import ContainerRunner
 
 
 @command(
     "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on --out versions",
     "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' --arm 'new key' --out cure",
     "lab sweep cascade --world sim --vary workload.pods=30,50 --repeat 100 --out seeds",
-    exits="0 all runs are finished, 2 usage or refused, 4 some runs failed or the sweep was interrupted, 5 not healed",
+    "lab sweep cascade --vary outage_s=60,300 --context staging --out outages",
+    exits="0 all runs are finished, 2 usage or refused, 3 some verdicts stay unknown, 4 some runs failed or interrupted, 5 not healed",
     see=("lab run", "lab experiments fields", "lab diff"),
 )
-def sweep(  # noqa: PLR0913  # one parameter an option; Typer reads them from the signature
+@with_context_options
+def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     experiment: Named,
     out: Annotated[Path, path_option("folder of the sweep; the same command with the same folder continues an interrupted sweep")],
     varied: Annotated[
@@ -48,32 +58,56 @@ def sweep(  # noqa: PLR0913  # one parameter an option; Typer reads them from th
             help="sim: address of your Dask scheduler, such as tcp://10.0.0.5:8786, to use instead of this machine's cores",
         ),
     ] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
+    target: "RemoteTarget | None",
 ) -> None:
     """Run an experiment with several settings and compare them.
 
     Writes sweep.html, table.md and runs.csv. On containers the runs follow each other in random order, and the files are updated after each
-    run. A failed run is reported; run the command again to retry. Ctrl-C heals all faults, then stops. `--world sim` uses all cores, or a
-    Dask cluster.
+    run. A run whose verdict is unknown does not count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C
+    heals all faults, then stops. `--world sim` uses all cores, or a Dask cluster.
     """
-    plan = Sweep(experiment, tuple(changes or ()), tuple(varied or ()), seed, world, tuple(arms or ()))
-    source = read(experiment)
-    chosen = {cell: load_experiment(source, [*plan.changes, *cell.settings]) for cell in cells(plan.varied, plan.arms)}
+    plan = Plan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, tuple(arms or ()))
+    source, variants = read(experiment), parse_variants(plan.varied, plan.arms)
+    common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
+    study = Study("sweep", out, plan, {variant: load_experiment(source, [*common, *variant.settings]) for variant in variants})
     if world == "kind" and scheduler is not None:
         raise Refused(
             f"run on containers at {scheduler}", "--scheduler only works with --world sim", "add --world sim, or remove --scheduler"
         )
-    if world == "sim" and any(location(text.partition("=")[0]) == ("seed",) for cell in chosen for text in (*plan.changes, *cell.settings)):
+    fields = {location(setting.partition("=")[0]) for variant in variants for setting in (*plan.changes, *variant.settings)}
+    if world == "sim" and ("seed",) in fields:
         instead = f"lab sweep {shlex.quote(experiment)} --world sim --seed 1"
         raise Refused("set the seed of simulated runs with --set or --vary", "each round has its own", instead)
-    for variant in chosen.values():
-        refuse_unsupported(variant, world)
-    keep(plan, chosen, out)
-    # Imported here, because each world needs packages that the other must not depend on.
-    if world == "sim":
-        from lab.studies.sweep import in_simulator  # noqa: PLC0415
-
-        in_simulator.sweep(out, plan, chosen, repeat, terminal(), scheduler)
-    else:
+    for variant_experiment in study.experiments.values():
+        refuse_unsupported(variant_experiment, world, of_a_team=target is not None)
+    console = terminal()
+    runner = container_runner(study, source, console, target)
+    study.open(console, dry_run=dry_run)
+    if dry_run:
+        console.line(f"This would run {counted(repeat, 'round')} of {counted(len(variants), 'variant')} in {out}.")
+        if runner:
+            runner.print_plan(list(study.experiments.values()), repeat)
+        return
+    # These imports are local, because each world needs packages that the other must not depend on.
+    if runner:
         from lab.studies.sweep import on_containers  # noqa: PLC0415
 
-        on_containers.sweep(out, plan, chosen, repeat, terminal())
+        with runner:
+            unknown = on_containers.sweep(study, runner, repeat, console)
+    else:
+        from lab.studies.sweep import in_simulator  # noqa: PLC0415
+
+        unknown = in_simulator.sweep(study, repeat, console, scheduler)
+    if unknown:
+        console.line(f"Not counted: {counted(unknown, 'run')} whose verdict is still unknown after {ATTEMPTS_MAX} attempts.")
+        raise typer.Exit(UNKNOWN)
+
+
+def container_runner(study: Study, source: Written, console: LabConsole, target: "RemoteTarget | None") -> "ContainerRunner | None":
+    """Return the runner for a study on containers, or None for a simulated study."""
+    if study.plan.world == "sim":
+        return None
+    from lab.studies.containers import ContainerRunner  # noqa: PLC0415  # a simulated study needs no clients for containers
+
+    return ContainerRunner(study, source, console, target)

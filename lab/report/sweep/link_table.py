@@ -1,4 +1,4 @@
-"""The table of a sweep: one row per combination, with how often and when each link fired."""
+"""Builds the main table of a sweep: one row per variant, with how often and when each link fired."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -9,97 +9,102 @@ from lab.report.sweep.order_statistics import median
 
 Runs = Mapping[tuple[str, ...], Sequence[Verdict]]
 CAPTION = (
-    "Held: runs in which the hypothesis held, of those with a clear result. As expected: runs with the result that the experiment expects; a remedy that works changes it. "
-    "Each link: runs in which it fired, of those with a clear result, and when, in seconds on the run clock. Times and "
-    "figures are medians over the runs that have them, in brackets with the interval that has the true median with a probability of at least "
-    "90 % (order statistics, no assumed distribution), or with fewer than five values, from the smallest to the largest. There is no interval if all "
-    "values are equal. `not seen`: it had not ended when the run ended. `>10 s`: no answer within the time-out, which is slower than any answer. "
-    "Members that failed or left include replacements, so they can be more than 100 % of the pool."
+    "Runs whose verdict is unknown count in no column but their own. Held: runs in which the hypothesis held. As expected: runs with the "
+    "result that the experiment expects; a remedy that works changes it. Each link: runs in which it fired, of those that can tell, and "
+    "when, in seconds on the run clock. Times and figures are medians over the runs that have them. The interval in brackets contains the "
+    "true median with a probability of at least 90 % (order statistics, no assumed distribution); with fewer than five values it goes from "
+    "the smallest to the largest, and it is omitted if all values are equal. `not seen`: the state outlasted the run. `>10 s`: there was "
+    "no answer within the time-out, which is slower than any answer."
 )
 
 
+def conclusive(verdicts: Iterable[Verdict]) -> list[Verdict]:
+    """Return the verdicts that count. A run whose verdict is unknown proves nothing, whatever its links say."""
+    return [verdict for verdict in verdicts if verdict.verdict != "unknown"]
+
+
 def table(fields: Sequence[str], runs: Runs) -> list[str]:
-    """The lines of the table in reports.
+    """Return the lines of the table in Markdown.
 
     Args:
-        fields: names of the varied fields.
-        runs: verdicts of the runs for each combination of values.
+        fields: the names of the varied fields.
+        runs: the verdicts of each variant, keyed by its values.
     """
     every = [verdict for verdicts in runs.values() for verdict in verdicts]
-    links, limits = titles_of(every), limits_of(every)
-    shown = [figure for figure in FIGURES if any(figure.of(verdict) is not None for verdict in every)]
+    counted = conclusive(every)
+    links, limits = link_titles(every), limit_names(every)
+    known_figures = [figure for figure in FIGURES if any(figure.of(verdict) is not None for verdict in counted)]
 
-    def cells(verdicts: Sequence[Verdict]) -> dict[str, str]:
+    def cells(finished: Sequence[Verdict]) -> dict[str, str]:
+        verdicts = conclusive(finished)
         return {
             "runs": str(len(verdicts)),
-            "held": held(verdicts),
+            **({"unknown, not counted": str(len(finished) - len(verdicts))} if len(counted) < len(every) else {}),
+            "held": format_held(verdicts),
             "as expected": str(sum(verdict.as_expected for verdict in verdicts)),
-            **{f"{link} {title}": _fired([verdict.link(link) for verdict in verdicts]) for link, title in links.items()},
-            **{figure.title: _spread([figure.of(verdict) for verdict in verdicts], figure.unit) for figure in shown},
-            **{f"limit {name}: broken": count_of(*broken_of(name, verdicts)) for name in limits},
+            **{f"{link} {title}": _format_link([verdict.link(link) for verdict in verdicts]) for link, title in links.items()},
+            **{figure.title: _format_median([figure.of(verdict) for verdict in verdicts], figure.unit) for figure in known_figures},
+            **{f"limit {name}: broken": format_count(*count_broken(name, verdicts)) for name in limits},
         }
 
     titles = [*fields, *cells([])]
-    return [row(titles), row(["---"] * len(titles)), *(row([*values, *cells(verdicts).values()]) for values, verdicts in runs.items())]
+    rows = [titles, ["---"] * len(titles), *([*values, *cells(verdicts).values()] for values, verdicts in runs.items())]
+    return [markdown_row(row) for row in rows]
 
 
 def figures(verdict: Verdict) -> dict[str, str]:
-    """The figures of one run by column name, for CSV files; empty if a link did not fire or a figure is unknown, `inf` if it had not ended."""
+    """Return the CSV columns of one run. An unknown figure is empty, and a state that outlasted the run is `inf`."""
     links = {f"link_{link.link}": link.status for link in verdict.links}
-    moments = {f"link_{link.link}_at_s": _plain(link.fired_at_s) for link in verdict.links}
-    numbers = {figure.name: _plain(figure.of(verdict)) for figure in FIGURES}
+    times = {f"link_{link.link}_at_s": _csv_number(link.fired_at_s) for link in verdict.links}
+    numbers = {figure.name: _csv_number(figure.of(verdict)) for figure in FIGURES}
     limits = {f"limit {limit.name}": limit.status for limit in verdict.limits}
-    return {"verdict": verdict.verdict, "as_expected": str(verdict.as_expected).lower(), **links, **moments, **numbers, **limits}
+    return {"verdict": verdict.verdict, "as_expected": str(verdict.as_expected).lower(), **links, **times, **numbers, **limits}
 
 
-def held(verdicts: Sequence[Verdict]) -> str:
-    """Number of runs in which the hypothesis held, of those with a clear result."""
-    answers = [verdict.verdict for verdict in verdicts if verdict.verdict != "unknown"]
-    return f"{answers.count('held')} of {len(answers)}" if answers or not verdicts else "-"
+def format_held(verdicts: Sequence[Verdict]) -> str:
+    """Say in how many of these conclusive runs the hypothesis held."""
+    return format_count(sum(verdict.verdict == "held" for verdict in verdicts), len(verdicts))
 
 
-def titles_of(verdicts: Iterable[Verdict]) -> dict[int, str]:
-    """Number and title of each judged link."""
+def link_titles(verdicts: Iterable[Verdict]) -> dict[int, str]:
+    """Return the title of each judged link, keyed by its number."""
     return {link.link: link.title for verdict in verdicts for link in verdict.links}
 
 
-def fired_of(links: Sequence[LinkResult]) -> tuple[int, int]:
-    """Number of runs in which it fired, and of runs with a clear result."""
+def count_fired(links: Sequence[LinkResult]) -> tuple[int, int]:
+    """Return the number of runs in which a link fired, and the number of runs that can tell."""
     return sum(link.status == "fired" for link in links), sum(link.status in {"fired", "quiet"} for link in links)
 
 
-def limits_of(verdicts: Iterable[Verdict]) -> list[str]:
-    """Names of the limits, in their order."""
+def limit_names(verdicts: Iterable[Verdict]) -> list[str]:
+    """Return the names of the limits in their order."""
     return list(dict.fromkeys(limit.name for verdict in verdicts for limit in verdict.limits))
 
 
-def broken_of(name: str, verdicts: Iterable[Verdict]) -> tuple[int, int]:
-    """Number of runs that broke the limit, and of runs with a clear result."""
+def count_broken(name: str, verdicts: Iterable[Verdict]) -> tuple[int, int]:
+    """Return the number of runs that broke the limit, and the number of runs that can tell."""
     statuses = [limit.status for verdict in verdicts for limit in verdict.limits if limit.name == name and limit.status != "unknown"]
     return statuses.count("broken"), len(statuses)
 
 
-def count_of(count: int, could_tell: int) -> str:
-    """`2 of 5`; a dash if no run could tell."""
-    return f"{count} of {could_tell}" if could_tell else "-"
+def format_count(count: int, total: int) -> str:
+    """Format a count as `2 of 5`, or as a dash if no run can tell."""
+    return f"{count} of {total}" if total else "-"
 
 
-def _fired(links: Sequence[LinkResult]) -> str:
-    moments = [link.fired_at_s for link in links if link.fired_at_s is not None]
-    fired, could_tell = fired_of(links)
-    if links and not could_tell:
-        return "-"
-    return f"{fired} of {could_tell}" + (f", {_spread(moments, 's')}" if moments else "")
+def _format_link(links: Sequence[LinkResult]) -> str:
+    times = [link.fired_at_s for link in links if link.fired_at_s is not None]
+    return format_count(*count_fired(links)) + (f", {_format_median(times, 's')}" if times else "")
 
 
-def _spread(values: Sequence[float | None], unit: str) -> str:
+def _format_median(values: Sequence[float | None], unit: str) -> str:
     return formatted_median(median([value for value in values if value is not None]), unit)
 
 
-def _plain(value: float | None) -> str:
+def _csv_number(value: float | None) -> str:
     return "" if value is None else f"{value:g}"
 
 
-def row(cells: Sequence[str]) -> str:
-    """One row of a table, with special characters escaped."""
+def markdown_row(cells: Sequence[str]) -> str:
+    """Return one row of a Markdown table, with special characters escaped."""
     return f"| {' | '.join(' '.join(cell.splitlines()).replace('|', chr(92) + '|') for cell in cells)} |"

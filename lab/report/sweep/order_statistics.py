@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 LEVEL = 0.9
-"""Confidence level, if there are enough values. Chosen: five runs can reach 0.94."""
+"""Intervals have at least this confidence level if there are enough values. Five runs reach 0.94."""
 
 
 @dataclass(frozen=True, slots=True)
 class Median:
-    """The median of a figure over several runs.
+    """Holds the median of a figure over several runs, with its confidence interval.
 
     Args:
         middle: the median; infinity if more than half of the values are.
@@ -29,7 +29,7 @@ class Median:
 
 
 def median(values: Sequence[float]) -> Median | None:
-    """The median with the narrowest interval between two values that reaches `LEVEL`; None without values.
+    """Return the median with the narrowest interval between two values that reaches `LEVEL`, or None without values.
 
     The number of values below the true median is binomial with p = 0.5 for any distribution. Use infinity for a value that is only known to
     be larger than the others.
@@ -44,5 +44,5 @@ def median(values: Sequence[float]) -> Median | None:
 
 
 def level(runs: int, cut: int) -> float:
-    """Probability that the true median is between the `cut`-th smallest and the `cut`-th largest of `runs` values."""
+    """Return the probability that the true median is between the `cut`-th smallest and the `cut`-th largest of `runs` values."""
     return max(0.0, 1 - 2 * sum(math.comb(runs, below) for below in range(cut)) / 2.0**runs)

@@ -9,7 +9,7 @@ from typing import Any
 from lab.checkers.verdict import Verdict
 from lab.core.words import counted, number
 from lab.report.chain_figures import FIGURES, Figure, formatted, formatted_median
-from lab.report.sweep.link_table import broken_of, count_of, fired_of, held, limits_of, titles_of
+from lab.report.sweep.link_table import count_broken, count_fired, format_count, format_held, limit_names, link_titles
 from lab.report.sweep.order_statistics import median
 from lab.report.sweep.pool_table import COLUMNS, figure_of
 from lab.report.template import fill
@@ -17,36 +17,32 @@ from lab.report.template import fill
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """One run.
-
-    Args:
-        name: label of its dot.
-        verdict: its verdict.
-        href: link to its report; "" if it has none.
-    """
+    """Holds one run for the page: the label of its dot, its verdict, and the relative URL of its report, if there is one."""
 
     name: str
     verdict: Verdict
-    href: str = ""
+    href: str | None = None
 
 
 Runs = Mapping[tuple[str, ...], Sequence[Shown]]
 
 
 def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], runs: Runs, *, simulated: bool = False) -> str:
-    """The page. Same input, same bytes.
+    """Return the page as HTML. The same input gives the same bytes. Runs whose verdict is unknown are only counted.
 
     Args:
-        experiment: its name.
+        experiment: the name of the experiment.
         changes: `FIELD=VALUE` for all runs.
         fields: names of the varied fields.
-        runs: runs for each combination of values.
+        runs: the runs of each variant, keyed by its values.
         simulated: marks the page as simulated.
     """
+    finished = sum(map(len, runs.values()))
+    runs = {values: [run for run in arm_runs if run.verdict.verdict != "unknown"] for values, arm_runs in runs.items()}
     verdicts = [(", ".join(values) or "all runs", [run.verdict for run in arm_runs]) for values, arm_runs in runs.items()]
     every = [verdict for _, arm_runs in verdicts for verdict in arm_runs]
-    links, limits = titles_of(every), limits_of(every)
-    plots = [drawn for measure in measures() if (drawn := plot(measure, runs)) is not None]
+    links, limits = link_titles(every), limit_names(every)
+    plots = [drawn for figure in all_figures() if (drawn := plot(figure, runs)) is not None]
     return fill(
         "sweep.html.j2",
         None,
@@ -55,53 +51,55 @@ def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], 
         fields=", ".join(fields),
         links=links,
         limits=limits,
-        chain=[(arm, len(results), held(results), _cells(results, links, limits)) for arm, results in verdicts],
+        chain=[(arm, len(results), format_held(results), _cells(results, links, limits)) for arm, results in verdicts],
         plots=plots,
         total=len(every),
+        unknown=finished - len(every),
         simulated=simulated,
         title=f"{experiment}, {counted(len(runs), 'variant')} compared",
     )
 
 
-def measures() -> list[Figure]:
-    """The figures of the chain, then those of the pool."""
-    of_pool = [Figure(title, name, "", functools.partial(_of_pool, path)) for title, name, path in COLUMNS]
-    return [*FIGURES, *of_pool]
+def all_figures() -> list[Figure]:
+    """Return the figures of the chain, followed by the figures of the gossip pool."""
+    pool_figures = [Figure(title, name, "", functools.partial(_pool_figure, path)) for title, name, path in COLUMNS]
+    return [*FIGURES, *pool_figures]
 
 
-def plot(measure: Figure, runs: Runs) -> dict[str, Any] | None:
-    """The plot of a figure; None if it is unknown or 0 in all runs."""
-    values = {arm: [(run, value) for run in arm_runs if (value := measure.of(run.verdict)) is not None] for arm, arm_runs in runs.items()}
+def plot(figure: Figure, runs: Runs) -> dict[str, Any] | None:
+    """Lay out the plot of a figure, or return None if the figure is unknown or 0 in all runs."""
+    values = {arm: [(run, value) for run in arm_runs if (value := figure.of(run.verdict)) is not None] for arm, arm_runs in runs.items()}
     finite = [value for arm_runs in values.values() for _, value in arm_runs if not math.isinf(value)]
-    unseen = any(math.isinf(value) for arm_runs in values.values() for _, value in arm_runs)
-    if not unseen and not any(finite):
+    censored = any(math.isinf(value) for arm_runs in values.values() for _, value in arm_runs)
+    if not censored and not any(finite):
         return None
-    most = max(finite, default=0.0) or 1.0
-    rows = [_row(", ".join(arm) or "all runs", arm_runs, most, measure.unit) for arm, arm_runs in values.items()]
-    return {"title": measure.title, "most": number(most, measure.unit), "rows": rows}
+    maximum = max(finite, default=0.0) or 1.0
+    rows = [_row(", ".join(arm) or "all runs", arm_runs, maximum, figure.unit) for arm, arm_runs in values.items()]
+    return {"title": figure.title, "maximum": number(maximum, figure.unit), "rows": rows}
 
 
-def _row(arm: str, runs: Sequence[tuple[Shown, float]], most: float, unit: str) -> dict[str, Any]:
-    """One arm in a plot: a dot for each run, the median, and its interval as start and width."""
+def _row(arm: str, runs: Sequence[tuple[Shown, float]], maximum: float, unit: str) -> dict[str, Any]:
+    """Lay out one variant in a plot: a dot for each run, the median, and its interval as start and width."""
     dots = [
-        {"x": _x(value, most), "open": math.isinf(value), "words": f"{run.name}: {formatted(value, unit)}", "href": run.href}
+        {"x": _x(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {formatted(value, unit)}", "href": run.href}
         for run, value in runs
     ]
     mid = median([value for _, value in runs])
-    band = mid and (_x(mid.low, most), round(_x(mid.high, most) - _x(mid.low, most), 2))
-    return {"arm": arm, "dots": dots, "band": band, "middle": mid and _x(mid.middle, most), "words": formatted_median(mid, unit)}
+    band = mid and (_x(mid.low, maximum), round(_x(mid.high, maximum) - _x(mid.low, maximum), 2))
+    return {"arm": arm, "dots": dots, "band": band, "middle": mid and _x(mid.middle, maximum), "label": formatted_median(mid, unit)}
 
 
 def _cells(verdicts: Sequence[Verdict], links: Iterable[int], limits: Iterable[str]) -> list[dict[str, Any]]:
-    """How often each link fired and each limit was broken; `share` is None without a clear result."""
-    counts = [fired_of([verdict.link(link) for verdict in verdicts]) for link in links] + [broken_of(name, verdicts) for name in limits]
-    return [{"words": count_of(count, clear), "share": count / clear if clear else None} for count, clear in counts]
+    """Count how often each link fired and each limit was broken. `share` is None if no run can tell."""
+    counts = [count_fired([verdict.link(link) for verdict in verdicts]) for link in links]
+    counts += [count_broken(name, verdicts) for name in limits]
+    return [{"label": format_count(count, clear), "share": count / clear if clear else None} for count, clear in counts]
 
 
-def _x(value: float, most: float) -> float:
-    """Percent of the plot's width; values that had not ended with the run are at the right edge."""
-    return 100.0 if math.isinf(value) else round(94 * value / most, 2)
+def _x(value: float, maximum: float) -> float:
+    """Return a value's position in percent of the plot's width. A state that outlasted the run is at the right edge."""
+    return 100.0 if math.isinf(value) else round(94 * value / maximum, 2)
 
 
-def _of_pool(path: str, verdict: Verdict) -> float | None:
+def _pool_figure(path: str, verdict: Verdict) -> float | None:
     return figure_of(verdict.evidence.pool, path)

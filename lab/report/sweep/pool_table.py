@@ -1,4 +1,4 @@
-"""The gossip-pool table of a sweep: one row per combination, with medians and their intervals."""
+"""Builds the gossip pool table of a sweep: one row per variant, with medians and their intervals."""
 
 import math
 from collections import Counter
@@ -8,7 +8,7 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.verdict import Evidence
 from lab.report.chain_figures import field_of
-from lab.report.sweep.link_table import row
+from lab.report.sweep.link_table import markdown_row
 from lab.report.sweep.order_statistics import Median, median
 
 Runs = Mapping[tuple[str, ...], Sequence[Evidence]]
@@ -38,51 +38,51 @@ COLUMNS = (
     ("CPU-throttled periods, steady", "throttled_steady", "throttled_steady"),
     ("CPU-throttled periods, at the end", "throttled_at_end", "throttled_at_end"),
 )
-"""Title with unit, column name in the CSV file, and field of `Pool`."""
+"""Each column has a title with its unit, a name in the CSV file, and the path of its field in `Pool`."""
 
 CAPTION = (
     "Each figure: median over the runs (interval that has the true median with the probability in the column `level`; order statistics, no "
-    "assumed distribution). A pool is calm if it stays so for 30 s; `>` marks a pool that was not calm before the run ended, with the time of its last "
-    "unrest. Figures are from the last kill to the end of the run; at the end: mean of the last 60 s."
+    "assumed distribution). A pool is calm if it stays so for 30 s; `>` marks a pool that was not calm before the run ended, with the time "
+    "of its last unrest. Figures are from the last kill to the end of the run; at the end: mean of the last 60 s."
 )
-NEIGHBOUR = "**The neighbour**, a cluster without faults, as its own agents see their pool:"
+NEIGHBOUR_HEADING = "**The neighbour**, a cluster without faults, as its own agents see their pool:"
 
 
 def tables(fields: Sequence[str], runs: Runs) -> list[str]:
-    """The lines of the table, and of a second one if the runs had a neighbour.
+    """Return the lines of the table, and of a second one if the runs had a neighbour.
 
     Args:
         fields: names of the varied fields.
-        runs: evidence of the runs for each combination of values.
+        runs: the evidence of each variant's runs, keyed by its values.
     """
     lines = _table(fields, {values: [run.pool for run in arm] for values, arm in runs.items()})
-    beside = {values: neighbours for values, arm in runs.items() if (neighbours := [run.neighbour for run in arm if run.neighbour])}
-    if beside:
+    neighbours = {values: found for values, arm in runs.items() if (found := [run.neighbour for run in arm if run.neighbour])}
+    if neighbours:
         titles = [*fields, "condition", "times its running agents were marked as failed"]
-        pools = {(*values, *_became(arm)): [run.after_the_kills for run in arm] for values, arm in beside.items()}
-        lines += ["", NEIGHBOUR, "", *_table(titles, pools)]
+        pools = {(*values, *_neighbour_cells(arm)): [run.after_the_kills for run in arm] for values, arm in neighbours.items()}
+        lines += ["", NEIGHBOUR_HEADING, "", *_table(titles, pools)]
     return lines
 
 
 def figures(evidence: Evidence) -> dict[str, str]:
-    """The figures of one run by column name, for CSV files; empty if unknown, `inf` if not ended."""
-    its = evidence.neighbour
-    beside = _numbers(its.after_the_kills if its else None)
+    """Return the CSV columns of one run. An unknown figure is empty, and a state that outlasted the run is `inf`."""
+    neighbour = evidence.neighbour
+    neighbour_pool = _csv_columns(neighbour.after_the_kills if neighbour else None)
     return {
-        **_numbers(evidence.pool),
-        "neighbour": its.condition if its else "",
-        "neighbour_held_for_failed": str(its.held_for_failed) if its else "",
-        **{f"neighbour_{name}": value for name, value in beside.items()},
+        **_csv_columns(evidence.pool),
+        "neighbour": neighbour.condition if neighbour else "",
+        "neighbour_held_for_failed": str(neighbour.held_for_failed) if neighbour else "",
+        **{f"neighbour_{name}": value for name, value in neighbour_pool.items()},
     }
 
 
 def figure_of(pool: Pool | None, path: str) -> float | None:
-    """One of `COLUMNS`; None if unknown, infinity if it had not ended with the run."""
+    """Return one figure of `COLUMNS`. It is None if it is unknown, and infinity if the state outlasted the run."""
     return math.inf if pool and path == "calm_after_s" and pool.calm_after_s is None else field_of(pool, path)
 
 
 def _cell(path: str, pools: Sequence[Pool]) -> str:
-    return _text(_median(path, pools), _median("restless_until_s", pools))
+    return _format_median(_median(path, pools), _median("restless_until_s", pools))
 
 
 def _median(path: str, pools: Sequence[Pool]) -> Median | None:
@@ -91,35 +91,38 @@ def _median(path: str, pools: Sequence[Pool]) -> Median | None:
 
 def _table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[str]:
     titles = [*fields, "runs", "level", *(title for title, _, _ in COLUMNS)]
-    lines = [row(titles), row(["---"] * len(titles))]
+    lines = [markdown_row(titles), markdown_row(["---"] * len(titles))]
     for values, arm in runs.items():
         pools = [pool for pool in arm if pool is not None]
-        sure = _median("calm_after_s", pools)
-        lines.append(row([*values, str(len(pools)), f"{sure.level:.0%}" if sure else "-", *(_cell(path, pools) for _, _, path in COLUMNS)]))
+        calm = _median("calm_after_s", pools)
+        lines.append(
+            markdown_row([*values, str(len(pools)), f"{calm.level:.0%}" if calm else "-", *(_cell(path, pools) for _, _, path in COLUMNS)])
+        )
     return lines
 
 
-def _became(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
-    """How many neighbours were poisoned, calm or unknown, and how often their agents were marked as failed."""
+def _neighbour_cells(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
+    """Say how many neighbours were poisoned, calm or unknown, and how often their agents were marked as failed."""
     counts = Counter(neighbour.condition for neighbour in neighbours)
     conditions = ", ".join(f"{condition} {count} of {len(neighbours)}" for condition, count in counts.most_common())
-    return conditions, _text(median([neighbour.held_for_failed for neighbour in neighbours]))
+    return conditions, _format_median(median([neighbour.held_for_failed for neighbour in neighbours]))
 
 
-def _numbers(pool: Pool | None) -> dict[str, str]:
+def _csv_columns(pool: Pool | None) -> dict[str, str]:
     by_name = {name: figure_of(pool, path) for _, name, path in COLUMNS}
     return {name: "" if value is None else f"{value:g}" for name, value in by_name.items()}
 
 
-def _text(figure: Median | None, least: Median | None = None) -> str:
-    """Format the median; infinity is shown as more than its lower bound in `least`."""
+def _format_median(figure: Median | None, lower_bound: Median | None = None) -> str:
+    """Format the median; infinity is shown as more than its lower bound in `lower_bound`."""
     if figure is None:
         return "-"
-    bound = least if least and least.runs == figure.runs else figure
-    return f"{_number(figure.middle, bound.middle)} ({_number(figure.low, bound.low)} to {_number(figure.high, bound.high)})"
+    bound = lower_bound if lower_bound and lower_bound.runs == figure.runs else figure
+    middle, low, high = map(_format_number, (figure.middle, figure.low, figure.high), (bound.middle, bound.low, bound.high))
+    return f"{middle} ({low} to {high})"
 
 
-def _number(value: float, least: float) -> str:
+def _format_number(value: float, lower_bound: float) -> str:
     if math.isinf(value):
-        return "not seen" if math.isinf(least) else f">{least:.0f}"
+        return "not seen" if math.isinf(lower_bound) else f">{lower_bound:.0f}"
     return f"{value:,.0f}" if abs(value) >= 1000 else f"{value:.3g}"

@@ -7,21 +7,27 @@ from statistics import median
 from lab.checkers.verdict import Verdict
 from lab.core.words import number
 from lab.report.chain_figures import CLAIMS
+from lab.report.sweep.link_table import conclusive
 
 
-def summary(verdicts: Sequence[Verdict]) -> Iterator[str]:
-    """Lines of text. Times are medians over the runs in which the link fired, with minimum and maximum."""
+def summary(finished: Sequence[Verdict]) -> Iterator[str]:
+    """Yield the lines of the summary. Times are medians over the runs in which the link fired, with their minimum and maximum."""
+    verdicts = conclusive(finished)
     total = len(verdicts)
+    if total < len(finished):
+        yield f"  not counted: {len(finished) - total} of {len(finished)} runs, whose verdict is unknown"
+    if not verdicts:
+        return
     for link in verdicts[0].links:
-        moments = [at_s for verdict in verdicts if (at_s := verdict.link(link.link).fired_at_s) is not None]
-        when = f", at {median(moments):.0f} s ({min(moments):.0f} to {max(moments):.0f})" if moments else ""
-        yield f"  link {link.link:<3}{link.title:<34}fired in {len(moments)} of {total}{when}"
+        times = [at_s for verdict in verdicts if (at_s := verdict.link(link.link).fired_at_s) is not None]
+        when = f", at {median(times):.0f} s ({min(times):.0f} to {max(times):.0f})" if times else ""
+        yield f"  link {link.link:<3}{link.title:<34}fired in {len(times)} of {total}{when}"
     for claim in CLAIMS:
         measured = [value for verdict in verdicts if (value := claim.of(verdict)) is not None]
         if measured:
             low, middle, high = (number(value, claim.unit) for value in (min(measured), median(measured), max(measured)))
             yield f"  {claim.title:<41}{middle} ({low} to {high})"
-    for place, limit in enumerate(verdicts[0].limits):
-        counts = Counter(verdict.limits[place].status for verdict in verdicts)
+    for index, limit in enumerate(verdicts[0].limits):
+        counts = Counter(verdict.limits[index].status for verdict in verdicts)
         yield f"  limit {limit.name}: {', '.join(f'{status} in {count} of {total}' for status, count in counts.items())}"
     yield f"{sum(verdict.as_expected for verdict in verdicts)} of {total} runs as expected"

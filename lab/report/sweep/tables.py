@@ -13,7 +13,7 @@ SIMULATED = "SIMULATED: all figures are from a model, no containers ran."
 
 
 class Simulated(VerdictPart):
-    """A simulated run as stored by a sweep: its settings, and the SHA-256 of its history.jsonl."""
+    """Holds what a study stores of a simulated run: its settings, its verdict, and the SHA-256 of its history.jsonl."""
 
     settings: tuple[str, ...]
     seed: int
@@ -22,47 +22,53 @@ class Simulated(VerdictPart):
 
 
 def markdown(fields: Sequence[str], runs: link_table.Runs) -> str:
-    """The Markdown tables for runs on containers.
+    """Return the Markdown tables for runs on containers.
 
     Args:
         fields: names of the varied fields.
-        runs: verdicts of the runs for each combination of values.
+        runs: the verdicts of each variant, keyed by its values.
     """
     parts = ["**The chain**", "", *link_table.table(fields, runs), "", link_table.CAPTION]
-    measured = {values: [verdict.evidence for verdict in arm if verdict.evidence.pool is not None] for values, arm in runs.items()}
+    measured = {values: [run.evidence for run in link_table.conclusive(arm) if run.evidence.pool] for values, arm in runs.items()}
     if any(measured.values()):
         parts += ["", "**The gossip pool**, after the last kill", "", *pool_table.tables(fields, measured), "", pool_table.CAPTION]
     return "\n".join([*parts, ""])
 
 
-def simulated(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Simulated]]) -> str:
-    """The Markdown table for simulated runs, marked as simulated."""
+def simulated_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Simulated]]) -> str:
+    """Return the Markdown table for simulated runs, marked as simulated."""
     verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
     return "\n".join([*link_table.table(fields, verdicts), "", f"{SIMULATED} {link_table.CAPTION}", ""])
 
 
 def as_csv(fields: Sequence[str], runs: link_table.Runs) -> str:
-    """CSV with one line per run on containers."""
-    return _csv(fields, runs, lambda verdict: link_table.figures(verdict) | pool_table.figures(verdict.evidence))
+    """Return CSV text with one line per run on containers."""
+    return _csv(fields, runs, lambda verdict: _figures(verdict, pool_table.figures(verdict.evidence)))
 
 
 def simulated_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Simulated]]) -> str:
-    """CSV with one line per simulated run."""
-    return _csv(fields, runs, lambda run: {"seed": str(run.seed), "history_sha256": run.history_sha256, **link_table.figures(run.verdict)})
+    """Return CSV text with one line per simulated run."""
+    return _csv(fields, runs, lambda run: {"seed": str(run.seed), "history_sha256": run.history_sha256, **_figures(run.verdict, {})})
+
+
+def _figures(verdict: Verdict, more: Mapping[str, str]) -> dict[str, str]:
+    """Return the CSV columns of one run. A run whose verdict is unknown has no figures, so that a spreadsheet cannot count them."""
+    columns = {**link_table.figures(verdict), **more}
+    return dict.fromkeys(columns, "") | {"verdict": "unknown"} if verdict.verdict == "unknown" else columns
 
 
 def _csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Any]], cells: Callable[[Any], dict[str, str]]) -> str:
-    """The values of its arm and the `cells` of each run; empty without runs."""
+    """Return one line per run with the values of its variant and its `cells`. The text is empty without runs."""
     rows = [dict(zip(fields, values, strict=True)) | cells(run) for values, arm in runs.items() for run in arm]
     text = io.StringIO()
     writer = csv.DictWriter(text, fieldnames=list(dict.fromkeys(name for row in rows for name in row)), lineterminator="\n")
     if rows:
         writer.writeheader()
-        writer.writerows({name: _no_formula(value) for name, value in row.items()} for row in rows)
+        writer.writerows({name: _escape_formula(value) for name, value in row.items()} for row in rows)
     return text.getvalue()
 
 
-def _no_formula(text: str) -> str:
+def _escape_formula(text: str) -> str:
     """Add an apostrophe to text that a spreadsheet would treat as a formula, such as `+1 pod`. Numbers are unchanged."""
     if not text.startswith(("=", "+", "-", "@")):
         return text

@@ -1,6 +1,7 @@
-"""Estimates from a few runs how far a setting can go before nodes are lost, although the same setting sometimes harms and sometimes not.
+"""Estimates a threshold from a few runs, although the same value is sometimes harmful and sometimes not.
 
-Each possible edge has a weight. A run moves weight towards the edges that explain its outcome, and the next run is at the weighted median.
+This is a probabilistic bisection. Each candidate threshold has a weight, and a run moves weight towards the candidates that explain its
+outcome. The next run is at the weighted median.
 """
 
 import math
@@ -11,108 +12,113 @@ from statistics import NormalDist
 from typing import Literal
 
 STEP = 1.09
-"""Ratio between two neighbouring values. Chosen: finer than runs can tell apart."""
+"""Neighbouring candidates differ by this factor, which is finer than runs can tell apart."""
 OUTSIDE_STEPS = 8
-"""Edges are also looked for up to a factor of 2 outside the range."""
+"""Candidates reach a factor of 2 beyond each end of the range."""
 WEIGHT_OUTSIDE, WEIGHT_FAR = 0.25, 0.1
-"""Chosen: starting weights of edges outside the range, and far from the simulator's; 1 is that of all others."""
-STRAY, NOISE = 0.03, 0.2
-"""Share of runs with a stray outcome, and the spread of the others, in powers of two. Chosen; a simulated search with 15 % noise and 2 %
-stray outcomes takes 7 runs, with an error of 6 % (median)."""
+"""Candidates outside the range, and those far from the simulator's hint, start with these weights. All others start with 1."""
+OUTLIER_SHARE, NOISE = 0.03, 0.2
+"""This share of the runs is assumed to be outliers, and the others to have this standard deviation, in powers of two. With these values, a
+simulated search with 15 % noise and 2 % outliers takes 7 runs and has a median error of 6 %."""
 RUNS_MIN, RUNS_MAX = 3, 8
-CLOSE = 1.26
+PRECISION = 1.26
 """The search ends when 80 % of the weight is within this factor, or after `RUNS_MAX` runs."""
-HINT = math.sqrt(2)
-"""Chosen: how far the edge on containers may be from the simulator's, as a factor."""
+HINT_TOLERANCE = math.sqrt(2)
+"""The threshold on containers is assumed to be within this factor of the simulator's."""
 
 
 @dataclass(frozen=True, slots=True)
 class Axis:
-    """The values to search, from harmless to harmful. The harmful one may be the smaller, as with a CPU cap."""
+    """Spans the searched values on a logarithmic scale. The harmful end may be the smaller one, as with a CPU cap."""
 
     harmless: float
     harmful: float
 
     @property
     def steps(self) -> int:
-        """Number of steps between both ends."""
+        """Return the number of steps between both ends."""
         return max(1, round(abs(math.log(self.harmful / self.harmless)) / math.log(STEP)))
 
-    def has(self, value: float) -> bool:
-        """Is the value within the range?"""
+    @property
+    def middle(self) -> float:
+        """Return the geometric mean of both ends."""
+        return self.value(self.steps / 2)
+
+    def contains(self, value: float) -> bool:
+        """Return whether the value is within the range."""
         return min(self.harmless, self.harmful) <= value <= max(self.harmless, self.harmful)
 
     def value(self, step: float) -> float:
-        """The value after so many steps."""
+        """Return the value that lies this many steps from the harmless end."""
         return self.harmless * math.pow(self.harmful / self.harmless, step / self.steps)
 
     def step(self, value: float) -> float:
-        """The step of a value."""
+        """Return how many steps a value lies from the harmless end."""
         return self.steps * math.log(value / self.harmless) / math.log(self.harmful / self.harmless)
 
 
 @dataclass(frozen=True, slots=True)
-class Edge:
-    """What the runs so far say about the edge.
+class Estimate:
+    """Summarizes what the runs so far say about the threshold.
 
     Args:
-        found: "none" if everything up to the end of the range is survived, "all" if not even its beginning is.
-        middle: the median; outside the range unless `found` is "edge".
-        likely: 80 % of the weight lies between these two, the harmless one first.
+        found: "none" if the threshold lies beyond the range, "all" if it lies before the range, and otherwise "edge".
+        middle: the weighted median of the candidates.
+        likely: the two values that enclose 80 % of the weight, the harmless one first.
         next: the value for the next run.
-        settled: no further run is needed.
+        converged: whether no further run is needed.
     """
 
     found: Literal["edge", "none", "all"]
     middle: float
     likely: tuple[float, float]
     next: float
-    settled: bool
+    converged: bool
 
 
-def estimate(axis: Axis, outcomes: Sequence[tuple[float, bool]], hint: float | None = None) -> Edge:
-    """Estimate the edge.
+def estimate(axis: Axis, outcomes: Sequence[tuple[float, bool]], hint: float | None = None) -> Estimate:
+    """Estimate the threshold.
 
     Args:
         axis: the values to search.
-        outcomes: value of each run, and if it did harm.
-        hint: where the simulator has the edge.
+        outcomes: the value of each run, and whether it was harmful.
+        hint: the simulator's estimate of the threshold.
     """
     steps = range(-OUTSIDE_STEPS, axis.steps + OUTSIDE_STEPS + 1)
-    weights = [_expected(axis, step, hint) for step in steps]
+    weights = [_prior(axis, step, hint) for step in steps]
     for value, harmed in outcomes:
-        chances = [_harm(axis.step(value) - step) for step in steps]
-        weights = [weight * (chance if harmed else 1 - chance) for weight, chance in zip(weights, chances, strict=True)]
+        likelihoods = [_harm_probability(axis.step(value) - step) for step in steps]
+        weights = [weight * (likelihood if harmed else 1 - likelihood) for weight, likelihood in zip(weights, likelihoods, strict=True)]
     low, middle, high = (_quantile(steps, weights, share) for share in (0.1, 0.5, 0.9))
-    close = (high - low) * math.log(STEP) <= math.log(CLOSE) and len({harmed for _, harmed in outcomes}) == 2
+    close = (high - low) * math.log(STEP) <= math.log(PRECISION) and len({harmed for _, harmed in outcomes}) == 2
     outside = _quantile(steps, weights, 0.2) > axis.steps or _quantile(steps, weights, 0.8) < 0
-    return Edge(
+    return Estimate(
         found="none" if middle > axis.steps else "all" if middle < 0 else "edge",
         middle=axis.value(middle),
         likely=(axis.value(low), axis.value(high)),
         next=axis.value(min(max(middle, 0), axis.steps)),
-        settled=len(outcomes) >= RUNS_MIN and (close or outside),
+        converged=len(outcomes) >= RUNS_MIN and (close or outside),
     )
 
 
 def runs_needed(axis: Axis, edge: float, hint: float | None = None) -> int:
-    """Runs until a search is settled, if every run beyond this edge does harm and no other; at most `RUNS_MAX`."""
+    """Return how many runs a search takes if exactly the values beyond `edge` are harmful. The result is at most `RUNS_MAX`."""
     outcomes: list[tuple[float, bool]] = []
-    while not (so_far := estimate(axis, outcomes, hint)).settled and len(outcomes) < RUNS_MAX:
-        outcomes.append((so_far.next, axis.step(so_far.next) > axis.step(edge)))
+    while not (current := estimate(axis, outcomes, hint)).converged and len(outcomes) < RUNS_MAX:
+        outcomes.append((current.next, axis.step(current.next) > axis.step(edge)))
     return len(outcomes)
 
 
-def _expected(axis: Axis, step: int, hint: float | None) -> float:
-    """Starting weight of an edge."""
+def _prior(axis: Axis, step: int, hint: float | None) -> float:
+    """Return the starting weight of the candidate at this step."""
     if hint is None:
         return 1.0 if 0 <= step <= axis.steps else WEIGHT_OUTSIDE
-    return 1.0 if abs(step - axis.step(hint)) * math.log(STEP) <= math.log(HINT) else WEIGHT_FAR
+    return 1.0 if abs(step - axis.step(hint)) * math.log(STEP) <= math.log(HINT_TOLERANCE) else WEIGHT_FAR
 
 
-def _harm(steps: float) -> float:
-    """Chance that a run does harm so many steps beyond the edge."""
-    return STRAY + (1 - 2 * STRAY) * NormalDist().cdf(steps * math.log2(STEP) / NOISE)
+def _harm_probability(steps: float) -> float:
+    """Return the probability that a run is harmful this many steps beyond the threshold."""
+    return OUTLIER_SHARE + (1 - 2 * OUTLIER_SHARE) * NormalDist().cdf(steps * math.log2(STEP) / NOISE)
 
 
 def _quantile(steps: Sequence[int], weights: Sequence[float], share: float) -> int:

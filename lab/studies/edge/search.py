@@ -1,246 +1,196 @@
-"""Searches how far a setting can go before nodes are lost: each run is where the earlier ones leave the most doubt.
+"""Searches how far a setting can go before nodes are lost. The search is a bisection that tolerates noisy results.
 
-Which run comes next follows from the results of the earlier ones, so an interrupted search continues from the stored runs, also with
-another range.
+Each value follows from the results so far, so an interrupted search continues from the stored runs, also with another range.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+import json
+import math
+import shutil
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from lab.adapters.clock import SystemClock
 from lab.backends.dispatch import refuse_unsupported
-from lab.core.errors import Aborted, Refused
+from lab.core.errors import Refused
 from lab.core.words import counted
-from lab.experiments.experiment import Experiment
-from lab.experiments.load import Written, load_experiment, location
+from lab.experiments.load import location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.runner.timeline import end_s
-from lab.studies.edge.estimate import RUNS_MAX, RUNS_MIN, Axis
-from lab.studies.edge.page import LOST, STAYS_DOWN, Search, Trial
-from lab.studies.sweep.plan import Planned, Sweep, Variant, cells
+from lab.studies.edge.estimate import PRECISION, RUNS_MAX, RUNS_MIN
+from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial
+from lab.studies.edge.spec import SearchSpec, field_value
+from lab.studies.study import Study, completed_verdict
+from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun, Variant
 
 if TYPE_CHECKING:
-    from lab.backends.existing.remote import RemoteTarget
-    from lab.studies.sweep.on_containers import Start
+    from lab.studies.containers import ContainerRunner
 
-PREPARING_S = 120.0
-"""Chosen: what a run on containers takes besides its phases."""
-HINTS = "simulated"
-"""Folder of the simulated runs that show a search on containers where to begin."""
+RUN_OVERHEAD_S = 120.0
+"""A run on containers takes about this long besides its phases."""
+HINTS_FOLDER = "simulated"
+"""This subfolder has the simulated runs that tell a search on kind where to start."""
 
 Hints = Mapping[Variant, Mapping[int, float]]
-"""For each variant, the simulator's edge of each link."""
-Searches = Mapping[Variant, Search]
-Run = Callable[[Planned, Experiment], Trial]
+Publish = Callable[[Sequence[Search]], None]
 
 
-@dataclass(frozen=True, slots=True)
-class SearchSpec:
-    """What to search.
+@dataclass(slots=True)
+class _Bisection:
+    """Chooses the next value for one arm. It searches the threshold of each of `links` in turn, with `RUNS_MAX` runs for each."""
 
-    Args:
-        plan: as for a sweep; its only varied field is `FIELD=FROM..TO`.
-        source: the experiment as it was written.
-        axis: the values.
-        whole: only whole numbers are allowed.
-    """
+    spec: SearchSpec
+    links: Sequence[int]
+    search: Search
+    last_number: int = 0
+    budget_used: int = 0
+    unknown_in_a_row: int = 0
 
-    plan: Sweep
-    source: Written
-    axis: Axis
-    whole: bool
+    def add(self, number: int, trial: Trial) -> None:
+        """Add a run. An unknown run, and a stored run that was chosen for another range, use none of the budget."""
+        conclusive = trial.fired(NODES_LOST) is not None
+        if conclusive and trial.value == self._bisect():
+            self.budget_used += 1
+        self.unknown_in_a_row = 0 if conclusive else self.unknown_in_a_row + 1
+        self.last_number = max(self.last_number, number)
+        self.search = replace(self.search, runs=(*self.search.runs, trial))
 
-    @classmethod
-    def of(cls, plan: Sweep, source: Written) -> "SearchSpec":
-        """Read the range, and check both of its ends.
+    def next_value(self) -> float | None:
+        """Return the value of the next run, or None if the search is over. The required value is tried if no run decides it."""
+        if self.unknown_in_a_row >= ATTEMPTS_MAX:
+            return None
+        required = self.spec.at_least
+        return self._bisect() or (required if required and self.search.survives(required) is None else None)
 
-        Raises:
-            Refused: it is not a range of positive numbers, or the experiment is not valid with them.
-        """
-        (varied,) = plan.varied
-        field, _, span = varied.partition("=")
-        begin, _, end = span.partition("..")
-        try:
-            axis = Axis(float(begin), float(end))
-        except ValueError:
-            axis = Axis(0, 0)
-        if min(axis.harmless, axis.harmful) <= 0 or axis.harmless == axis.harmful:
-            raise Refused(f"use --vary {varied}", "it is not FIELD=FROM..TO with two positive numbers", "--vary outage_s=30..300")
-        cells([f"{field}={begin}"], plan.arms)  # refuses arms that set the same field
-        question = cls(plan, source, axis, whole=False)
-        ends = [question.experiment(question.run(arm, 1, value)) for arm in question.arms for value in (axis.harmless, axis.harmful)]
-        return replace(question, whole=isinstance(_value(ends[0], field), int))
+    def _bisect(self) -> float | None:
+        for position, link in enumerate(self.links, 1):
+            if self.budget_used >= position * RUNS_MAX:
+                continue
+            if not (estimated := self.search.estimate(link)).converged:
+                return self.spec.rounded(estimated.next)
+            if link == NODES_LOST and (value := self._below_first_loss()):
+                return value
+        return None
 
-    @property
-    def field(self) -> str:
-        """The varied field."""
-        return self.plan.varied[0].partition("=")[0]
-
-    @property
-    def arms(self) -> list[Variant]:
-        """The variants."""
-        return cells((), self.plan.arms)
-
-    def base(self, arm: Variant) -> Experiment:
-        """The experiment of a variant, before the field is varied."""
-        return load_experiment(self.source, [*self.plan.changes, *arm.settings])
-
-    def value(self, wanted: float) -> float:
-        """The value with three significant figures, or as a whole number."""
-        return round(wanted) if self.whole else float(f"{wanted:.3g}")
-
-    def run(self, arm: Variant, number: int, value: float) -> Planned:
-        """One run. A fault that lasts as long as the outage changes with it."""
-        base = self.base(arm)
-        lasting = [index for index, fault in enumerate(base.faults) if fault.heal_at_s == base.outage_s]
-        moved = [f"faults.{index}.heal_at_s={value:g}" for index in lasting] if location(self.field) == ("outage_s",) else []
-        settings = (*arm.settings, f"{self.field}={value:g}", *moved)
-        return Planned(number, Variant((), f"{arm.title} {value:g}".strip(), settings))
-
-    def experiment(self, run: Planned) -> Experiment:
-        """The experiment of a run, each with a seed of its own."""
-        chosen = load_experiment(self.source, [*self.plan.changes, *run.cell.settings])
-        return chosen.model_copy(update={"seed": chosen.seed + run.round - 1})
+    def _below_first_loss(self) -> float | None:
+        """Return a value that narrows the gap below the first loss, if it is wide. An outlier can leave such a gap."""
+        axis, survived, first_loss = self.spec.axis, self.search.survived, self.search.first_loss
+        if first_loss is None or axis.step(first_loss) <= 0:
+            return None
+        if survived is None:
+            return axis.harmless
+        middle = self.spec.rounded(math.sqrt(survived * first_loss))
+        is_wide = max(survived / first_loss, first_loss / survived) > PRECISION
+        return middle if is_wide and axis.contains(middle) and middle not in (survived, first_loss) else None
 
 
-def _value(experiment: Experiment, field: str) -> float:
-    node: Any = experiment.model_dump()
-    for key in location(field):
-        node = node[key]
-    if isinstance(node, int | float) and not isinstance(node, bool):
-        return node
-    raise Refused(f"vary {field} in steps", "it is not a number", "lab experiments fields lists every field")
-
-
-def search(question: SearchSpec, links: Sequence[int], hints: Hints, run: Run, show: Callable[[Searches], None]) -> Searches:
-    """Make runs until the edges of all links are known, or there were `RUNS_MAX` for each. The variants take turns, because a machine
-    changes over the hours.
+def _search(
+    spec: SearchSpec, hints: Hints, stored: Mapping[str, Trial], execute: Callable[[PlannedRun, float], Trial], publish: Publish
+) -> list[Search]:
+    """Continue the search of every arm from the stored runs. The arms take turns, because a machine changes over the hours.
 
     Args:
-        question: what to search.
-        links: whose edges to search.
-        hints: where to begin.
-        run: makes a run, or reads a stored one.
-        show: called after each run.
+        spec: what to search.
+        hints: where each arm starts.
+        stored: the finished runs of all arms, by the name of their folder.
+        execute: executes one run with the given value.
+        publish: is called with the results so far after each run, and at the end.
     """
-    searches = {arm: Search(arm.title, question.field, question.axis, (), hints.get(arm, {})) for arm in question.arms}
-    while waiting := {arm: value for arm, so_far in searches.items() if (value := _next(so_far, links)) is not None}:
-        for arm, value in waiting.items():
-            planned = question.run(arm, len(searches[arm].runs) + 1, question.value(value))
-            tried = run(planned, question.experiment(planned))
-            searches[arm] = replace(searches[arm], runs=(*searches[arm].runs, tried))
-            show(searches)
+    simulated = spec.plan.world == "sim"
+    links = (NODES_LOST, NO_RECOVERY) if simulated else (NODES_LOST,)
+    arms = {arm: _Bisection(spec, links, Search(arm.title, spec.field, spec.axis, (), hints.get(arm, {}), simulated)) for arm in spec.arms}
+    for arm, bisection in arms.items():
+        for number, name in sorted((int(name.partition("-")[0]), name) for name in stored):
+            if spec.planned_run(arm, number, stored[name].value).folder == name:
+                bisection.add(number, stored[name])
+        bisection.unknown_in_a_row = 0  # the user may have removed the cause since
+    while pending := {arm: value for arm, bisection in arms.items() if (value := bisection.next_value())}:
+        for arm, value in pending.items():
+            number = arms[arm].last_number + 1
+            arms[arm].add(number, execute(spec.planned_run(arm, number, value), value))
+            publish([bisection.search for bisection in arms.values()])
+    searches = [bisection.search for bisection in arms.values()]
+    publish(searches)
     return searches
 
 
-def _next(so_far: Search, links: Sequence[int]) -> float | None:
-    """Value of the next run; None if no more are needed."""
-    for number, link in enumerate(links, 1):
-        if not (edge := so_far.edge(link)).settled and len(so_far.runs) < number * RUNS_MAX:
-            return edge.next
-    return None
-
-
-def simulate(question: SearchSpec, out: Path, console: LabConsole, show: Callable[[Searches], None] = lambda _: None) -> Searches:
-    """Search both edges in the simulator.
+def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: Publish) -> list[Search]:
+    """Search both thresholds in the simulator, and store the runs in `folder`.
 
     Raises:
-        Refused: it does not support the experiment.
+        Refused: the simulator does not support the experiment, or an input has changed.
     """
-    from lab.backends import simulator  # noqa: PLC0415
-    from lab.studies.sweep import in_simulator  # noqa: PLC0415
+    from lab.backends import simulator  # noqa: PLC0415  # it takes seconds to load
+    from lab.studies.sweep.in_simulator import TIMEOUT_S, read_run, simulate  # noqa: PLC0415
 
-    for arm in question.arms:
-        refuse_unsupported(question.base(arm), "sim")
+    for experiment in spec.experiments_at(spec.axis.harmful):
+        refuse_unsupported(experiment, "sim")
     simulator.compile_first(console)
-    out.mkdir(parents=True, exist_ok=True)
-    with console.step(f"Simulating {question.plan.experiment}", in_simulator.ALLOWED_S) as step:
+    folder.mkdir(parents=True, exist_ok=True)
+    runs = {file.stem: run for file in folder.glob("[0-9]*-*.json") if (run := read_run(file))}
+    stored = {name: Trial(value, run.verdict) for name, run in runs.items() for value in _values_of(spec.field, run.settings)}
+    with console.step(f"Simulating {spec.plan.experiment}", TIMEOUT_S) as step:
 
-        def run(planned: Planned, experiment: Experiment) -> Trial:
-            step.say(planned.cell.title)
-            return Trial(_value(experiment, question.field), in_simulator.simulate(out, planned, experiment))
+        def execute(run: PlannedRun, value: float) -> Trial:
+            step.say(run.variant.title)
+            study.verify()
+            return Trial(value, simulate(folder, run, spec.experiment(run.variant, run.round)))
 
-        return search(question, (LOST, STAYS_DOWN), {}, run, show)
-
-
-def _hints(question: SearchSpec, out: Path, console: LabConsole) -> Hints:
-    """Where the simulator has the edges, for the variants that it supports."""
-    searches: dict[Variant, Search] = {}
-    for arm in question.plan.arms or ("",):
-        plan = replace(question.plan, arms=(arm,) if arm else ())
-        try:
-            searches |= simulate(replace(question, plan=plan), out / HINTS, console)
-        except Refused as error:
-            console.line(f"{error.failure}, so this search begins in the middle of the range")
-    return {arm: {link: ended.edge(link).middle for link in (LOST, STAYS_DOWN) if ended.outcomes(link)} for arm, ended in searches.items()}
+        return _search(spec, {}, stored, execute, publish)
 
 
-def on_containers(question: SearchSpec, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
-    """Search the edge from which on nodes are lost, beginning where the simulator has it. The same runs show whether the platform recovers
-    by itself.
+def _values_of(field: str, settings: Iterable[str]) -> Iterator[float]:
+    return (float(value) for name, _, value in (setting.partition("=") for setting in settings) if location(name) == location(field))
+
+
+def on_containers(spec: SearchSpec, study: Study, runner: "ContainerRunner", console: LabConsole, publish: Publish) -> list[Search]:
+    """Search the threshold above which nodes are lost. The same runs show whether the platform recovers by itself.
+
+    On kind the search starts at the simulator's estimate. The simulator does not know the nodes of an existing cluster, so there the search
+    starts in the middle of the range.
 
     Raises:
         LabError: a run was refused, aborted or not healed; the same command continues.
     """
-    from lab.backends.kind import world  # noqa: PLC0415
-    from lab.platform import calibrate  # noqa: PLC0415  # a simulated search needs no clients for containers
-    from lab.studies.sweep import on_containers as sweep_on_containers  # noqa: PLC0415
+    console.line(describe_duration(spec))
+    stored = {}
+    for folder in sorted(study.folder.glob("[0-9]*-*")):
+        if verdict := completed_verdict(folder):
+            value = field_value(json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), spec.field)
+            stored[folder.name] = Trial(value, verdict, f"{quote(folder.name)}/report.html")
+    if not stored:  # without a finished run the study may have been changed, which outdates its hints
+        shutil.rmtree(study.folder / HINTS_FOLDER, ignore_errors=True)
+        runner.prepare(spec.experiments_at(spec.axis.harmful), RUNS_MAX)  # fail before the minutes of simulation
 
-    console.line(_takes(question))
-    stored = sorted(out.glob("[0-9]*/verdict.json"))
-    for verdict in stored:  # all runs of a search need the same CPU caps
-        sweep_on_containers.keep_caps_of(verdict.parent)
-    if not stored:
-        calibrate.forget_stale(SystemClock().utc())
-        world.build_ahead(console, map(question.base, question.arms))
-    return search(question, (LOST,), _hints(question, out, console), partial(_stored_or_run, question, out, console, None), show)
+    def execute(run: PlannedRun, value: float) -> Trial:
+        runner.prepare(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
+        console.line(f"run {run.round}: {run.variant.title}")
+        verdict = runner.run(run, spec.experiment(run.variant, run.round), 0, [study.folder / name for name in stored])
+        return Trial(value, verdict, f"{quote(run.folder)}/report.html")
 
-
-def on_existing(target: "RemoteTarget", question: SearchSpec, out: Path, console: LabConsole, show: Callable[[Searches], None]) -> Searches:
-    """As `on_containers`, on a team's cluster. The simulator does not know its nodes, so the search begins in the middle of the range.
-
-    Raises:
-        LabError: as for `on_containers`; or the field is one of `shape`, which has no effect there.
-    """
-    from lab.backends.existing import runner as existing  # noqa: PLC0415
-    from lab.backends.existing.remote import deployed  # noqa: PLC0415
-
-    if location(question.field)[0] == "shape":
-        raise Refused(f"vary {question.field} on your cluster", "the lab does not change its nodes", "--vary outage_s=30..600")
-    harshest = [question.experiment(question.run(arm, 1, question.axis.harmful)) for arm in question.arms]
-    console.line(_takes(question))
-    with deployed(target, harshest, console, RUNS_MAX) as cluster:
-        return search(question, (LOST,), {}, partial(_stored_or_run, question, out, console, partial(existing.run, cluster)), show)
+    return _search(spec, _hints(spec, study, console) if spec.plan.world == "kind" else {}, stored, execute, publish)
 
 
-def _stored_or_run(
-    question: SearchSpec, out: Path, console: LabConsole, start: "Start | None", planned: Planned, experiment: Experiment
-) -> Trial:
-    from lab.studies.sweep import on_containers as sweep_on_containers  # noqa: PLC0415
-
-    for folder in out.glob(f"{planned.round:02d}-*"):  # another range, or another fit of the simulator, may have chosen another value
-        if verdict := sweep_on_containers.judged(folder):
-            value = _value(Experiment.model_validate_json((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), question.field)
-            if folder.name == question.run(Variant((), planned.cell.arm.rpartition(" ")[0]), planned.round, value).folder:
-                return Trial(value, verdict, f"{quote(folder.name)}/report.html")
-    folder = out / planned.folder
-    console.line(f"run {planned.round}: {planned.cell.title}")
-    sweep_on_containers.run(question.plan, planned, experiment, out, console, start)
-    if (verdict := sweep_on_containers.judged(folder)) is None:
-        raise Aborted("finish the search", f"{folder} has no complete verdict", "run the same command again to retry")
-    return Trial(_value(experiment, question.field), verdict, f"{quote(planned.folder)}/report.html")
+def _hints(spec: SearchSpec, study: Study, console: LabConsole) -> Hints:
+    """Return the simulator's estimate of each threshold, for the arms that it supports."""
+    hints = {}
+    for index, arm in enumerate(spec.arms):
+        one_arm = replace(spec, plan=replace(spec.plan, world="sim", arms=spec.plan.arms[index : index + 1]), at_least=None)
+        try:
+            (search,) = in_simulator(one_arm, study, study.folder / HINTS_FOLDER, console, lambda _: None)
+        except Refused as error:
+            console.line(f"{error.failure}, so this search starts in the middle of the range")
+        else:
+            hints[arm] = {link: search.estimate(link).middle for link in (NODES_LOST, NO_RECOVERY) if search.outcomes(link)}
+    return hints
 
 
-def _takes(question: SearchSpec) -> str:
-    """How long a search on containers takes, from its first run to its last."""
-    middle = question.value(question.axis.value(question.axis.steps / 2))
-    experiments = [question.experiment(question.run(arm, 1, middle)) for arm in question.arms]
-    lasts_s = [PREPARING_S + experiment.steady_s + end_s(experiment) for experiment in experiments]
-    least, most = (sum(lasts_s) * runs / 60 for runs in (RUNS_MIN, RUNS_MAX))
-    variants = f" for each of {counted(len(lasts_s), 'variant')}" if len(lasts_s) > 1 else ""
-    return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {least:.0f} to {most:.0f} min. Stored runs are not repeated."
+def describe_duration(spec: SearchSpec) -> str:
+    """Say how many runs and minutes a search on containers takes."""
+    experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
+    round_s = sum(RUN_OVERHEAD_S + experiment.steady_s + end_s(experiment) for experiment in experiments)
+    variants = f" for each of {counted(len(experiments), 'variant')}" if len(experiments) > 1 else ""
+    minutes = f"{round_s * RUNS_MIN / 60:.0f} to {round_s * RUNS_MAX / 60:.0f} min"
+    return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {minutes}. Stored runs are not repeated."

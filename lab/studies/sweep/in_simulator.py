@@ -1,4 +1,4 @@
-"""Simulates the runs of a sweep on all cores or on a Dask cluster, and writes its tables and page.
+"""Simulates the runs of a sweep on all cores or on a Dask cluster, and writes the sweep's tables and page.
 
 Each run is stored as a small file with its verdict and the digest of its history. `lab run --world sim` with the same settings and seed
 creates the complete run.
@@ -16,89 +16,106 @@ from lab.core.errors import Aborted, LabError
 from lab.core.files import write_whole
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.report.sweep.page import Shown, render_page
-from lab.report.sweep.tables import Simulated, simulated, simulated_csv
-from lab.studies.sweep.plan import CSV_FILE, PAGE_FILE, TABLE_FILE, Planned, Sweep, Variant, results
+from lab.report.sweep.page import Shown
+from lab.report.sweep.tables import Simulated, simulated_csv, simulated_markdown
+from lab.studies.study import Study
+from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun
+from lab.studies.sweep.results import summary, write_results
 
-ALLOWED_S = 86_400.0
-"""Chosen: one day. Finished runs are kept, and the same command continues."""
+TIMEOUT_S = 86_400.0
+"""A day is enough for any sweep that people wait for. Finished runs are kept, and the same command continues."""
+RETRY_SEED_OFFSET = 1_000_000
+"""The same seed gives the same verdict, so an unknown run is repeated with a seed that no round uses."""
 
 
-def sweep(out: Path, plan: Sweep, chosen: Mapping[Variant, Experiment], repeat: int, console: LabConsole, scheduler: str | None) -> None:
-    """Simulate the missing runs and write the tables, also after an interrupt.
+def sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | None) -> int:
+    """Simulate the missing runs, and return the number of runs whose verdict stays unknown. An interrupt also writes the tables.
 
     Args:
-        out: folder of the sweep.
-        plan: plan of the sweep.
-        chosen: the experiment of each combination.
-        repeat: number of rounds, each with its own seed.
+        study: the sweep.
+        rounds: the number of rounds; each has its own seed.
         console: shows the progress and the table.
-        scheduler: address of a Dask scheduler; None for the cores of this machine.
+        scheduler: the address of a Dask scheduler, or None for the cores of this machine.
 
     Raises:
         Aborted: some runs failed, or the time is up; the others are kept.
         LabError: the Dask cluster cannot be used.
     """
-    planned = [Planned(number, cell) for number in range(1, repeat + 1) for cell in chosen]
-    waiting = {run: chosen[run.cell].model_copy(update={"seed": plan.seed + run.round - 1}) for run in planned if not _kept(out, run)}
-    if waiting and scheduler is None:
-        compile_first(console)
-    failed: list[str] = []
+    runs = [PlannedRun(number, variant) for number in range(1, rounds + 1) for variant in study.experiments]
+    failures: dict[PlannedRun, str] = {}
     try:
-        with console.step(f"Simulating {len(waiting)} of {len(planned)} runs", ALLOWED_S) as step:
-            for done, (run, result) in enumerate(_as_finished(waiting, scheduler) if waiting else (), 1):
-                if isinstance(result, LabError):
-                    failed.append(f"{', '.join((*run.cell.settings, f'seed={waiting[run].seed}'))}: {result}")
-                else:
-                    _keep(out, run, result)
-                step.say(f"{done} of {len(waiting)}")
+        for attempt in range(ATTEMPTS_MAX):
+            pending = {run: experiment for run in runs if run not in failures and (experiment := _next_attempt(study, run))}
+            if not pending:
+                break
+            if scheduler is None and not attempt:
+                compile_first(console)
+            study.verify()
+            with console.step(f"Simulating {len(pending)} of {len(runs)} runs", TIMEOUT_S) as step:
+                for done, (run, result) in enumerate(_as_finished(pending, scheduler), 1):
+                    if isinstance(result, LabError):
+                        failures[run] = f"{', '.join((*run.variant.settings, f'seed={pending[run].seed}'))}: {result}"
+                    else:
+                        _store(study.folder, run, result)
+                    step.say(f"{done} of {len(pending)}")
     finally:
-        _write_tables(out, plan, planned)
-    for line in (results(out), *failed):
+        finished = _write_results(study, runs)
+    for line in (summary(study.folder), *failures.values()):
         console.line(line)
-    if failed:
-        raise Aborted("finish the sweep", f"{len(failed)} of {len(waiting)} runs failed", "remove their settings")
+    if failures:
+        raise Aborted("finish the sweep", f"{len(failures)} of {len(runs)} runs failed", "remove their settings")
+    return sum(run.verdict.verdict == "unknown" for run in finished)
 
 
-def simulate(out: Path, run: Planned, experiment: Experiment) -> Verdict:
-    """The verdict of one run, which is simulated only if it is missing.
+def simulate(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
+    """Simulate one run in this process, store it, and return its verdict.
 
     Raises:
-        LabError: it cannot be simulated.
+        LabError: the run cannot be simulated.
     """
-    result = _kept(out, run) or make_elsewhere(jobs({run: experiment})[run], run.cell.settings)
+    result = make_elsewhere(jobs({run: experiment})[run], run.variant.settings)
     if isinstance(result, LabError):
         raise result
-    _keep(out, run, result)
+    _store(folder, run, result)
     return result.verdict
 
 
-def _as_finished(experiments: Mapping[Planned, Experiment], scheduler: str | None) -> Iterator[tuple[Planned, Simulated | LabError]]:
-    calls = {run: partial(make_elsewhere, job, run.cell.settings) for run, job in jobs(experiments).items()}
-    if scheduler is None:
-        return parallel.as_finished(calls, ALLOWED_S, "run the same command again to continue")
-    return dask_cluster.as_finished(calls, scheduler, ALLOWED_S)
-
-
-def _kept(out: Path, run: Planned) -> Simulated | None:
-    """A stored run; None if it is missing or damaged, so that it is simulated again."""
+def read_run(file: Path) -> Simulated | None:
+    """Return a stored run, or None if its file is missing or damaged."""
     try:
-        return Simulated.model_validate_json((out / f"{run.folder}.json").read_text(encoding="utf-8"))
+        return Simulated.model_validate_json(file.read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return None
 
 
-def _keep(out: Path, run: Planned, result: Simulated) -> None:
-    """Write the file atomically, because its existence means that the run is finished."""
-    write_whole(out / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
+def _next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
+    """Return the experiment with the seed of the run's next attempt, or None if the run is conclusive or out of attempts."""
+    seed = study.plan.seed + run.round - 1
+    if stored := read_run(study.folder / f"{run.folder}.json"):
+        if stored.verdict.verdict != "unknown" or stored.seed >= seed + (ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET:
+            return None
+        seed = stored.seed + RETRY_SEED_OFFSET
+    return study.experiments[run.variant].model_copy(update={"seed": seed})
 
 
-def _write_tables(out: Path, plan: Sweep, planned: Sequence[Planned]) -> None:
-    finished: dict[tuple[str, ...], list[Simulated]] = {run.cell.values: [] for run in planned}
-    for run in planned:
-        if result := _kept(out, run):
-            finished[run.cell.values].append(result)
-    shown = {values: [Shown(f"seed {run.seed}", run.verdict) for run in runs] for values, runs in finished.items()}
-    write_whole(out / TABLE_FILE, simulated(plan.columns, finished))
-    write_whole(out / CSV_FILE, simulated_csv(plan.columns, finished))
-    write_whole(out / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.columns, shown, simulated=True))
+def _as_finished(experiments: Mapping[PlannedRun, Experiment], scheduler: str | None) -> Iterator[tuple[PlannedRun, Simulated | LabError]]:
+    calls = {run: partial(make_elsewhere, job, run.variant.settings) for run, job in jobs(experiments).items()}
+    if scheduler is None:
+        return parallel.as_finished(calls, TIMEOUT_S, "run the same command again to continue")
+    return dask_cluster.as_finished(calls, scheduler, TIMEOUT_S)
+
+
+def _store(folder: Path, run: PlannedRun, result: Simulated) -> None:
+    """Write the run's file atomically, because its existence means that the run is finished."""
+    write_whole(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
+
+
+def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[Simulated]:
+    """Write the tables and the page, and return the finished runs."""
+    finished: dict[tuple[str, ...], list[Simulated]] = {variant.values: [] for variant in study.experiments}
+    for run in runs:
+        if result := read_run(study.folder / f"{run.folder}.json"):
+            finished[run.variant.values].append(result)
+    plotted = {values: [Shown(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
+    write_results(study, simulated_markdown(study.plan.columns, finished), simulated_csv(study.plan.columns, finished), plotted)
+    return [run for row in finished.values() for run in row]

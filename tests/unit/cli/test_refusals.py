@@ -1,4 +1,4 @@
-"""A slip on the command line ends with exit code 2 and one message, before anything is started or written."""
+"""A mistake on the command line ends with exit code 2 and one message, before anything is started or written."""
 
 import shlex
 from pathlib import Path
@@ -38,6 +38,11 @@ REFUSED = {
     "edge cascade --vary outage_s=0..30": "two positive numbers",
     "edge cascade --vary consul.version=1..2": "consul.version is 1",
     "edge cascade --arm 'long: outage_s=100'": "each field once",
+    "edge cascade --vary outage_s=10...300": "two dots",
+    "edge cascade --vary outage_s=10..inf": "two positive numbers",
+    "edge cascade --vary outage_s=10..30 --vary flood_s=10..30": "varies one field",
+    "edge cascade --vary workload.pods=10..500": "workload.pods is 500",
+    "sweep cascade --out here --arm 'a: title=two words'": "a value that contains a space needs quotes",
     "edge cascade --at-least 400": "it is not within --vary",
     "pool --seed -1": "Invalid value for '--seed'",
     "calibrate --pods 0": "workload.pods is 0; allowed",
@@ -53,7 +58,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("command", REFUSED)
-def test_it_is_refused_with_its_cause(command: str, lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wrong_command_is_refused_with_its_cause(command: str, lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no-engine")
     answer = lab(*(word.replace("RUN", str(RECORDED)) for word in shlex.split(command)))
     assert (answer.code, answer.out, list(tmp_path.iterdir())) == (2, "", [])

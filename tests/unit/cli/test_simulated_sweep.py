@@ -1,4 +1,4 @@
-"""`lab sweep --world sim`: the same bytes on every engine, runs that are made once, and a table of the chain."""
+"""`lab sweep --world sim` gives the same bytes on every executor, and simulates each run once."""
 
 import csv
 import hashlib
@@ -13,16 +13,15 @@ from typing import Any
 import pytest
 
 from lab.backends import parallel, simulator
-from lab.checkers.judge import judge
 from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.load import load_experiment
 from lab.report.sweep.tables import Simulated
 from lab.studies.sweep import in_simulator
-from tests import histories
 from tests.command_line import SET_SHORT, SHORT, Lab
 from tests.dask_local import local_cluster
+from tests.unit.cli.fake_backends import HELD, unknown
 
-WORDS = ("sweep", "cascade", "--world", "sim", "--seed", "7", "--repeat", "2", *SET_SHORT)
+SWEEP = ("sweep", "cascade", "--world", "sim", "--seed", "7", "--repeat", "2", *SET_SHORT)
 VARIED = ("--vary", "workload.pods=10,20")
 FILES = ["01-10.json", "01-20.json", "runs.csv", "sweep.html", "sweep.json", "table.md"]
 
@@ -35,9 +34,9 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
     dask, here = tmp_path / "dask", tmp_path / "here"
     monkeypatch.setattr(parallel, "as_finished", None)  # no process of this machine's pool
     with local_cluster(workers=1) as cluster:
-        told = lab(*WORDS, "--repeat", "1", *VARIED, "--out", str(dask), "--scheduler", cluster.scheduler_address)
-    assert told.code == 0, told.text
-    assert "SIMULATED" in told.text
+        answer = lab(*SWEEP, "--repeat", "1", *VARIED, "--out", str(dask), "--scheduler", cluster.scheduler_address)
+    assert answer.code == 0, answer.text
+    assert "SIMULATED" in answer.text
     assert sorted(path.name for path in dask.iterdir()) == FILES
     known = {row["workload.pods"]: row["history_sha256"] for row in rows(dask)}
     for pods in ("10", "20"):
@@ -48,61 +47,79 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
     assert known["10"] != known["20"]
 
 
-def test_other_code_is_refused_where_the_run_would_be_made() -> None:
+def test_a_worker_with_different_code_refuses_the_job() -> None:
     job = simulator.jobs({1: load_experiment("cascade", SHORT)})[1]
     with pytest.raises(Refused, match="0123456789abcdef"):
         simulator.make_elsewhere(replace(job, code="0123456789abcdef"), ())
 
 
-class Engine:
-    """Gives answers without simulating: digests of what was asked; `breaks` after so many."""
+class FakeExecutor:
+    """Returns verdicts without simulating, and raises KeyboardInterrupt after `interrupt_after` runs."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[int, int]] = []
-        self.breaks = 1000
-        self.refuses = 0
+        self.simulated: list[tuple[int, int]] = []
+        self.interrupt_after = 1000
+        self.refused_pods = 0
+        self.unknown_below_seed = 0
 
     def __call__(self, jobs: Mapping[Any, partial[Any]], *_: object) -> Iterator[tuple[Any, Simulated | LabError]]:
-        found = judge(histories.baseline().history(), histories.requests())
         for number, (key, job) in enumerate(jobs.items()):
-            if number == self.breaks:
+            if number == self.interrupt_after:
                 raise KeyboardInterrupt
             experiment = job.args[0].experiment
-            self.asked.append((experiment.workload.pods, experiment.seed))
-            made = Simulated(settings=(), seed=experiment.seed, history_sha256="0" * 64, verdict=found)
-            yield key, Refused("simulate it", "too much", "less") if experiment.workload.pods == self.refuses else made
+            self.simulated.append((experiment.workload.pods, experiment.seed))
+            verdict = unknown(HELD) if experiment.seed < self.unknown_below_seed else HELD
+            result = Simulated(settings=(), seed=experiment.seed, history_sha256="0" * 64, verdict=verdict)
+            yield key, Refused("simulate it", "too much", "less") if experiment.workload.pods == self.refused_pods else result
 
 
 @pytest.fixture
-def engine(monkeypatch: pytest.MonkeyPatch) -> Engine:
-    found = Engine()
-    monkeypatch.setattr(parallel, "as_finished", found)
+def executor(monkeypatch: pytest.MonkeyPatch) -> FakeExecutor:
+    fake = FakeExecutor()
+    monkeypatch.setattr(parallel, "as_finished", fake)
     monkeypatch.setattr(in_simulator, "compile_first", lambda _: None)
-    return found
+    return fake
 
 
-def test_an_interrupt_keeps_what_was_made_and_the_same_command_makes_the_rest(engine: Engine, lab: Lab) -> None:
-    engine.breaks = 3
-    assert lab(*WORDS, *VARIED, "--out", "here").code == Aborted.exit_code
+def test_an_interrupted_sweep_keeps_its_runs_and_resumes(executor: FakeExecutor, lab: Lab) -> None:
+    executor.interrupt_after = 3
+    assert lab(*SWEEP, *VARIED, "--out", "here").code == Aborted.exit_code
     assert len(rows(Path("here"))) == 3
-    engine.breaks = 1000
-    assert "| 20 | 2 | " in lab(*WORDS, *VARIED, "--out", "here").text
-    assert engine.asked == [(10, 7), (20, 7), (10, 8), (20, 8)]
-    assert lab(*WORDS, *VARIED, "--repeat", "3", "--out", "here").code == 0
-    assert engine.asked[4:] == [(10, 9), (20, 9)]
+    executor.interrupt_after = 1000
+    assert "| 20 | 2 | " in lab(*SWEEP, *VARIED, "--out", "here").text
+    assert executor.simulated == [(10, 7), (20, 7), (10, 8), (20, 8)]
+    assert lab(*SWEEP, *VARIED, "--repeat", "3", "--out", "here").code == 0
+    assert executor.simulated[4:] == [(10, 9), (20, 9)]
 
 
-def test_a_run_whose_file_is_damaged_is_made_again(engine: Engine, lab: Lab) -> None:
-    assert lab(*WORDS, "--out", "here").code == 0
+@pytest.mark.parametrize(("below_seed", "code", "seeds"), [(8, 0, [7, 1_000_007]), (10**9, 3, [7, 1_000_007, 2_000_007])])
+def test_an_unknown_run_is_repeated_with_another_seed(
+    executor: FakeExecutor, lab: Lab, below_seed: int, code: int, seeds: list[int]
+) -> None:
+    executor.unknown_below_seed = below_seed
+    assert [lab(*SWEEP, "--repeat", "1", "--out", "here").code for _ in range(2)] == [code, code]
+    assert [seed for _, seed in executor.simulated] == seeds
+
+
+def test_new_parameters_of_the_simulator_are_refused(executor: FakeExecutor, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert lab(*SWEEP, "--out", "here").code == 0
+    fit_class = type(simulator.newest(Path("no cache"))[0])
+    costs = fit_class.costs
+    monkeypatch.setattr(fit_class, "costs", lambda fit: replace(costs(fit), logger_cores=0.123))
+    assert "changed since the sweep started: the simulator's parameters" in lab(*SWEEP, "--out", "here").text
+
+
+def test_a_run_with_a_damaged_file_is_repeated(executor: FakeExecutor, lab: Lab) -> None:
+    assert lab(*SWEEP, "--out", "here").code == 0
     Path("here/02.json").write_bytes(Path("here/02.json").read_bytes()[:100])
-    assert lab(*WORDS, "--out", "here").code == 0
-    assert [seed for _, seed in engine.asked] == [7, 8, 8]
+    assert lab(*SWEEP, "--out", "here").code == 0
+    assert [seed for _, seed in executor.simulated] == [7, 8, 8]
     assert [row["seed"] for row in rows(Path("here"))] == ["7", "8"]
 
 
-def test_a_run_that_cannot_be_simulated_is_told_and_the_others_are_made(engine: Engine, lab: Lab) -> None:
-    engine.refuses = 20
-    answer = lab(*WORDS, *VARIED, "--out", "here")
+def test_a_failed_run_is_reported_and_the_others_finish(executor: FakeExecutor, lab: Lab) -> None:
+    executor.refused_pods = 20
+    answer = lab(*SWEEP, *VARIED, "--out", "here")
     assert answer.code == Aborted.exit_code
     assert "workload.pods=20, seed=8: could not simulate it" in answer.text
     assert [row["workload.pods"] for row in rows(Path("here"))] == ["10", "10"]

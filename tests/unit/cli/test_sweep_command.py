@@ -1,201 +1,205 @@
-"""`lab sweep`: every run once, in a folder of its own, gone on with after an interruption; a run that fails is left for the next time."""
+"""`lab sweep` runs every variant in every round, resumes after an interruption, and never mixes runs of different inputs."""
 
 import json
-from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from lab.checkers.judge import judge
 from lab.checkers.verdict import Verdict
-from lab.core.errors import Aborted, LabError, NotHealed, Refused
-from lab.experiments.load import EXPERIMENTS, load_experiment
-from lab.platform.calibrate import GOOD_FOR, Calibration, recall, remember
+from lab.core.errors import Aborted, NotHealed
+from lab.core.paths import project
+from lab.experiments.load import EXPERIMENTS
 from lab.runner.interrupts import Interrupted
-from tests import histories
 from tests.command_line import Lab
 from tests.pools import pool
+from tests.unit.cli.fake_backends import HELD, LOST, STAGING, FakeBackends, unknown
 
-WORDS = ("sweep", "gossip-poison", "--vary", "consul.version=1.2.2,1.2.3", "--repeat", "2", "--set", "workload.agents_per_pod=5")
-
-
-def verdict(calm_after_s: float) -> Verdict:
-    found = judge(histories.baseline().history(), histories.requests())
-    return found.model_copy(update={"evidence": found.evidence.model_copy(update={"pool": pool(calm_after_s)})})
+VERSIONS = ("sweep", "gossip-poison", "--vary", "consul.version=1.2.2,1.2.3", "--repeat", "2", "--out", "here")
+CASCADE = ("sweep", "cascade", "--repeat", "1", "--out", "here")
+OWN_FILE = ("sweep", "mine.yaml", "--vary", "workload.pods=10,20", "--repeat", "1", "--out", "here")
 
 
-class Runs:
-    """Runs that take no time; the `fails_at`-th raises."""
-
-    def __init__(self) -> None:
-        self.made: list[tuple[str, str, int]] = []
-        self.commands: list[str] = []
-        self.known: list[bool] = []
-        self.built: list[tuple[int, str]] = []
-        self.fails_at = 0
-        self.caps = [0.1] * 100
-        self.at_first: Callable[[], object] = lambda: None
-        self.error: LabError = Aborted("finish the run", "a node is gone", "run it again")
-
-    def __call__(self, experiment: Any, out: Path, command: str, _: object, *, in_sweep: bool) -> None:
-        assert in_sweep, "else one arm alone could change the caps of all that follow"
-        self.known.append(recall(experiment.workload) is not None)
-        self.made.append((out.name, experiment.consul.version, experiment.workload.agents_per_pod))
-        self.commands.append(command)
-        out.mkdir(parents=True)
-        self.at_first()
-        if len(self.made) == self.fails_at:
-            (out / "history.jsonl").touch()
-            raise self.error
-        found = verdict(20.0 if experiment.consul.version == "1.2.2" else 10.0)
-        (out / "verdict.json").write_text(found.to_json(), encoding="utf-8")
-        caps = {"settings": {"caps": {"app_cap_cores": self.caps[len(self.made) - 1]}}}
-        events = [{"kind": "run"}, {"kind": "phase", "phase": "prepare", "state": "end", **caps}, {"kind": "sample"}]
-        (out / "history.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events), encoding="utf-8")
+def outcome(_: str, experiment: Any) -> Verdict:
+    calm_after_s = 20.0 if experiment.consul.version == "1.2.2" else 10.0
+    return HELD.model_copy(update={"evidence": HELD.evidence.model_copy(update={"pool": pool(calm_after_s)})})
 
 
 @pytest.fixture
-def runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Runs:
-    found = Runs()
+def backends(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> FakeBackends:
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setattr("lab.backends.kind.runner.run", found)
-    monkeypatch.setattr(
-        "lab.backends.kind.world.build_ahead", lambda _, wanted: found.built.extend((len(found.made), one.consul.version) for one in wanted)
-    )
-    return found
-
-
-def test_every_combination_is_run_in_every_round_and_the_table_tells_them_apart(runs: Runs, lab: Lab) -> None:
-    answer = lab(*WORDS, "--out", "here")
-    assert answer.code == 0
-    assert sorted(runs.made) == [("01-1.2.2", "1.2.2", 5), ("01-1.2.3", "1.2.3", 5), ("02-1.2.2", "1.2.2", 5), ("02-1.2.3", "1.2.3", 5)]
-    assert "| 1.2.2 | 2 | 50% | 20 (20 to 20) |" in answer.text
-    assert "run 4 of 4: consul.version=" in answer.text
-    assert Path("here/runs.csv").read_text(encoding="utf-8").count("\n") == 5
-    assert runs.built == [(0, "1.2.2"), (0, "1.2.3")], "before the first run"
-    assert "lab run gossip-poison --set workload.agents_per_pod=5 --set consul.version=1.2.3" in runs.commands
-
-
-@pytest.mark.parametrize(("age", "known"), [(GOOD_FOR / 2, True), (GOOD_FOR * 2, False)])
-def test_a_round_begins_with_a_measurement_that_is_not_old(runs: Runs, lab: Lab, age: timedelta, known: bool) -> None:
-    workload = load_experiment("gossip-poison", ["workload.agents_per_pod=5"]).workload
-    then = (datetime.now(UTC) - age).isoformat()
-    remember(
-        Calibration(workload.pods, workload.requests_per_s, 0.1, 0.1, 20, then, 5, logging=False, gossip_slowdown=workload.gossip_slowdown)
-    )
-    assert lab(*WORDS, "--out", "here").code == 0
-    assert runs.known == [known] * 4
-
-
-def test_arms_are_rows_and_each_sets_its_own(runs: Runs, lab: Lab) -> None:
-    arms = ("--arm", "old: consul.version=1.2.2 workload.agents_per_pod=4", "--arm", "new: consul.version=1.2.3")
-    answer = lab("sweep", "gossip-poison", "--repeat", "1", *arms, "--out", "here")
-    assert (answer.code, sorted(runs.made)) == (0, [("01-new", "1.2.3", 10), ("01-old", "1.2.2", 4)])
-    assert "| arm | runs |" in answer.text
-    assert "| old | 1 | 0% | 20 (20 to 20) |" in answer.text
-    assert 'href="01-old/report.html"' in Path("here/sweep.html").read_text(encoding="utf-8")
-    assert "lab run gossip-poison --set consul.version=1.2.2 --set workload.agents_per_pod=4" in runs.commands
-    assert "the folder has a different sweep" in lab("sweep", "gossip-poison", *arms[:2], "--out", "here").text
-
-
-def test_the_table_says_whether_all_runs_had_the_same_caps(runs: Runs, lab: Lab) -> None:
-    assert "Each app node had 0.1 cores in all runs." in lab(*WORDS, "--out", "here").text
-    runs.caps[4:] = [0.12] * 100
-    assert "App nodes had 0.1 to 0.12 cores, depending on the run." in lab(*WORDS, "--repeat", "3", "--out", "here").text
-
-
-def test_a_run_that_failed_is_told_put_aside_and_made_the_next_time(runs: Runs, lab: Lab) -> None:
-    runs.fails_at = 2
-    answer = lab(*WORDS, "--out", "here")
-    assert (answer.code, len(runs.made)) == (Aborted.exit_code, 4)
-    assert "a node is gone" in answer.text
-    again = lab(*WORDS, "--out", "here")
-    assert (again.code, len(runs.made)) == (0, 5)
-    assert runs.made[4] == runs.made[1]
-    assert Path(f"here/broken-1-{runs.made[1][0]}/history.jsonl").exists()
-    assert lab(*WORDS, "--out", "here").code == 0
-    assert len(runs.made) == 5
-
-
-def test_a_verdict_that_was_cut_short_is_no_run(runs: Runs, lab: Lab) -> None:
-    lab(*WORDS, "--out", "here")
-    torn = Path("here") / runs.made[0][0] / "verdict.json"
-    torn.write_text(torn.read_text(encoding="utf-8")[:100], encoding="utf-8")
-    assert lab(*WORDS, "--out", "here").code == 0
-    assert runs.made[4:] == runs.made[:1]
-
-
-@pytest.mark.parametrize("stops", ["interrupted", "not healed"])
-def test_an_interrupt_and_a_fault_that_stays_end_the_sweep(runs: Runs, lab: Lab, stops: str) -> None:
-    runs.fails_at = 1
-    if stops == "interrupted":
-        runs.error.__cause__ = Interrupted("SIGINT")
-    else:
-        runs.error = NotHealed("heal kill-agents", "it acts", "lab heal")
-    assert lab(*WORDS, "--out", "here").code == runs.error.exit_code
-    assert len(runs.made) == 1
-
-
-OF_MINE = ("sweep", "mine.yaml", "--vary", "workload.pods=10,20", "--repeat", "1", "--out", "here")
+    return FakeBackends(monkeypatch, outcome)
 
 
 @pytest.fixture
 def mine(tmp_path: Path) -> Path:
-    """An experiment of one's own, in the folder where the commands are given."""
     file = tmp_path / "mine.yaml"
     file.write_text(EXPERIMENTS["cascade"].read_text().replace("name: cascade", "name: mine"))
     return file
 
 
-def test_a_sweep_whose_experiment_was_edited_since_is_refused_and_goes_on_once_it_is_changed_back(runs: Runs, lab: Lab, mine: Path) -> None:
-    assert lab(*OF_MINE).code == 0
+@pytest.fixture
+def component(tmp_path: Path) -> Path:
+    """This component has its patch in another component beside it."""
+    for name, content in (("mine", "components: [../shared]"), ("shared", "patches: [{path: patch.yaml}]")):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "kustomization.yaml").write_text(f"apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\n{content}\n")
+    (tmp_path / "shared/patch.yaml").write_text(
+        "{apiVersion: apps/v1, kind: Deployment, metadata: {name: app, namespace: lab},\n"
+        " spec: {template: {spec: {containers: [{name: logger, resources: {limits: {cpu: 10m}}}]}}}}\n"
+    )
+    return tmp_path / "mine"
+
+
+def folders(backends: FakeBackends) -> list[str]:
+    return [run.folder for run in backends.runs]
+
+
+def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBackends, lab: Lab) -> None:
+    answer = lab(*VERSIONS, "--set", "workload.agents_per_pod=5")
+    assert answer.code == 0
+    assert sorted(folders(backends)) == ["01-1.2.2", "01-1.2.3", "02-1.2.2", "02-1.2.3"]
+    assert "| 1.2.2 | 2 | 50% | 20 (20 to 20) |" in answer.text
+    assert "| 1.2.3 | 2 | 50% | 10 (10 to 10) |" in answer.text
+    assert "run 4 of 4: consul.version=" in answer.text
+    assert Path("here/runs.csv").read_text(encoding="utf-8").count("\n") == 5
+    assert backends.events == ["build 2", *["run"] * 4]
+    assert "lab run gossip-poison --set workload.agents_per_pod=5 --set consul.version=1.2.3" in [run.command for run in backends.runs]
+
+
+def test_each_arm_has_its_own_settings_and_all_have_the_caps_of_the_largest_pool(backends: FakeBackends, lab: Lab) -> None:
+    arms = ("--arm", "few: workload.pods=10 workload.lines_per_request=500", "--arm", "many: workload.pods=40")
+    answer = lab(*CASCADE, "--set", "workload.pods=30", *arms)
+    assert {run.folder: run.experiment.workload.pods for run in backends.runs} == {"01-few": 10, "01-many": 40}
+    assert [(base.workload.pods, base.workload.lines_per_request) for base in backends.sized] == [(40, 150)]
+    assert "Each app node had 0.1 cores in all runs." in answer.text
+    assert 'href="01-few/report.html"' in Path("here/sweep.html").read_text(encoding="utf-8")
+    assert "the folder has a different sweep" in lab(*CASCADE, *arms[:2]).text
+
+
+def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backends: FakeBackends, lab: Lab) -> None:
+    backends.fails_at = 2
+    answer = lab(*VERSIONS)
+    assert answer.code == Aborted.exit_code
+    assert "a node is gone" in answer.text
+    assert "App nodes had 0.1 to 0.2 cores, depending on the run." in answer.text
+    assert lab(*VERSIONS).code == lab(*VERSIONS).code == 0
+    assert [(run.folder[:2], run.sizing) for run in backends.runs] == [("01", 1), ("01", 1), ("02", 2), ("02", 2), ("01", 1)]
+    assert Path(f"here/broken-1-{folders(backends)[1]}/history.jsonl").exists()
+
+
+def test_a_run_with_a_truncated_verdict_is_repeated(backends: FakeBackends, lab: Lab) -> None:
+    lab(*VERSIONS)
+    file = Path("here", folders(backends)[0], "verdict.json")
+    file.write_text(file.read_text(encoding="utf-8")[:100], encoding="utf-8")
+    assert lab(*VERSIONS).code == 0
+    assert folders(backends)[4:] == folders(backends)[:1]
+
+
+def test_an_unknown_run_is_tried_three_times_and_again_by_the_next_command(backends: FakeBackends, lab: Lab) -> None:
+    backends.outcome = lambda *_: unknown(LOST) if len(backends.runs) < 5 else HELD
+    answer = lab(*CASCADE)
+    assert (answer.code, len(backends.runs)) == (3, 3)
+    assert "| 0 | 1 | - | 0 | - |" in answer.text
+    answer = lab(*CASCADE)
+    assert (answer.code, len(backends.runs)) == (0, 5)
+    assert "| 1 | 1 of 1 | 1 | 0 of 1 |" in answer.text
+    assert len(list(Path("here").glob("unknown-*-01"))) == 4
+
+
+@pytest.mark.parametrize("cause", ["interrupted", "not healed"])
+def test_an_interrupt_or_an_unhealed_fault_ends_the_sweep(backends: FakeBackends, lab: Lab, cause: str) -> None:
+    backends.fails_at = 1
+    if cause == "interrupted":
+        backends.error.__cause__ = Interrupted("SIGINT")
+    else:
+        backends.error = NotHealed("heal kill-agents", "it is active", "lab heal")
+    assert (lab(*VERSIONS).code, len(backends.runs)) == (backends.error.exit_code, 1)
+
+
+def test_a_sweep_on_an_existing_cluster_installs_once_and_sizes_nothing(backends: FakeBackends, lab: Lab) -> None:
+    command = (*CASCADE, "--vary", "outage_s=60,300")
+    assert lab(*command, "--context", "staging").code == lab(*command, "--context", "staging").code == 0
+    assert (backends.events, backends.sized) == (["install", "run", "run", "uninstall"], [])
+    assert {(run.experiment.expected.verdict, run.command.endswith(STAGING.options)) for run in backends.runs} == {("held", True)}
+    assert "the folder has a different sweep: world was" in lab(*command).text
+    assert "the lab does not change its nodes" in lab(*CASCADE, "--arm", "a: shape.cap_multiple=2", "--context", "staging").text
+
+
+def test_an_edited_experiment_is_refused_until_the_edit_is_undone(backends: FakeBackends, lab: Lab, mine: Path) -> None:
+    assert lab(*OWN_FILE).code == 0
     before = mine.read_text()
     mine.write_text(before.replace("outage_s: ", "outage_s: 1"))
-    edited = lab(*OF_MINE, "--repeat", "2")
-    assert (edited.code, len(runs.made)) == (2, 2)
+    edited = lab(*OWN_FILE, "--repeat", "2")
+    assert (edited.code, len(backends.runs)) == (2, 2)
     assert "the experiment has changed since the sweep started: outage_s was " in edited.text
-    mine.write_text(f"# a comment changes nothing\n{before}")
-    assert lab(*OF_MINE, "--repeat", "2").code == 0
-    assert len(runs.made) == 4
+    mine.write_text(f"# a comment changes nothing\n{before}".replace("title: ", "title: Nor does a title. "))
+    assert (lab(*OWN_FILE, "--repeat", "2").code, len(backends.runs)) == (0, 4)
 
 
-def test_an_edit_while_the_sweep_goes_on_does_not_reach_its_later_runs(runs: Runs, lab: Lab, mine: Path) -> None:
-    runs.at_first = lambda: mine.write_text("not an experiment any more")
-    assert lab(*OF_MINE).code == 0
-    assert len(runs.made) == 2
+def test_a_sweep_continues_under_the_new_name_of_its_experiment(backends: FakeBackends, lab: Lab) -> None:
+    assert lab("sweep", "ordered-flood", *CASCADE[2:]).code == 0
+    assert (lab("sweep", "log-burst", *CASCADE[2:], "--repeat", "2").code, folders(backends)) == (0, ["01", "02"])
 
 
-def test_a_sweep_that_was_refused_before_its_first_run_may_be_corrected(runs: Runs, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> None:
-        raise Refused("build the image", "no such version")
-
-    with monkeypatch.context() as patched:
-        patched.setattr("lab.backends.kind.world.build_ahead", refuse)
-        assert lab("sweep", "gossip-poison", "--repeat", "1", "--out", "here").code == 2
-    assert lab("sweep", "gossip-poison", "--repeat", "1", "--set", "workload.pods=9", "--out", "here").code == 0
+def test_an_edit_of_the_experiment_does_not_reach_the_later_runs(backends: FakeBackends, lab: Lab, mine: Path) -> None:
+    backends.outcome = lambda *_: mine.write_text("no longer an experiment") and HELD
+    assert (lab(*OWN_FILE, "--repeat", "2").code, len(backends.runs)) == (0, 4)
 
 
-def test_a_sweep_of_format_1_goes_on_and_is_guarded_from_then_on(runs: Runs, lab: Lab, mine: Path) -> None:
-    assert lab(*OF_MINE).code == 0
-    place = Path("here/sweep.json")
-    stored = json.loads(place.read_text())
-    place.write_text(json.dumps({name: stored[name] for name in ("experiment", "changes", "varied", "seed", "world", "arms")}, indent=1))
-    assert lab(*OF_MINE, "--repeat", "2").code == 0
-    assert len(runs.made) == 4
+def test_an_edit_of_a_component_stops_the_sweep_and_other_files_do_not(backends: FakeBackends, lab: Lab, component: Path) -> None:
+    command, patch = (*CASCADE, "--arm", f"limit: components=[{component}]"), Path("shared/patch.yaml")
+    assert lab(*command).code == 0
+    (component / "notes.md").write_text("kustomize does not read this")
+    backends.outcome = lambda *_: patch.write_text(patch.read_text().replace("10m", "900m")) and HELD
+    answer = lab(*command, "--repeat", "3")
+    assert (answer.code, len(backends.runs)) == (2, 2)
+    assert "changed since the sweep started: the component" in answer.text
+    assert lab(*command).code == 2
+
+
+def test_a_rebuilt_image_is_refused(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*CASCADE).code == 0
+    backends.images["unrelated:1"] = "sha256:3"
+    assert lab(*CASCADE).code == 0
+    backends.images["cascade-lab/workload:1"] = "sha256:2"
+    assert "changed since the sweep started: the image cascade-lab/workload:1" in lab(*CASCADE).text
+
+
+def test_an_edited_manifest_is_refused(backends: FakeBackends, lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    shutil.copytree(project() / "manifests", tmp_path / "project/manifests")
+    monkeypatch.setattr("lab.core.paths.project", lambda: tmp_path / "project")
+    assert lab(*CASCADE).code == 0
+    with Path("project/manifests/kustomization.yaml").open("a") as file:
+        file.write("commonAnnotations: {edited: 'yes'}\n")
+    assert "changed since the sweep started: manifests/kustomization.yaml" in lab(*CASCADE).text
+
+
+def test_a_sweep_without_a_finished_run_may_be_corrected(backends: FakeBackends, lab: Lab) -> None:
+    backends.fails_at = 1
+    assert lab(*CASCADE).code == Aborted.exit_code
+    assert lab(*CASCADE, "--set", "workload.pods=9").code == 0
+
+
+def test_a_sweep_of_format_1_continues_and_is_checked_from_then_on(backends: FakeBackends, lab: Lab, mine: Path) -> None:
+    assert lab(*OWN_FILE).code == 0
+    file = Path("here/sweep.json")
+    stored = json.loads(file.read_text())
+    file.write_text(json.dumps({name: stored[name] for name in ("experiment", "changes", "varied", "seed", "world", "arms")}))
+    assert (lab(*OWN_FILE, "--repeat", "2").code, len(backends.runs)) == (0, 4)
     mine.write_text(mine.read_text().replace("outage_s: ", "outage_s: 1"))
-    assert "has changed since" in lab(*OF_MINE).text
+    assert "has changed since" in lab(*OWN_FILE).text
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"experiments": 3}'])
-def test_a_damaged_plan_is_refused_in_one_message(runs: Runs, lab: Lab, text: str) -> None:
-    lab("sweep", "cascade", "--repeat", "1", "--out", "here")
+def test_a_damaged_plan_is_refused(backends: FakeBackends, lab: Lab, text: str) -> None:
+    lab(*CASCADE)
     Path("here/sweep.json").write_text(text)
-    assert lab("sweep", "cascade", "--repeat", "1", "--out", "here").code == 2
+    assert lab(*CASCADE).code == 2
 
 
-def test_a_tilde_is_the_home_folder(runs: Runs, lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_tilde_is_the_home_folder(backends: FakeBackends, lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     assert lab("sweep", "cascade", "--repeat", "1", "--out=~/here").code == 0
     assert (tmp_path / "home" / "here" / "sweep.html").is_file()

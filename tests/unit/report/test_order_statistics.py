@@ -1,4 +1,4 @@
-"""Intervals of a median: exact, and right as often as they say."""
+"""The confidence interval of a median has the exact bounds and level."""
 
 import math
 
@@ -8,7 +8,7 @@ from lab.report.sweep.order_statistics import Median, median
 
 
 @pytest.mark.parametrize(
-    ("values", "found"),
+    ("values", "expected"),
     [
         ([5.0, 1.0, 3.0, 2.0, 4.0], Median(3, 1, 5, 0.9375, 5)),
         ([7.0], Median(7, 7, 7, 0.0, 1)),
@@ -18,5 +18,5 @@ from lab.report.sweep.order_statistics import Median, median
     ],
     ids=["five", "one", "four", "nine", "two not seen to end"],
 )
-def test_the_interval_lies_between_two_of_the_values(values: list[float], found: Median) -> None:
-    assert median(values) == found
+def test_the_interval_lies_between_two_of_the_values(values: list[float], expected: Median) -> None:
+    assert median(values) == expected

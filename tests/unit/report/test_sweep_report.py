@@ -1,4 +1,4 @@
-"""The tables, the CSV file and the page of a sweep. What a run does not know is no figure."""
+"""The tables, the CSV file and the page of a sweep show only what conclusive runs have measured."""
 
 import csv
 import io
@@ -11,25 +11,28 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
 from lab.checkers.verdict import Verdict
 from lab.core.words import GAP
-from lab.report.sweep.page import Shown, measures, plot, render_page
-from lab.report.sweep.tables import Simulated, as_csv, markdown, simulated, simulated_csv
+from lab.report.sweep.page import Shown, all_figures, plot, render_page
+from lab.report.sweep.repeats import summary
+from lab.report.sweep.tables import Simulated, as_csv, markdown, simulated_csv, simulated_markdown
 from tests.histories import baseline, cascade, with_link
 from tests.pools import pool
 
-BARE = baseline().verdict()
-CALM = next(figure for figure in measures() if figure.name == "calm_after_s")
+BASELINE = baseline().verdict()
+CALM = next(figure for figure in all_figures() if figure.name == "calm_after_s")
 
 
 def lost(at_s: float) -> Verdict:
-    return with_link(BARE, 3, status="fired", fired_at_s=at_s)
+    return with_link(BASELINE, 3, status="fired", fired_at_s=at_s)
 
 
 def calm(after_s: float | None, neighbour: NeighbourVerdict | None = None, **fields) -> Verdict:
-    return BARE.model_copy(update={"evidence": BARE.evidence.model_copy(update={"pool": pool(after_s, **fields), "neighbour": neighbour})})
+    return BASELINE.model_copy(
+        update={"evidence": BASELINE.evidence.model_copy(update={"pool": pool(after_s, **fields), "neighbour": neighbour})}
+    )
 
 
 def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
-    """The columns of the last table by title, and those of the CSV file by name."""
+    """Return the columns of the last table by title, and those of the CSV file by name."""
     runs = {(str(number),): verdicts for number, verdicts in enumerate(arms)}
     table = markdown(["arm"], runs).replace(GAP, " ").split("\n\n")[-2]
     rows = [line[2:-2].split(" | ") for line in table.splitlines() if "---" not in line]
@@ -38,29 +41,38 @@ def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
 
 
 def test_each_row_says_how_often_a_link_fired_and_when_of_the_runs_with_a_clear_result() -> None:
-    unclear = with_link(BARE, 3, status="unknown").model_copy(update={"verdict": "unknown", "as_expected": False})
-    table = columns([*map(lost, (70, 90, 80, 71, 72)), BARE, unclear], [lost(60)], [unclear], [])
-    assert table["3 Nodes NotReady"] == ["5 of 6, 72 s (70 s to 90 s)", "1 of 1, 60 s", "-", "0 of 0"]
-    assert (table["runs"], table["as expected"]) == (["7", "1", "1", "0"], ["6", "1", "0", "0"])
-    assert table["held"] == ["6 of 6", "1 of 1", "-", "0 of 0"]
-    assert (table["link_3"][4:7], table["link_3_at_s"][4:7]) == (["fired", "quiet", "unknown"], ["72", "", ""])
+    unknown = lost(5).model_copy(update={"verdict": "unknown", "as_expected": False})
+    table = columns([*map(lost, (70, 90, 80, 71, 72)), BASELINE, unknown], [lost(60)], [unknown], [])
+    assert table["3 Nodes NotReady"] == ["5 of 6, 72 s (70 s to 90 s)", "1 of 1, 60 s", "-", "-"]
+    assert (table["runs"], table["as expected"]) == (["6", "1", "0", "0"], ["6", "1", "0", "0"])
+    assert table["unknown, not counted"] == ["1", "0", "1", "0"]
+    assert table["held"] == ["6 of 6", "1 of 1", "-", "-"]
+    assert (table["link_3"][4:7], table["link_3_at_s"][4:7]) == (["fired", "quiet", ""], ["72", "", ""])
+
+
+def test_an_unknown_run_is_in_no_pool_table_plot_or_summary() -> None:
+    runs = [calm(10), with_link(calm(99), 3, status="fired", fired_at_s=5.0).model_copy(update={"verdict": "unknown"})]
+    assert columns(runs)["calm after the last kill, s"] == ["10 (10 to 10)"]
+    page = render_page("poison", [], [], {(): [Shown(f"round {number}", run) for number, run in enumerate(runs, 1)]})
+    assert ("round 1" in page, "round 2" in page, "1 not counted" in page) == (True, False, True)
+    assert all(line.endswith("fired in 0 of 1") for line in summary(runs) if "link 3" in line)
 
 
 def test_logs_are_behind_until_they_are_back_and_undelivered_if_lost_or_waiting() -> None:
     late = [[with_link(cascade().verdict(), 1, recovered_at_s=back_s)] for back_s in (200.0, None)]
-    table = columns([BARE], *late, [with_link(BARE, 1, status="unknown")])
+    table = columns([BASELINE], *late, [with_link(BASELINE, 1, status="unknown")])
     assert (table["logs behind for"], table["logs_behind_s"]) == (["0 s", "148 s", "not seen", "-"], ["0", "148", "inf", ""])
     assert table["lines_undelivered_share"] == ["0", "0.1", "0.1", "0"]
 
 
-def test_a_figure_that_no_run_has_is_no_column_of_the_table() -> None:
+def test_a_figure_that_no_run_has_gets_no_column() -> None:
     table = columns([judge(baseline().stop(1).history(), None)])
-    assert {(figure.title in table, *table[figure.name]) for figure in measures()} == {(False, "")}
+    assert {(figure.title in table, *table[figure.name]) for figure in all_figures()} == {(False, "")}
 
 
 def test_a_pool_that_was_never_calm_counts_as_later_than_its_last_unrest() -> None:
     restless = calm(None, restless_until_s=230, false_positives=MemberTime(peak=2, member_s=12, at_end=1))
-    table = columns([*[restless] * 3, calm(50), calm(60)], [calm(None)], [BARE])
+    table = columns([*[restless] * 3, calm(50), calm(60)], [calm(None)], [BASELINE])
     assert table["calm after the last kill, s"] == [">230 (50 to >230)", "not seen (not seen to not seen)", "-"]
     assert (table["level"], table["running, but failed for a server, member-s"]) == (["94%", "0%", "-"], ["12 (12 to 12)", "-", "-"])
     assert table["calm_after_s"] == ["inf", "inf", "inf", "50", "60", "inf", ""]
@@ -74,25 +86,25 @@ def test_neighbours_have_a_table_of_their_own() -> None:
     assert (table["neighbour_held_for_failed"], table["neighbour_phantoms"], table["phantoms"]) == (["0", "1", "2"], ["7"] * 3, ["0"] * 3)
 
 
-def test_simulated_runs_are_marked_and_known_by_their_bytes() -> None:
-    runs = {("30",): [Simulated(settings=(), seed=7, history_sha256="abc", verdict=BARE)]}
-    assert "SIMULATED" in simulated(["pods"], runs)
+def test_simulated_runs_are_labelled_and_have_a_digest() -> None:
+    runs = {("30",): [Simulated(settings=(), seed=7, history_sha256="abc", verdict=BASELINE)]}
+    assert "SIMULATED" in simulated_markdown(["pods"], runs)
     assert re.match("pods,seed,history_sha256,verdict,.*\n30,7,abc,held,", simulated_csv(["pods"], runs))
 
 
 def test_no_name_of_an_arm_breaks_a_table_or_becomes_a_formula() -> None:
-    arms = {(name,): [BARE] for name in ("a | b", "+1 pod", "=1+1\nx", "-1")}
+    arms = {(name,): [BASELINE] for name in ("a | b", "+1 pod", "=1+1\nx", "-1")}
     assert all(row in markdown(["arm"], arms) for row in (r"| a \| b | 1 |", "| =1+1 x | 1 |"))
     assert [row["arm"] for row in csv.DictReader(io.StringIO(as_csv(["arm"], arms)))] == ["a | b", "'+1 pod", "'=1+1\nx", "-1"]
 
 
-def test_a_run_is_drawn_at_its_value_and_an_end_that_was_not_seen_beyond_all_others() -> None:
+def test_a_run_is_drawn_at_its_value_and_a_censored_run_at_the_right_edge() -> None:
     arms = {("old",): (50, 10, 20, 30, 40), ("restless",): (10, None), ("new",): ()}
     old, restless, new = plot(CALM, {arm: [Shown("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})["rows"]
-    assert (old["middle"], old["band"], old["words"]) == (56.4, (18.8, 75.2), "30 (10 to 50)")
+    assert (old["middle"], old["band"], old["label"]) == (56.4, (18.8, 75.2), "30 (10 to 50)")
     assert [(dot["x"], dot["open"]) for dot in restless["dots"]] == [(18.8, False), (100, True)]
-    assert (new["dots"], new["band"], new["words"]) == ([], None, "-")
-    assert plot(CALM, {(): [Shown("run", calm(0)), Shown("run", BARE)]}) is None
+    assert (new["dots"], new["band"], new["label"]) == ([], None, "-")
+    assert plot(CALM, {(): [Shown("run", calm(0)), Shown("run", BASELINE)]}) is None
 
 
 @pytest.mark.parametrize("is_simulated", [False, True])

@@ -61,7 +61,7 @@ def test_the_tables_of_a_sweep(judged: dict[str, Stored]) -> None:
 def test_the_page_of_a_sweep(judged: dict[str, Stored]) -> None:
     runs = {(arm,): [Shown("round 1", run.verdict)] for arm, run in judged.items()}
     found = plot(P99, runs)
-    assert [row["words"] for row in found["rows"]] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
+    assert [row["label"] for row in found["rows"]] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["dots"][0]["x"] for row in found["rows"]] == sorted(row["dots"][0]["x"] for row in found["rows"])
     assert "limit users wait: broken</th>" in render_page("baseline", [], ["arm"], runs)
 

@@ -1,22 +1,22 @@
-"""The edge from hand-written outcomes, and in simulated searches with noise and stray outcomes."""
+"""The threshold is estimated from given outcomes, and in simulated searches with noise and outliers."""
 
 import math
 
 import numpy as np
 import pytest
 
-from lab.studies.edge.estimate import RUNS_MAX, Axis, Edge, estimate
+from lab.studies.edge.estimate import RUNS_MAX, Axis, Estimate, estimate
 
 OUTAGE = Axis(30, 300)
 
 
-def search(axis: Axis, edge: float, seed: int, hint: float | None = None) -> tuple[Edge, int]:
-    """Runs of a platform that breaks at `edge`, with 15 % noise and 2 % stray outcomes."""
-    chance = np.random.default_rng(seed)
+def search(axis: Axis, edge: float, seed: int, hint: float | None = None) -> tuple[Estimate, int]:
+    """Search a platform that breaks at `edge`, with 15 % noise and 2 % outliers."""
+    generator = np.random.default_rng(seed)
     outcomes: list[tuple[float, bool]] = []
-    while not (estimated := estimate(axis, outcomes, hint)).settled and len(outcomes) < RUNS_MAX:
-        beyond = axis.step(estimated.next) * math.log(1.09) + 0.15 * chance.normal() > axis.step(edge) * math.log(1.09)
-        outcomes.append((estimated.next, beyond != (chance.random() < 0.02)))
+    while not (estimated := estimate(axis, outcomes, hint)).converged and len(outcomes) < RUNS_MAX:
+        beyond = axis.step(estimated.next) * math.log(1.09) + 0.15 * generator.normal() > axis.step(edge) * math.log(1.09)
+        outcomes.append((estimated.next, beyond != (generator.random() < 0.02)))
     return estimated, len(outcomes)
 
 
@@ -32,22 +32,22 @@ def test_runs_on_both_sides_enclose_the_edge() -> None:
     assert estimated.likely[0] < estimated.middle < estimated.likely[1]
 
 
-def test_one_stray_loss_does_not_move_the_edge_far() -> None:
+def test_one_outlier_hardly_moves_the_estimate() -> None:
     outcomes = [(95, False), (170, True), (125, False), (150, True), (135, False)]
-    stray = estimate(OUTAGE, [*outcomes, (60, True)])
-    assert stray.middle == pytest.approx(estimate(OUTAGE, outcomes).middle, rel=0.1)
+    with_outlier = estimate(OUTAGE, [*outcomes, (60, True)])
+    assert with_outlier.middle == pytest.approx(estimate(OUTAGE, outcomes).middle, rel=0.1)
 
 
-def test_none_up_to_the_end_and_all_from_the_beginning() -> None:
+def test_a_threshold_outside_the_range_is_reported_as_none_or_all() -> None:
     survived = estimate(OUTAGE, [(95, False), (170, False), (240, False), (300, False), (300, False)])
-    assert (survived.found, survived.settled, survived.next) == ("none", True, 300)
+    assert (survived.found, survived.converged, survived.next) == ("none", True, 300)
     lost = estimate(OUTAGE, [(95, True), (52, True), (37, True), (30, True), (30, True)])
-    assert (lost.found, lost.settled, lost.next) == ("all", True, 30)
+    assert (lost.found, lost.converged, lost.next) == ("all", True, 30)
 
 
-def test_three_runs_are_the_least() -> None:
-    assert not estimate(OUTAGE, [(300, False)] * 2, hint=600).settled
-    assert estimate(OUTAGE, [(300, False)] * 3, hint=600).settled
+def test_a_search_takes_at_least_three_runs() -> None:
+    assert not estimate(OUTAGE, [(300, False)] * 2, hint=600).converged
+    assert estimate(OUTAGE, [(300, False)] * 3, hint=600).converged
 
 
 @pytest.mark.parametrize("axis", [OUTAGE, Axis(300, 30)], ids=["rising", "falling"])

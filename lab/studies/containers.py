@@ -1,0 +1,146 @@
+"""Executes the runs of a study on kind or on an existing cluster, with the same CPU caps and images for all that are compared."""
+
+import itertools
+import shlex
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+from lab.backends.existing import remote
+from lab.backends.existing import runner as existing_runner
+from lab.backends.kind import dry_run, prepare
+from lab.backends.kind import runner as kind_runner
+from lab.checkers.verdict import Verdict
+from lab.clusters.existing.cluster import ExistingCluster
+from lab.clusters.kind import engine
+from lab.core.errors import Aborted, Refused
+from lab.experiments.experiment import Experiment
+from lab.experiments.load import Written, load_experiment, location
+from lab.images import containers
+from lab.images.table import IMAGES, by_part
+from lab.live.console import LabConsole
+from lab.platform import components
+from lab.platform.overlays import Overlay
+from lab.platform.sizing import Sizing
+from lab.studies.study import Study, completed_verdict
+from lab.studies.sweep.plan import PlannedRun
+
+POOL_SIZE_FIELDS = ("pods", "agents_per_pod")
+"""These fields of the workload decide whether an idle cluster fits under its CPU caps at all."""
+
+
+class ContainerRunner:
+    """Executes a study's runs one after another. Nothing is built or installed until `prepare` is called.
+
+    Args:
+        study: the study that the runs belong to.
+        source: the experiment as the user wrote it. The nodes are sized for it, not for an arm or a varied value.
+        console: shows the progress.
+        target: an existing cluster, or None for kind.
+
+    Raises:
+        Refused: the study varies the nodes of an existing cluster.
+    """
+
+    def __init__(self, study: Study, source: Written, console: LabConsole, target: remote.RemoteTarget | None) -> None:
+        self._study, self._source, self._console, self._target = study, source, console, target
+        self._cleanup = ExitStack()
+        self._experiments: Sequence[Experiment] = ()
+        self._cluster: ExistingCluster | None = None
+        self._sizings: dict[int, Sizing] = {}
+        settings = [*study.plan.varied, *(setting for variant in study.experiments for setting in variant.settings)]
+        for field in (setting.partition("=")[0] for setting in settings):
+            if target and location(field)[0] == "shape":
+                raise Refused(f"vary {field} on an existing cluster", "the lab does not change its nodes", "remove --context")
+
+    def __enter__(self) -> "ContainerRunner":
+        self._verify_inputs()
+        return self
+
+    def __exit__(self, *exception: Any) -> None:
+        self._cleanup.__exit__(*exception)
+
+    def print_plan(self, experiments: Sequence[Experiment], runs_max: int) -> None:
+        """Print the checks and the plan of an existing cluster, or the steps of the first experiment on kind."""
+        if self._target:
+            remote.print_plan(self._target, experiments, self._console, runs_max)
+            return
+        for line in dry_run.lines(experiments[0]):
+            self._console.line(line)
+
+    def prepare(self, experiments: Sequence[Experiment], runs_max: int) -> None:
+        """Build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment. This happens once."""
+        if self._experiments:
+            return
+        if self._target:
+            self._cluster = self._cleanup.enter_context(remote.deployed(self._target, experiments, self._console, runs_max))
+        else:
+            prepare.build_ahead(self._console, experiments)
+        self._experiments = experiments
+
+    def run(self, planned: PlannedRun, experiment: Experiment, group: int, group_folders: Iterable[Path]) -> Verdict:
+        """Execute one run and return its verdict. An earlier attempt in its folder is renamed.
+
+        Args:
+            planned: names the run and its folder.
+            experiment: the experiment of this run.
+            group: runs with the same number get the same CPU caps.
+            group_folders: the folders of that group; a resumed study takes the caps from the runs in them.
+
+        Raises:
+            LabError: an input has changed, or the run was refused, aborted or not healed.
+        """
+        sizing = None if self._target else self._sizing(group, group_folders)
+        self._verify_inputs()  # each run reads the components and the images again
+        plan, folder = self._study.plan, self._study.folder / planned.folder
+        if folder.exists():
+            prefix = "unknown" if completed_verdict(folder) else "broken"
+            names = (folder.with_name(f"{prefix}-{number}-{folder.name}") for number in itertools.count(1))
+            folder.rename(next(name for name in names if not name.exists()))
+        options = [word for setting in (*plan.changes, *planned.variant.settings) for word in ("--set", setting)]
+        command = shlex.join(["lab", "run", plan.experiment, *options])
+        if self._cluster:
+            existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
+        else:
+            kind_runner.run(experiment, folder, command, self._console, sizing=sizing)
+        if (verdict := completed_verdict(folder)) is None:
+            raise Aborted(f"finish the {self._study.kind}", f"{folder} has no complete verdict", "run the same command again to retry")
+        if verdict.verdict == "unknown":
+            self._console.line(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
+        return verdict
+
+    def _sizing(self, group: int, folders: Iterable[Path]) -> Sizing:
+        if group not in self._sizings:
+            stored = (Sizing.of_run(folder) for folder in folders if is_conclusive(folder))
+            self._sizings[group] = next(filter(None, stored), None) or kind_runner.size(self._base_experiment(), self._console)
+        return self._sizings[group]
+
+    def _base_experiment(self) -> Experiment:
+        """Return the experiment without arms and varied values, but with the largest pool that a run sets, so that every run fits."""
+        largest = [
+            f"workload.{field}={max(getattr(experiment.workload, field) for experiment in self._experiments)}"
+            for field in POOL_SIZE_FIELDS
+            if any(f"workload.{field}" in experiment.user_set for experiment in self._experiments)
+        ]
+        if largest:
+            self._console.line(f"The nodes are sized for {' and '.join(largest)}, the most that any run has.")
+        try:
+            return load_experiment(self._source, [*self._study.plan.changes, *largest])
+        except Refused:  # the common settings may be valid only together with those of a variant
+            return max(self._experiments, key=lambda experiment: experiment.workload.pods * experiment.workload.agents_per_pod)
+
+    def _verify_inputs(self) -> None:
+        tags = {image.tag for image in IMAGES if image.on != "build"} | ({by_part("locust").tag} if self._target else set())
+        if components.can_render():  # a new machine gets kubectl and its images together
+            tags.update(*(prepare.images_to_load(Overlay.of(experiment)) for experiment in self._study.experiments.values()))
+        local = containers.image_ids() if engine.find() else {}
+        pushed = self._cluster.installation.digests if self._cluster else {}
+        sources = {"the image": local, "the pushed image": pushed}
+        self._study.verify({f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids})
+
+
+def is_conclusive(folder: Path) -> bool:
+    """Return whether the folder has a completed run whose verdict is not unknown."""
+    verdict = completed_verdict(folder)
+    return verdict is not None and verdict.verdict != "unknown"

@@ -1,0 +1,137 @@
+"""States the result of an edge search in sentences, as JSON and as JUnit XML."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from lab.core.words import GAP, counted, listed
+from lab.report.exports.junit import Case, Outcome, document
+from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, two_digits
+
+
+def answer(search: Search) -> str:
+    """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and which runs disagree."""
+    return " ".join([*_survival(search), *_recovery(search), *_unknown_runs(search)])
+
+
+def describe_hint(search: Search) -> str | None:
+    """Say where the simulator expected the edge and how many runs that saved, or return None if the simulator was not used."""
+    if (saved := search.runs_saved()) is None:
+        return None
+    hint = search.hints[NODES_LOST]
+    outside = "before this range" if search.axis.step(hint) < 0 else "beyond this range"
+    where = f"near {_with_unit(search, two_digits(hint))}" if search.axis.contains(hint) else outside
+    effect = f"{'costs' if saved < 0 else 'saves'} {counted(abs(saved), 'run')}"
+    return f"The simulator expects the edge {where}. Starting there {effect} (computed)."
+
+
+def _survival(search: Search) -> Iterator[str]:
+    threshold, survived, first_loss = search.threshold(NODES_LOST), search.survived, search.first_loss
+    nodes = "The simulated nodes" if search.simulated else "Your nodes"
+    if survived is not None:
+        yield f"{nodes} survive {_describe_value(search, survived)}{', the most that was tried' if first_loss is None else ''}."
+    elif first_loss is not None:
+        yield f"{nodes} do not even survive {_describe_value(search, first_loss)}, the least that was tried."
+    else:
+        yield f"No {'simulated ' if search.simulated else ''}run shows whether nodes are lost."
+    if first_loss is not None:
+        verdict = next(run.verdict for run in search.runs if run.value == first_loss and run.fired(NODES_LOST))
+        effects = [link for link in verdict.links if link.status == "fired" and 2 <= link.link < NO_RECOVERY]
+        first = min(effects, key=lambda link: link.fired_at_s or 0.0)
+        reasons = dict.fromkeys(re.split("[,:;] ", link.reason)[0] for link in (first, verdict.link(NODES_LOST)))
+        yield f"With {_with_unit(search, first_loss)}, {', then '.join(reasons)}."
+    if threshold and threshold.exceptions:
+        yield f"That edge is not sharp: no node was lost with {_list_values(search, (value for value, _ in threshold.exceptions))}."
+
+
+def _recovery(search: Search) -> Iterator[str]:
+    threshold, outcomes = search.threshold(NO_RECOVERY), search.outcomes(NO_RECOVERY)
+    if threshold is None:
+        return
+    recovered = sum(not fired for _, fired in outcomes)
+    if 0 < recovered < len(outcomes) and outcomes == search.outcomes(NODES_LOST):
+        yield "No run that lost nodes recovered by itself."
+        return
+    if threshold.value is None:
+        yield f"The platform recovered by itself in {recovered} of {counted(len(outcomes), 'run')}."
+    else:
+        yield f"From {_with_unit(search, threshold.value)} on, the platform does not recover by itself."
+    if exceptions := list(_recovery_exceptions(search, threshold)):
+        yield f"Exceptions: it {', and it '.join(exceptions)}."
+
+
+def _recovery_exceptions(search: Search, threshold: Threshold) -> Iterator[str]:
+    for outcome, verb in ((True, "did not recover"), (False, "recovered")):
+        if values := [value for value, fired in threshold.exceptions if fired == outcome]:
+            yield f"{verb} with {_list_values(search, values)}"
+
+
+def _unknown_runs(search: Search) -> Iterator[str]:
+    if unknown := [run for run in search.runs if run.fired(NODES_LOST) is None]:
+        yield f"Not counted: {counted(len(unknown), 'run')} without a clear result."
+        if search.inconclusive:
+            yield f"The search is not finished: {unknown[-1].verdict.reasons[0]}."
+
+
+def _with_unit(search: Search, value: float) -> str:
+    return f"{value:g}{GAP}s" if search.field.endswith("_s") and not search.field.endswith("_per_s") else f"{value:g}"
+
+
+def _list_values(search: Search, values: Iterable[float]) -> str:
+    return listed([_with_unit(search, value) + (f" ({count} runs)" if count > 1 else "") for value, count in Counter(values).items()])
+
+
+def _describe_value(search: Search, value: float) -> str:
+    kafka_away = search.field == "outage_s" and any(run.fired(0) for run in search.runs)
+    return f"Kafka being away for {_with_unit(search, value)}" if kafka_away else f"{search.field} = {_with_unit(search, value)}"
+
+
+def check_result(search: Search, at_least: float | None) -> Outcome:
+    """Return "failure" if a run lost nodes up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
+    if at_least is None:
+        return "error" if search.inconclusive else "passed"
+    survives = search.survives(at_least)
+    return "failure" if survives is False else "passed" if survives and not search.inconclusive else "error"
+
+
+def as_junit(experiment: str, world: str, searches: Sequence[Search], at_least: float | None) -> bytes:
+    """Return `junit.xml` with one test case for each variant."""
+    cases = []
+    for search in searches:
+        name = "the edge is found" if at_least is None else f"nodes survive {search.field}={at_least:g}"
+        cases.append(Case(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), answer(search)))
+    return document(f"{experiment}.edge", cases, {"world": world}, "\n".join(case.message for case in cases), {"time": "0.000"})
+
+
+def as_json(experiment: str, world: str, searches: Sequence[Search]) -> dict[str, Any]:
+    """Return the content of `edge.json`."""
+    return {"experiment": experiment, "world": world, "arms": [_arm_as_json(search) for search in searches]}
+
+
+def _arm_as_json(search: Search) -> dict[str, Any]:
+    links = {"nodes_lost": NODES_LOST, "stays_down": NO_RECOVERY}
+    return {
+        "arm": search.arm,
+        "field": search.field,
+        "from": search.axis.harmless,
+        "to": search.axis.harmful,
+        "answer": answer(search),
+        "edges": {name: _threshold_as_json(search, link) for name, link in links.items()},
+        "runs": [
+            {"value": run.value, **{name: run.fired(link) for name, link in links.items()}, "report": run.href} for run in search.runs
+        ],
+        "runs_saved": search.runs_saved(),
+    }
+
+
+def _threshold_as_json(search: Search, link: int) -> dict[str, Any] | None:
+    if (threshold := search.threshold(link)) is None:
+        return None
+    return {
+        "found": threshold.found,
+        "value": threshold.value,
+        "exceptions": [value for value, _ in threshold.exceptions],
+        "likely": None if threshold.value is None else [float(f"{value:.3g}") for value in search.estimate(link).likely],
+        "simulated": float(f"{search.hints[link]:.3g}") if link in search.hints else None,
+    }

@@ -1,0 +1,113 @@
+"""Parses and checks the arguments of an edge search, and builds the experiment of each of its runs."""
+
+import math
+from dataclasses import dataclass, replace
+from typing import Any
+
+from lab.core.durations import seconds
+from lab.core.errors import Refused
+from lab.experiments.experiment import Experiment
+from lab.experiments.load import Written, load_experiment, location
+from lab.studies.edge.estimate import Axis
+from lab.studies.sweep.plan import Plan, PlannedRun, Variant, parse_variants
+
+
+@dataclass(frozen=True, slots=True)
+class SearchSpec:
+    """Describes what an edge search looks for.
+
+    Args:
+        plan: the arguments. Its `varied` has only the field's name, so that a search can continue with another range.
+        source: the experiment as the user wrote it.
+        axis: the range of values.
+        is_integer: whether the field takes only whole numbers.
+        at_least: the value that the nodes must survive, if the user gave one.
+    """
+
+    plan: Plan
+    source: Written
+    axis: Axis
+    is_integer: bool = False
+    at_least: float | None = None
+
+    @classmethod
+    def parse(cls, plan: Plan, source: Written, at_least: str | None) -> "SearchSpec":
+        """Parse the `FIELD=FROM..TO` in `plan.varied`, and check the experiment at both ends of the range.
+
+        Raises:
+            Refused: there is not exactly one range of positive numbers, the experiment is invalid there, or `at_least` is outside it.
+        """
+        varied, *others = plan.varied
+        if others:
+            raise Refused(f"use --vary {others[0]}", "an edge search varies one field", "compare values of another field with --arm")
+        field, _, span = varied.partition("=")
+        ends = [_positive_number(text, field) for text in span.split("..")]
+        if "..." in span or len(ends) != 2 or ends[0] is None or ends[1] is None or ends[0] == ends[1]:
+            raise Refused(
+                f"use --vary {varied}", "it is not FIELD=FROM..TO with two positive numbers and two dots", "--vary outage_s=30s..5m"
+            )
+        spec = cls(replace(plan, varied=(field,)), source, Axis(ends[0], ends[1]))
+        if any(location(setting.partition("=")[0]) == location(field) for arm in spec.arms for setting in arm.settings):
+            raise Refused(f"use --vary {varied}", f"an arm also sets {field}", "give each field once")
+        experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
+        spec = replace(spec, is_integer=isinstance(field_value(experiments[0].model_dump(), field), int))
+        if at_least is None:
+            return spec
+        required = _positive_number(at_least, field)
+        if required is None or not spec.axis.contains(required):
+            raise Refused(
+                f"use --at-least {at_least}", f"it is not within --vary {varied}", "give a number in the range, or widen the range"
+            )
+        round_to_harmful = math.ceil if spec.axis.harmless < spec.axis.harmful else math.floor
+        return replace(spec, at_least=round_to_harmful(required) if spec.is_integer else required)
+
+    @property
+    def field(self) -> str:
+        """Return the name of the varied field."""
+        return self.plan.varied[0]
+
+    @property
+    def arms(self) -> list[Variant]:
+        """Return the variants that are searched, each on its own."""
+        return parse_variants((), self.plan.arms)
+
+    def rounded(self, value: float) -> float:
+        """Round a value to a whole number or to three significant digits. The ends of the range are not rounded."""
+        end = next((end for end in (self.axis.harmless, self.axis.harmful) if math.isclose(end, value)), None)
+        return end or (round(value) if self.is_integer else float(f"{value:.3g}"))
+
+    def planned_run(self, arm: Variant, number: int, value: float) -> PlannedRun:
+        """Return the run with this number and this value of the varied field."""
+        return PlannedRun(number, Variant((), f"{arm.title} {value:g}".strip(), (*arm.settings, f"{self.field}={value:g}")))
+
+    def experiment(self, variant: Variant, number: int = 1) -> Experiment:
+        """Return a variant's experiment for the run with this number. Each run has its own seed."""
+        experiment = load_experiment(self.source, [*self.plan.changes, *variant.settings])
+        return experiment.model_copy(update={"seed": experiment.seed + number - 1})
+
+    def experiments_at(self, value: float) -> list[Experiment]:
+        """Return the experiment of each arm with this value of the varied field."""
+        return [self.experiment(self.planned_run(arm, 1, value).variant) for arm in self.arms]
+
+
+def field_value(experiment: dict[str, Any], field: str) -> float:
+    """Return the value of a numeric field of a serialized experiment.
+
+    Raises:
+        Refused: the field is not a number.
+    """
+    node: Any = experiment
+    for key in location(field):
+        node = node[key]
+    if isinstance(node, int | float) and not isinstance(node, bool):
+        return node
+    raise Refused(f"vary {field} in steps", "it is not a number", "lab experiments fields lists every field")
+
+
+def _positive_number(text: str, field: str) -> float | None:
+    """Parse a number, or a duration such as `5m` if the field is in seconds. The result has six digits, like a setting."""
+    try:
+        number: float | None = float(text)
+    except ValueError:
+        number = seconds(text) if field.endswith("_s") and not field.endswith("_per_s") else None
+    return float(f"{number:g}") if number is not None and 0 < number < math.inf else None

@@ -1,0 +1,24 @@
+"""Writes the table, the CSV file and the page of a sweep into its folder."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from lab.core.files import write_whole
+from lab.report.sweep.page import Shown, render_page
+from lab.studies.study import Study
+
+TABLE_FILE, CSV_FILE, PAGE_FILE = "table.md", "runs.csv", "sweep.html"
+
+
+def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, ...], Sequence[Shown]]) -> None:
+    """Write the table and the CSV text as given, and render the page from the runs of each variant."""
+    plan = study.plan
+    write_whole(study.folder / TABLE_FILE, table)
+    write_whole(study.folder / CSV_FILE, csv)
+    write_whole(study.folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.columns, runs, simulated=plan.world == "sim"))
+
+
+def summary(folder: Path) -> str:
+    """Return the sweep's table, followed by the paths of its files."""
+    table = (folder / TABLE_FILE).read_text(encoding="utf-8")
+    return f"{table}\npage: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}, runs: {folder / CSV_FILE}"

@@ -1,0 +1,86 @@
+"""Replaces the runs of sweeps and edge searches with runs that take no time."""
+
+import contextlib
+import json
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from lab.adapters.kubeconfig import Context
+from lab.checkers.verdict import Verdict
+from lab.core.errors import Aborted, LabError
+from lab.experiments.experiment import Experiment
+from lab.report.sweep.tables import Simulated
+from tests import histories
+
+LOST = histories.cascade().verdict()
+HELD = histories.baseline().verdict()
+STAGING = Context("staging", "/kubeconfig", "https://127.0.0.1:1")
+
+
+def unknown(verdict: Verdict) -> Verdict:
+    return verdict.model_copy(update={"verdict": "unknown", "as_expected": False, "reasons": ["this machine was busy"]})
+
+
+class FakeBackends:
+    """Records the runs of all three back ends. `outcome` decides each verdict, and the run with the number `fails_at` raises `error`.
+
+    A sizing is represented by the number of its measurement, counted from 1.
+    """
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, outcome: Callable[[str, Experiment], Verdict]) -> None:
+        self.outcome = outcome
+        self.runs: list[SimpleNamespace] = []
+        self.simulated: list[Experiment] = []
+        self.sized: list[Experiment] = []
+        self.events: list[str] = []
+        self.images = {"cascade-lab/workload:1": "sha256:1"}
+        self.fails_at = 0
+        self.error: LabError = Aborted("finish the run", "a node is gone", "run it again")
+        replacements = {
+            "lab.backends.kind.runner.run": self._run,
+            "lab.backends.kind.runner.size": self._size,
+            "lab.backends.kind.prepare.build_ahead": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
+            "lab.backends.kind.prepare.images_to_load": lambda _: {},
+            "lab.backends.existing.runner.run": lambda _, *arguments: self._run(*arguments, sizing=None),
+            "lab.backends.existing.remote.deployed": self._deployed,
+            "lab.adapters.kubeconfig.resolve": lambda *_: STAGING,
+            "lab.backends.simulator.compile_first": lambda _: None,
+            "lab.backends.provenance.git": dict,
+            "lab.studies.sweep.in_simulator.make_elsewhere": self._simulate,
+            "lab.clusters.kind.engine.find": lambda: True,
+            "lab.images.containers.image_ids": lambda: self.images,
+            "lab.platform.sizing.Sizing.of_run": lambda folder: json.loads((folder / "sizing").read_text()),
+        }
+        for name, replacement in replacements.items():
+            monkeypatch.setattr(name, replacement)
+
+    def _size(self, experiment: Experiment, _: object) -> int:
+        self.sized.append(experiment)
+        return len(self.sized)
+
+    @contextlib.contextmanager
+    def _deployed(self, target, *_):
+        self.events.append("install")
+        try:
+            yield SimpleNamespace(context=target.context, installation=SimpleNamespace(digests={}))
+        finally:
+            self.events.append("uninstall")
+
+    def _simulate(self, job, settings: tuple[str, ...]) -> Simulated:
+        self.simulated.append(job.experiment)
+        return Simulated(settings=settings, seed=job.experiment.seed, history_sha256="0" * 64, verdict=self.outcome("sim", job.experiment))
+
+    def _run(self, experiment: Experiment, folder: Path, command: str, _: object, *, sizing: int | None) -> None:
+        self.events.append("run")
+        self.runs.append(SimpleNamespace(folder=folder.name, experiment=experiment, command=command, sizing=sizing))
+        folder.mkdir(parents=True)
+        prepared = {"kind": "phase", "phase": "prepare", "settings": {"caps": {"app_cap_cores": sizing / 10}} if sizing else {}}
+        (folder / "history.jsonl").write_text(json.dumps(prepared))
+        if len(self.runs) == self.fails_at:
+            raise self.error
+        (folder / "sizing").write_text(json.dumps(sizing))
+        (folder / "experiment.json").write_text(experiment.model_dump_json())
+        (folder / "verdict.json").write_text(self.outcome("kind", experiment).to_json())
