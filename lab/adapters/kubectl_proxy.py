@@ -138,6 +138,8 @@ class _ProxyProcess:
         read_end, write_end = os.pipe()
         self._keepalive = os.fdopen(write_end, "wb")
         kubectl = context.kubectl("proxy", f"--unix-socket={path}", "--append-server-path")
+        if "://" not in context.server:  # Unlike the other kubectl commands, the proxy requires a scheme.
+            kubectl.append(f"--server=https://{context.server}")
         self._child = subprocess.Popen(
             [sys.executable, "-P", "-m", "lab.adapters.supervisor", str(read_end), folder, *kubectl],
             stdin=None if os.isatty(0) else subprocess.DEVNULL,

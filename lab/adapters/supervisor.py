@@ -20,10 +20,15 @@ def main(pipe: str, folder: str, *argv: str) -> int:
         signal.signal(number, signal.SIG_IGN)  # The lab still needs the program to clean up after these signals.
     try:
         with subprocess.Popen(argv) as program:
-            threading.Thread(target=lambda: (os.read(int(pipe), 1), local_processes.kill(program.pid)), daemon=True).start()
+            threading.Thread(target=_kill_on_close, args=(int(pipe), program.pid), daemon=True).start()
         return program.returncode
     finally:
         shutil.rmtree(folder, ignore_errors=True)
+
+
+def _kill_on_close(pipe: int, pid: int) -> None:
+    os.read(pipe, 1)
+    local_processes.kill(pid)
 
 
 if __name__ == "__main__":

@@ -115,6 +115,11 @@ def test_the_plugin_runs_once_per_token_for_all_clients(cluster, tmp_path):
     assert proxies() == []
 
 
+def test_the_server_may_be_written_without_a_scheme(cluster):
+    with cluster.open({"token": "secret-1"}, f"127.0.0.1:{cluster.server.port}") as kube:
+        assert kube.get("/me") == {"user": "owner"}
+
+
 def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_request(cluster):
     with cluster.open({"token": "secret-0"}) as kube:
         before = proxies()
