@@ -16,7 +16,7 @@ from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
 from lab.report.serve.run_index import read_header
-from lab.runner.lock import running
+from lab.runner.lock import active_run_folder
 
 NICENESS = 10
 """The view runs at a low priority, so that it does not delay probes, nodes and load."""
@@ -69,7 +69,7 @@ def watch(
 
 def active_runs() -> list[Path]:
     """Return the folders of the active runs, on this machine's cluster and on others."""
-    return list(filter(None, map(running, (paths.LOCK, *paths.contexts().glob(f"*/{paths.LOCK.name}")))))
+    return list(filter(None, map(active_run_folder, (paths.LOCK, *paths.contexts().glob(f"*/{paths.LOCK.name}")))))
 
 
 def _default_run() -> Path:

@@ -78,7 +78,7 @@ def _acquire(file: int, path: Path) -> None:
         raise Refused(f"use the lab (lock {path})", who, "wait until it ends, or stop it with Ctrl-C") from error
 
 
-def running(path: Path) -> Path | None:
+def active_run_folder(path: Path) -> Path | None:
     """Return the folder of the run that holds the lock file, or None. This function changes nothing."""
     if not is_held(path):
         return None

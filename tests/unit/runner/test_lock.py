@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from lab.core.errors import Refused
-from lab.runner.lock import is_held, run_lock, running
+from lab.runner.lock import active_run_folder, is_held, run_lock
 from tests.fakes import FakeClock
 
 HOLDER = """
@@ -56,12 +56,12 @@ def test_a_lock_file_that_cannot_be_created_is_refused(tmp_path: Path) -> None:
 
 
 def test_the_lock_names_the_run_folder_while_it_is_held(path: Path, tmp_path: Path) -> None:
-    assert running(path) is None
+    assert active_run_folder(path) is None
     with run_lock(path, FakeClock()) as held:
-        assert (is_held(path), running(path)) == (True, None)
+        assert (is_held(path), active_run_folder(path)) == (True, None)
         held.record_run_folder(tmp_path / "runs" / "x")
-        assert running(path) == tmp_path / "runs" / "x"
-    assert running(path) is None
+        assert active_run_folder(path) == tmp_path / "runs" / "x"
+    assert active_run_folder(path) is None
 
 
 NOBODY = 65534
