@@ -100,6 +100,7 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
         raise Refused("fit the simulator", "SciPy is not installed", paths.add_packages("--group fit", "scipy"))
     console = terminal()
     with console.step("Reading the runs", READ_ALLOWED_S):
+        folders = list(_conclusive_runs(console, folders))
         sources = [FittedRun(folder.resolve().name, digest(folder)) for folder in folders]
         seen = [observe(folder) for folder in folders]
     with console.step("Solving the equations of CPU, renewals and latencies", SOLVE_ALLOWED_S):
@@ -148,7 +149,8 @@ def compare_worlds(
         experiment = experiment_of(runs[0])
         if other := next((folder for folder in runs if experiment_of(folder) != experiment), None):
             raise Refused(f"compare {runs[0]} and {other}", "they ran different experiments", "compare only runs of the same experiment")
-        lab = [_stored(folder) for folder in runs]
+        conclusive = _conclusive_runs(console, runs)
+        runs, lab = list(conclusive), list(conclusive.values())
     compile_first(console)
     jobs = {seed: partial(_simulated, experiment.model_copy(update={"seed": seed}), calibration.costs()) for seed in range(seeds)}
     sim = on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_ALLOWED_S, "fewer seeds: --seeds 5")
@@ -161,10 +163,27 @@ def compare_worlds(
         console.line(f"page: {out}")
 
 
+def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, worlds.ComparedRun]:
+    """Read runs on containers, and leave out those whose verdict is unknown.
+
+    Raises:
+        Refused: a run is simulated, or no run is left.
+    """
+    runs = {}
+    for folder in folders:
+        if (run := _stored(folder)).verdict.verdict == "unknown":
+            console.line(f"left out {folder}, because its verdict is unknown: {run.verdict.reasons[0]}")
+        else:
+            runs[folder] = run
+    if not runs:
+        raise Refused("use the runs", "the verdict of every run is unknown", "repeat the runs: lab run cascade")
+    return runs
+
+
 def _stored(folder: Path) -> worlds.ComparedRun:
     history, verdict = read(folder)
     if history.header.get("world") == "simulated":
-        raise Refused(f"compare {folder} with the simulator", "it is a simulated run", "choose runs on containers")
+        raise Refused(f"use {folder} as a run on containers", "it is a simulated run", "choose runs on containers")
     return worlds.ComparedRun(folder.resolve().name, history, verdict)
 
 

@@ -1,5 +1,6 @@
 """`lab calibrate --sim` finds the costs that runs were made with; `lab compare-worlds` says which runs the fit has seen."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -30,11 +31,22 @@ def test_a_fit_is_kept_with_its_runs_and_a_comparison_says_which_runs_it_has_see
     assert "NOT an independent test: the simulator was fitted to one." in lab("compare-worlds", "one", "held-out", "--seeds", "2").text
 
 
+def test_runs_with_an_unknown_verdict_are_left_out(lab: Lab) -> None:
+    for name in ("good", "doubtful"):
+        as_real(Path(name), load_experiment("baseline", SHORT))
+    history = Path("doubtful/history.jsonl")
+    history.write_text(re.sub(r'("unaccounted": ?)0', r"\g<1>5", history.read_text()))
+    compared = lab("compare-worlds", "good", "doubtful", "--seeds", "2").text
+    assert "left out doubtful" in compared
+    assert "Lab: 1 runs on containers (good)" in compared
+    assert "the verdict of every run is unknown" in lab("calibrate", "--sim", "doubtful").text
+
+
 def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
     lab("run", "baseline", "--world", "sim", "--out", "simulated", *(f"--set={change}" for change in SHORT))
     assert "it is a simulated run" in lab("calibrate", "--sim", "simulated").text
     assert "it is a simulated run" in lab("compare-worlds", "simulated").text
-    assert "no such file" in lab("calibrate", "--sim", ".").text
+    assert "it is not a run" in lab("calibrate", "--sim", ".").text
     assert "they ran different experiments" in lab("compare-worlds", RECORDED, "simulated").text
     for damaged in ("{}", store.COMMITTED.read_text().replace("pod_cores", "speed")):
         Path(store.OWN).write_text(damaged)
