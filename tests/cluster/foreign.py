@@ -196,7 +196,7 @@ def kwok():
     program, go = golang.binary("kwok"), str(golang.go())
     env = {**golang.environment(), "GOBIN": str(program.parent)}
     if not program.exists():
-        shell.run([go, "install", golang.UNDEBUGGED, "-ldflags=-s -w", KWOK.replace("@", "/cmd/kwok@")], timeout_s=1800, env=env)
+        shell.run([go, "install", golang.NO_DEBUG_INFO, "-ldflags=-s -w", KWOK.replace("@", "/cmd/kwok@")], timeout_s=1800, env=env)
     stages = Path(json.loads(shell.run([go, "mod", "download", "-json", KWOK], timeout_s=600, env=env))["Dir"]) / "kustomize/stage/node"
     return [program, *(f"--config={file}" for kind in ("fast", "heartbeat-with-lease") for file in (stages / kind).glob("node-*.yaml"))]
 
