@@ -14,8 +14,6 @@ NEIGHBOUR_CONTROL_USE_CORES = 0.1
 """The neighbour's control plane needs less, because it has only two nodes."""
 CORE_ROOM = 2.5
 """The core node's cap is this multiple of its steady use. With less, Vault and Consul can fail before any app node is starved."""
-CORE_ROOM_MIN, CORE_CAP_ENOUGH_CORES = 1.4, 0.3
-"""On a host with few cores, the core node still gets this multiple, but need not get more than these cores."""
 FIT_SHARE = 0.9
 """Fewer pods are planned to fill this share of the available CPU, because a part of a node's use does not depend on its pods."""
 LAB_USE_CORES = 0.2
@@ -74,7 +72,7 @@ def plan(use: Use, shape: Shape, app_nodes: int, host_cores: int, neighbour: Nei
         Refused: the host has not enough cores for all caps.
     """
     neighbour_cores = neighbour.cap_cores if neighbour is not None and neighbour.pods else 0.0
-    planned = Plan(round(use.app_cores * shape.cap_multiple, 3), _core_cap_min(use, shape), app_nodes, neighbour_cores)
+    planned = Plan(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, neighbour_cores)
     left_cores = host_cores - planned.total_cores
     if (more_cores := min(left_cores, CORE_ROOM * use.core_cores - planned.core_cap_cores)) > 0:
         planned = replace(planned, core_cap_cores=math.floor(1000 * (planned.core_cap_cores + more_cores) + 1e-6) / 1000)
@@ -90,15 +88,11 @@ def plan(use: Use, shape: Shape, app_nodes: int, host_cores: int, neighbour: Nei
 
 def pods_that_fit(use: Use, shape: Shape, app_nodes: int, host_cores: int, pods: int) -> int:
     """Return `pods` if their caps fit this host, or else the largest multiple of `app_nodes` that is expected to fit."""
-    room_cores = host_cores - Plan(0.0, _core_cap_min(use, shape), app_nodes).total_cores
+    room_cores = host_cores - Plan(0.0, shape.core_cap_cores, app_nodes).total_cores
     needed_cores = app_nodes * round(use.app_cores * shape.cap_multiple, 3)
     if needed_cores <= room_cores:
         return pods
     return min(pods, app_nodes * max(1, math.floor(FIT_SHARE * room_cores / needed_cores * pods / app_nodes)))
-
-
-def _core_cap_min(use: Use, shape: Shape) -> float:
-    return max(shape.core_cap_cores, round(min(CORE_ROOM_MIN * use.core_cores, CORE_CAP_ENOUGH_CORES), 3))
 
 
 def _smaller_multiple(planned: Plan, use: Use, host_cores: int) -> str:

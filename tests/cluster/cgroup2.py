@@ -1,9 +1,8 @@
-"""The lab on cgroup v2, on a host that has mounted the version 1 controllers: `python -m tests.cluster.cgroup2 COMMAND...`.
+"""Runs a command on cgroup v2, on a host that has mounted the version 1 controllers: `python -m tests.cluster.cgroup2 COMMAND...`.
 
-COMMAND runs in a copy of the checkout, so `python -m lab.cli run cascade --out /some/folder` is that copy's lab; no container engine may run before.
-Controllers that no control group uses go back to version 2, and are mounted again at the end. Memory is usually in use and stays: the copy asks for no
-memory limit, and when the kubelet, which tries to set one each minute, resets the pods' CPU weight with it, the weight is put back. A host with version 2
-needs none of this.
+COMMAND runs in a copy of the checkout, and no container engine may be running before. Unused controllers move to version 2, and are
+mounted again at the end. The memory controller is usually in use and stays, so the copy sets no memory limits. The kubelet then resets
+the pods' CPU weight each minute, and this script restores it. A host with version 2 needs none of this.
 """
 
 import re
@@ -23,22 +22,22 @@ from lab.core.paths import project
 ROOT = Path("/sys/fs/cgroup")
 CONTROLLERS = ("cpu", "cpuacct", "cpuset", "blkio", "devices", "freezer", "pids")
 KUBELETS_WEIGHT = 200
-"""Chosen: the kubelet's own weight of all pods is 39 per core, and the lab's is larger."""
+"""The kubelet's own weight of all pods is 39 per core, and the lab's is larger than this."""
 NEEDED = {"cpu", "cpuset", "io", "pids"}
 PARTS = ("lab", "manifests", "images", "loadtests", "scripts", "kind-config.yaml", "kind-neighbour.yaml")
 FOR_MAKE = ("Makefile", "pyproject.toml", "uv.lock", "README.md", "LICENSE")
-LET_GO_S_MAX = 60
-"""Chosen: a compiler that has just been started may end in this time."""
+UNMOUNT_ALLOWED_S = 60
+"""A compiler that has just been started may end within this time."""
 ENTER = 'umount --recursive /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"'
 
 
 class CannotTry(Exception):
-    """Why this host cannot run the lab on cgroup v2."""
+    """This host cannot run the lab on cgroup v2."""
 
 
 @contextmanager
 def prefix() -> Iterator[list[str]]:
-    """The words before a command that shall see cgroup v2.
+    """Yield the arguments that make the following command see cgroup v2.
 
     Raises:
         CannotTry: a controller is in use, or the host does not let go of it.
@@ -62,7 +61,7 @@ def prefix() -> Iterator[list[str]]:
 def _unmount(place: Path) -> None:
     """Programs made with Go 1.25 and later hold the `cpu` controller for as long as they run."""
     clock = SystemClock()
-    for _ in range(LET_GO_S_MAX):
+    for _ in range(UNMOUNT_ALLOWED_S):
         ran = subprocess.run(["umount", place], capture_output=True, text=True, check=False)
         if ran.returncode == 0:
             return
@@ -101,7 +100,7 @@ def copy_of_lab(folder: Path) -> None:
 
 
 def unlimited(manifest: str) -> str:
-    """A manifest without the memory limits of its containers."""
+    """Return the manifest without its containers' memory limits."""
     kept, inside = [], None
     for line in manifest.splitlines(keepends=True):
         indent = len(line) - len(line.lstrip())
@@ -115,7 +114,7 @@ def unlimited(manifest: str) -> str:
 
 
 @contextmanager
-def weight_held() -> Iterator[None]:
+def weight_restored() -> Iterator[None]:
     """Put the pods' weight back whenever the kubelet resets it, in every node that has been given it once."""
     done = threading.Event()
 
@@ -142,12 +141,12 @@ def weight_held() -> Iterator[None]:
 
 
 def run(command: list[str]) -> int:
-    """Run a command there; its exit code.
+    """Run a command on cgroup v2 and return its exit code.
 
     Raises:
         CannotTry: see `prefix`.
     """
-    with prefix() as words, tempfile.TemporaryDirectory(prefix="cascade-lab-cgroup2-") as folder, weight_held():
+    with prefix() as words, tempfile.TemporaryDirectory(prefix="cascade-lab-cgroup2-") as folder, weight_restored():
         copy_of_lab(Path(folder))
         return subprocess.run([*words, *command], cwd=folder, check=False).returncode
 

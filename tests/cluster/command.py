@@ -1,4 +1,4 @@
-"""The command line as a user drives it, for the cluster tests."""
+"""Drives the command line as a user does, for the cluster tests."""
 
 import json
 import shlex
@@ -10,16 +10,16 @@ from pathlib import Path
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.core.paths import cache, project
-from lab.platform.calibrate import KEPT
+from lab.platform.sizing import CACHE_FILE
 from tests.unit.docs.pages import blocks
 
-CALIBRATION = cache() / KEPT
-"""Deleted before a run whose verdict counts: the last one may be of another engine or cgroup version."""
+CALIBRATION = cache() / CACHE_FILE
+"""This file is deleted before a run whose verdict counts, because it may come from another engine or cgroup version."""
 LAB = [sys.executable, "-m", "lab.cli"]
 SMALL = ["--set", "workload.pods=2", "--set", "workload.lines_per_request=20", "--set", "steady_s=10", "--set", "outage_s=8"]
 SMALL += ["--set", "faults.0.heal_at_s=8", "--set", "flood_s=5", "--set", "recovery_s=15", "--set", "metastable_after_s=10"]
-SMALL += ["--set", "shape.cap_multiple=4"]  # the mean use of five nodes is too little for the two that have a pod
-"""A cascade that is cheap to kill: it need not fall over, it only has to be in each of its phases."""
+SMALL += ["--set", "shape.cap_multiple=4"]  # The mean use of five nodes is too little for the two that have a pod.
+"""These settings make a cascade that is cheap to kill. It only has to reach each of its phases."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ def lab(*arguments: str, timeout_s: float = 900, caller=()) -> Answer:
 
 
 def status(caller=()) -> dict[str, list[str]]:
-    """`lab status --json`."""
+    """Return the output of `lab status --json`."""
     return dict(json.loads(lab("status", "--json", caller=caller).text))
 
 
@@ -53,7 +53,7 @@ def wait_for(condition, within_s):
 
 
 def verdict(run: Path):
-    """The run's verdict.json."""
+    """Return the run's verdict.json."""
     return dict(json.loads((run / "verdict.json").read_text(encoding="utf-8")))
 
 
@@ -69,14 +69,11 @@ def build_the_tutorials_logger(folder):
 
 
 def cascade_happens(tmp_path):
-    """Kafka's return starves the nodes until they are lost, their pods are evicted, and Consul slows down.
-
-    A busy machine can leave a run without a verdict, so there is a second try.
-    """
+    """Run `cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
     for run in (tmp_path / "run", tmp_path / "again"):
         CALIBRATION.unlink(missing_ok=True)
-        answer = lab("run", "cascade", "--out", str(run), "--set", "expected.links=[0, 1, 2, 3, 4, 6]")
-        if answer.code == 0:
+        answer = lab("run", "cascade", "--out", str(run))
+        if not (run / "verdict.json").exists() or verdict(run)["verdict"] != "unknown":
             break
     assert answer.code == 0, answer.text
     found = verdict(run)

@@ -1,4 +1,4 @@
-"""The real lab for the cluster tests: brought up when a test first needs it, taken down by the module that tests it."""
+"""Provides the real lab for the cluster tests. It starts when a test first needs it."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -11,14 +11,14 @@ from tests.cluster.machine import machine
 from tests.cluster.watched import WatchedRun, watched
 
 AFTER_BASELINE = "test_vault_secrets"
-"""The module that looks at what baseline has left; it runs while that cluster stands."""
+"""This module inspects what baseline has left, so it runs on that cluster."""
 BEFORE_CASCADE = "test_guarded"
-"""The module that runs a baseline of its own on two pods, as the killed runners before it do."""
+"""This module runs a baseline on two pods, like the killed runners before it."""
 ON_ANY_CLUSTER = "test_agent"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put each of these modules where the cluster that it needs stands; all else stays in the order of the files."""
+    """Move these modules to where the cluster that they need is running. All other tests keep their order."""
     _move(items, AFTER_BASELINE, behind="test_baseline_")
     _move(items, BEFORE_CASCADE, behind="test_a_killed_runner_")
     _move(items, ON_ANY_CLUSTER, behind="test_a_killed_runner_")
@@ -36,19 +36,19 @@ def _move(items: list[pytest.Item], module: str, behind: str) -> None:
 
 
 BRIEF = ("outage_s=15", "flood_s=15", "recovery_s=30", "metastable_after_s=20", "shape.cap_multiple=1.8")
-"""90 s instead of 255 s, and more CPU: a shared machine can slow down by half, which baseline's own caps would show as link 2."""
+"""This takes 90 s instead of 255 s. It has more CPU, because a shared machine can slow down by half, which would fire link 2."""
 
 
 @pytest.fixture(scope="session", autouse=True)
 def may_change_this_machine() -> None:
-    """The lab needs root on Debian or a running engine; without either the reason is shown."""
+    """Skip the tests unless the lab can start, which needs root on Debian or a running engine."""
     if os.geteuid() != 0 and not Path("/var/run/docker.sock").exists():
         pytest.skip("no container engine runs, and starting one takes root")
 
 
 @pytest.fixture(scope="session")
 def up() -> Callable[[], None]:
-    """See to it that the lab is up."""
+    """Return a function that starts the lab."""
 
     def ensure() -> None:
         assert lab("up", timeout_s=3600).code == 0
@@ -58,21 +58,21 @@ def up() -> Callable[[], None]:
 
 @pytest.fixture(scope="session")
 def before() -> dict[str, object]:
-    """The machine without the lab."""
+    """Return the state of the machine without the lab."""
     lab("down")
     return machine()
 
 
 @pytest.fixture(scope="session", autouse=True)
 def after(before: dict[str, object]) -> Iterator[None]:
-    """Whatever fails, the machine is left without the lab."""
+    """Remove the lab after the tests, whatever fails."""
     yield
     lab("down")
 
 
 @pytest.fixture(scope="session")
 def baseline(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) -> WatchedRun:
-    """A run of baseline with all its pods, for a shorter time."""
+    """Run baseline with all its pods, for a shorter time."""
     up()
     CALIBRATION.unlink(missing_ok=True)
     return watched("baseline", tmp_path_factory.mktemp("baseline") / "run", *BRIEF)

@@ -1,4 +1,4 @@
-"""The whole chain on cgroup v2, where all other tests run on version 1. With an ordered flood: `cascade` is not measured there."""
+"""Tests `cascade` on cgroup v2, on a host where the other tests run on version 1."""
 
 import json
 import os
@@ -19,10 +19,11 @@ def test_the_cascade_happens_on_cgroup_2(tmp_path, before):
     if os.geteuid() != 0:
         pytest.skip("mounting control groups takes root")
     assert lab("down").code == 0
-    runs = [tmp_path / "run", tmp_path / "again"]  # one of two must be as expected
-    cascades = " || ".join(f"(rm -f {CALIBRATION}; {LAB} run ordered-flood --out {run})" for run in runs)
+    runs = [tmp_path / "run", tmp_path / "again"]  # Only a run with the verdict unknown is repeated.
+    first, second = (f"(rm -f {CALIBRATION}; {LAB} run cascade --out {run})" for run in runs)
+    cascades = f'{first} || (grep -q \'"verdict": "unknown"\' {runs[0]}/verdict.json && {second})'
     try:
-        code = cgroup2.run(["sh", "-c", f"{LAB} up && ({cascades}); code=$?; {LAB} down; exit $code"])
+        code = cgroup2.run(["sh", "-c", f"{cascades}; code=$?; {LAB} down; exit $code"])
     except cgroup2.CannotTry as why:
         pytest.skip(str(why))
     run = runs[1] if runs[1].exists() else runs[0]

@@ -1,4 +1,4 @@
-"""The whole lab on the real stack: a killed bring-up, up, baseline, faults, a power cut, killed runners, cascade, down.
+"""Tests the whole lab on the real stack: a killed bring-up, up, baseline, faults, a power cut, killed runners, cascade, down.
 
 What baseline must not show is in test_vault_secrets.py, which runs right after it (conftest.py).
 
@@ -25,9 +25,12 @@ from lab.agent.nodes import thaw
 from lab.clusters.kind import engine
 from lab.clusters.kind.cluster import open_all, open_main
 from lab.core import paths
+from lab.core.errors import Aborted
 from lab.core.ledger import Ledger
+from lab.experiments.load import load_experiment
 from lab.experiments.neighbour import is_neighbour
 from lab.faults.table import ACTS
+from lab.history.history import History
 from lab.images import nodes
 from lab.platform import overlays
 from lab.runner.heal import HEAL_TIMEOUT_S
@@ -45,24 +48,25 @@ SETTINGS: dict[str, dict[str, object]] = {
     "churn-pods": {"pods_low": 20, "pods_high": PODS, "half_period_s": 5},
     "redeploy-agents": {"key": "unchanged"},
 }
-"""Of the faults that are not tested with their defaults."""
+"""These faults are not tested with their defaults."""
 CLOCK = SystemClock()
 HEALED_WITHIN_S = 10.0
-"""Promise of the lab: this long after the runner's death Kafka answers and no fault is open. What is done to the workload is healed within
-`HEAL_TIMEOUT_S`: half of the agents killed on capped nodes start again at the same time, and an answer of a node then takes seconds."""
+"""The lab promises that Kafka answers and no fault is open this long after the runner's death. Faults of the workload get longer,
+because half of the agents restart at once on capped nodes.
+"""
 
 DEAD_GROUPS = 100
-"""Chosen: 14 to 18 were there a moment after `lab down`, and 320 after one run while nobody took them away."""
+"""Fewer than 20 dead cgroups remain just after `lab down`, and hundreds if the lab does not remove them."""
 
-WHOLE_WITHIN_S = 120.0
-"""Chosen: after `churn-pods` the last of the workload's pods was there after 20 s; a slower machine has more."""
+RECOVERED_WITHIN_S = 120.0
+"""After `churn-pods`, all pods are back within 20 s, or later on a slower machine."""
 
 
 def test_after_a_killed_bring_up_down_leaves_nothing(before: dict[str, object]) -> None:
-    """Killed together with its engine and the nodes that it had begun."""
+    """The bring-up is killed together with its engine and the nodes that it had started."""
     bring_up = subprocess.Popen([*LAB, "up"], stdout=subprocess.DEVNULL)
     try:
-        wait_for(lambda: _begun_nodes() == NODES or bring_up.poll() is not None, 3600)  # on a new machine images are built first
+        wait_for(lambda: _running_nodes() == NODES or bring_up.poll() is not None, 3600)  # on a new machine images are built first
         assert bring_up.poll() is None
     finally:
         bring_up.kill()
@@ -83,7 +87,7 @@ def test_up_brings_everything_and_a_second_call_changes_nothing(before: dict[str
     assert again.code == 0
     assert "was already running" in again.text
     with contextlib.closing(open_main().kube()) as kube:
-        assert overlays.is_applied(kube, overlays.Overlay())  # so that no run restarts the core needlessly
+        assert overlays.is_applied(kube, overlays.Overlay.of(load_experiment("cascade")))  # `cascade` then needs no restart.
     nodes.clean_work()  # a build of images begins with it, and the nodes are made from images that were containers once
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
@@ -97,12 +101,12 @@ def test_baseline_fires_nothing_and_loses_no_line(baseline: WatchedRun) -> None:
 
 
 def test_queries_from_outside_the_cluster_block_at_its_consul(baseline: WatchedRun, tmp_path: Path) -> None:
-    """Each is answered at once, and then not before the app changes: its connection stays."""
+    """Each blocking query is answered once, and then keeps its connection until the app changes."""
     load = Load(LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), watches=20))
-    load.start("steady", WHOLE_WITHIN_S)
+    load.start("steady", RECOVERED_WITHIN_S)
     try:
         (watchers,) = [child for child in psutil.Process().children() if "watchers.py" in " ".join(child.cmdline())]
-        give_up_s, held, before = CLOCK.now_s() + WHOLE_WITHIN_S, set[int](), set[int]()
+        give_up_s, held, before = CLOCK.now_s() + RECOVERED_WITHIN_S, set[int](), set[int]()
         while len(held) < 20 or held != before:
             assert CLOCK.now_s() < give_up_s, f"{len(held)} of 20 are open, {len(held & before)} of them for 3 s"
             CLOCK.sleep(3)
@@ -124,7 +128,7 @@ def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> 
 
 @pytest.mark.parametrize("name", ACTS)  # the remedy is the last: it leaves the pods half replaced
 def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str, tmp_path: Path) -> None:
-    """On the pods that baseline has left, all of which are there again after the fault before."""
+    """The test uses the pods that baseline has left, once all have recovered from the previous fault."""
     settings = SETTINGS.get(name, {})
     _await_pods()
     cluster, fault = open_main(), action_of(name, settings)
@@ -150,7 +154,7 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
 
 
 def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) -> None:
-    """What a power cut leaves: containers that do not run, below an engine that does not either."""
+    """A power cut leaves stopped containers and a stopped engine."""
     if not status()["clusters"]:  # the cluster after the faults will do
         up()
     if engine.our_pid() is None:
@@ -183,8 +187,22 @@ def test_a_killed_runner_leaves_no_fault_open(phase: str, tmp_path: Path, up: Ca
     assert _kafka_answers()
 
 
+def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Callable[[], None]) -> None:
+    up()
+    run = _small_cascade(tmp_path)
+    try:
+        _await_phase(tmp_path, "steady", run)
+        cluster = open_main()
+        cluster.docker.set_cpus(cluster.app_nodes[0], range(cluster.cores))
+        assert run.wait(120) == Aborted.exit_code
+    finally:
+        run.kill()
+    assert f"{cluster.app_nodes[0]} is not pinned" in " ".join((tmp_path / "said").read_text(encoding="utf-8").split())
+    assert History.read(tmp_path / "run" / "history.jsonl").first("fault") is None
+
+
 def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed(tmp_path: Path, up: Callable[[], None]) -> None:
-    """What it does when the first cluster is hurt is left to `lab run shared-gossip`: that takes 6 minutes."""
+    """The neighbour's behaviour under a fault is left to `lab run shared-gossip`, which takes 6 minutes."""
     up()
     run = _small_cascade(tmp_path, "--set", "neighbour.pods=2", "--set", "steady_s=120")  # killed before it is over
     try:
@@ -223,13 +241,13 @@ def test_down_leaves_nothing(before: dict[str, object], up: Callable[[], None]) 
 
 
 def _await_pods() -> None:
-    """A pool that still starves from the fault before shows the next one late."""
+    """Wait for all pods, because a pool that is still starved by the previous fault reacts late to the next one."""
     with contextlib.closing(open_main().kube()) as kube:
-        wait_for(lambda: kube.get(f"{DEPLOYMENTS}/app").get("status", {}).get("readyReplicas") == PODS, WHOLE_WITHIN_S)
+        wait_for(lambda: kube.get(f"{DEPLOYMENTS}/app").get("status", {}).get("readyReplicas") == PODS, RECOVERED_WITHIN_S)
 
 
 def _small_cascade(folder: Path, *more: str) -> subprocess.Popen[bytes]:
-    """Begin it; its files are in `run`, and what it says is in `said`."""
+    """Start a small cascade. Its files go to `run`, and its output to `said`."""
     with (folder / "said").open("wb") as said:
         return subprocess.Popen(
             [*LAB, "run", "cascade", "--out", str(folder / "run"), *SMALL, *more], stdout=said, stderr=subprocess.STDOUT
@@ -237,7 +255,7 @@ def _small_cascade(folder: Path, *more: str) -> subprocess.Popen[bytes]:
 
 
 def _await_phase(folder: Path, phase: str, run: subprocess.Popen[bytes]) -> None:
-    """Until the phase of that run has begun and, in an outage, the fault has bitten."""
+    """Wait until the phase has begun and, in an outage, until the fault has had its effect."""
     history = folder / "run" / "history.jsonl"
     give_up_s = CLOCK.now_s() + 400
     wanted = ("fault", "change", "witnessed") if phase == "outage" else ("phase", "phase", phase)
@@ -251,9 +269,9 @@ def _await_phase(folder: Path, phase: str, run: subprocess.Popen[bytes]) -> None
 
 
 def _kill_engine() -> None:
-    """SIGKILL to dockerd, its containerd and everything in the node containers, all at once as far as that goes.
+    """Send SIGKILL to dockerd, its containerd and everything in the node containers, as nearly at once as possible.
 
-    A power cut leaves no process; a runc that is killed while it holds a cgroup frozen does (see `thaw`), and the node's first process waits for it.
+    A runc that is killed while it has frozen a cgroup leaves processes behind (see `thaw`), which a power cut would not.
     """
     mark = str(engine.RUN)
     with contextlib.closing(Docker()) as docker:
@@ -271,8 +289,8 @@ def _kill_engine() -> None:
     assert not alive
 
 
-def _begun_nodes() -> int:
-    """Running node containers; 0 while no engine answers."""
+def _running_nodes() -> int:
+    """Count the running node containers."""
     if engine.find() is None:
         return 0
     with contextlib.closing(Docker()) as docker:

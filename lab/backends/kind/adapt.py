@@ -26,7 +26,7 @@ LOAD_ALLOWED_S = 600.0
 """This covers a calibration of at most 80 s after each correction."""
 FIRST_REPLY_ALLOWED_S = 30.0
 """On a busy host, Locust needs up to 12 s for its first request."""
-PERIOD, HOUSEKEEPING = "shape.cap_period_s", "shape.kubelet_housekeeping_s"
+PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
 STEPS = ((PERIOD, 0.75), (HOUSEKEEPING, 2.0), (PERIOD, 1.0), (HOUSEKEEPING, 1.0))
 """These corrections are tried in order. The kernel favours the kubelet once in each period, and allows periods of at most 1 s. More
 frequent housekeeping gives the kubelet the periodic work of a node with more pods."""
@@ -46,7 +46,7 @@ def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) ->
             return sizing
         pods = caps.pods_that_fit(sizing.calibration.use, shape, len(cluster.app_nodes), cluster.cores, experiment.workload.pods)
         if pods == experiment.workload.pods:
-            return _starve_more(progress, cluster, experiment, shape, sizing)
+            return _lower_core_cap(_starve_more(progress, cluster, experiment, shape, sizing), shape)
     if "workload.pods" in experiment.user_set:
         return sizing
     requests_per_s = round(experiment.workload.requests_per_s * pods / experiment.workload.pods, 2)
@@ -82,6 +82,15 @@ def _starve_more(progress: Progress, cluster: KindCluster, experiment: Experimen
     settings = " and ".join(f"{field}={value:g}" for field, value in changes.items())
     reason = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU; with {settings} they keep {share:.0%}"
     return Sizing(calibration=calibration, corrections=changes, reasons=(reason,))
+
+
+def _lower_core_cap(sizing: Sizing, shape: Shape) -> Sizing:
+    """Let the core node's cap follow its use below its usual minimum. Otherwise blocking queries are too cheap on a fast CPU."""
+    cap_cores = round(caps.CORE_ROOM * sizing.calibration.core_use_cores, 3)
+    if cap_cores >= shape.core_cap_cores:
+        return sizing
+    reason = f"{CORE_CAP}={cap_cores:g}, because the core node uses only {sizing.calibration.core_use_cores:.3f}"
+    return sizing.model_copy(update={"corrections": {**sizing.corrections, CORE_CAP: cap_cores}, "reasons": (*sizing.reasons, reason)})
 
 
 def _share(progress: Progress, cluster: KindCluster, shape: Shape, calibration: Calibration) -> float:

@@ -70,6 +70,8 @@ class KindWorld:
         self._experiment = experiment = self._sizing.apply(self._requested)
         for reason in self._sizing.reasons:
             self._console.line(f"Adapted to this machine: {reason}.")
+        if kept := sorted(self._sizing.corrections.keys() & self._requested.user_set):
+            self._console.line(f"Not adapted, because you set it: {', '.join(kept)}.")
         use = self._sizing.calibration.use
         self._plan = caps.plan(use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour)
         if self._measured_now:  # A calibration that does not fit is not cached, because the host may have been busy.

@@ -24,7 +24,7 @@ shape:
   cap_multiple: 1.25
   cap_period_s: 0.5
   pinned: true
-  core_cap_cores: 0.05
+  core_cap_cores: 0.3
 
 faults: []
 

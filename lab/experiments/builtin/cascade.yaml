@@ -24,7 +24,7 @@ shape:
   cap_multiple: 1.25    # The nodes are 80 % full.
   cap_period_s: 0.5     # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true          # Otherwise the kubelet also uses this machine's idle cores.
-  core_cap_cores: 0.05  # low, so that the cap follows the core node's use on a fast machine too
+  core_cap_cores: 0.3
 
 faults:
   - fault: pause-broker

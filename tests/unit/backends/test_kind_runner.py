@@ -1,54 +1,63 @@
-"""What is done round a run on containers: the lab is started first, and the neighbour is removed however the run ends."""
+"""Tests what happens around a run on kind: the lab starts first, and the neighbour is removed however the run ends."""
 
 from contextlib import nullcontext
 from pathlib import Path
-from unittest.mock import MagicMock
 
 import pytest
 
 from lab import api
-from lab.backends.kind import runner
+from lab.backends.kind import local_lab, prepare, runner, world
+from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.errors import Aborted, Refused, Unavailable
 from lab.runner.lock import run_lock
+from lab.runner.run import RunOutcome
 from tests import histories
+from tests.fake_engine import FakeDocker, clusters
 from tests.fakes import FakeClock
+
+NEIGHBOUR = "cascade-lab-neighbour"
 
 
 @pytest.fixture
-def parts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MagicMock:
-    """Stands for the cluster and the runner, whose run is interrupted."""
-    parts = MagicMock()
-    for name in ("compose", "this_machine", "Watchdog", "live_view", "at_niceness", "run_experiment"):
-        monkeypatch.setattr(runner, name, getattr(parts, name))
+def engine(monkeypatch, tmp_path):
+    """Return an engine with the lab and a neighbour, on which every run is interrupted."""
+    docker = FakeDocker("cascade-lab", NEIGHBOUR)
+    for module in (world, prepare):
+        monkeypatch.setattr(module, "open_all", lambda: clusters(docker))
+    monkeypatch.setattr(KindCluster, "remove", lambda cluster: docker.clusters.pop(cluster.name))
+    monkeypatch.setattr(local_lab, "ensure_up", lambda *_: None)
     monkeypatch.setattr(paths, "LOCK", tmp_path / "run.lock")
-    parts.run_experiment.return_value = MagicMock(folder=tmp_path / "run", error=Aborted("finish the run", "ended by SIGINT"))
-    return parts
+    outcome = RunOutcome(tmp_path / "run", "interrupted", "SIGINT", Aborted("finish the run", "ended by SIGINT"))
+    monkeypatch.setattr(runner, "run_experiment", lambda *_: outcome)
+    return docker
 
 
 @pytest.mark.parametrize("another_run", [False, True])
-def test_the_neighbour_is_removed_also_after_a_failure_unless_another_run_has_it(another_run: bool, parts: MagicMock) -> None:
-    parts.run_experiment.side_effect = KeyboardInterrupt
-    with run_lock(paths.LOCK, FakeClock()) if another_run else nullcontext(), pytest.raises(KeyboardInterrupt):
+def test_the_neighbour_is_removed_after_a_failure_unless_another_run_uses_it(another_run, engine):
+    with run_lock(paths.LOCK, FakeClock()) if another_run else nullcontext(), pytest.raises(Aborted):
         api.run("shared-gossip")
-    assert parts.prepare.remove_neighbours.called != another_run
+    assert (NEIGHBOUR in engine.clusters) == another_run
 
 
-def test_neither_a_neighbour_that_stays_nor_a_missing_history_hides_the_error_of_the_run(parts: MagicMock, capsys) -> None:
-    parts.prepare.remove_neighbours.side_effect = Unavailable("remove it", "timed out")
+def test_errors_during_the_cleanup_do_not_hide_the_error_of_the_run(engine, monkeypatch, capsys):
+    def time_out(_):
+        raise Unavailable("remove it", "timed out")
+
+    monkeypatch.setattr(KindCluster, "remove", time_out)
     with pytest.raises(Aborted, match="SIGINT"):
         api.run("shared-gossip")
     assert "is not removed: timed out; try: lab heal\nthe incomplete run is in " in capsys.readouterr().err
 
 
-def test_what_an_interrupted_run_saw_gets_its_page(parts: MagicMock, tmp_path: Path) -> None:
+def test_an_interrupted_run_gets_a_report(engine, tmp_path):
     folder = histories.store(histories.cascade().stop(200).history(), tmp_path / "run")
     with pytest.raises(Aborted):
         api.run("cascade")
     assert (folder / "report.html").is_file()
 
 
-def test_a_folder_that_is_taken_is_refused_before_the_lab_is_started(parts: MagicMock) -> None:
+def test_a_folder_that_is_taken_is_refused_before_the_lab_is_started(monkeypatch):
+    monkeypatch.setattr(local_lab, "ensure_up", lambda *_: pytest.fail("the lab was started"))
     with pytest.raises(Refused, match="not empty"):
         api.run("baseline", out=Path(__file__).parent)
-    assert parts.mock_calls == []

@@ -9,6 +9,8 @@ import pytest
 from lab.backends.kind import local_lab
 from lab.core import paths
 from lab.experiments.load import load_experiment
+from lab.platform.calibrate import Calibration
+from lab.platform.sizing import Sizing
 from tests.command_line import Lab
 
 
@@ -42,7 +44,7 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
     no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
-    for place in ("stamps/node.json", "logs/up.log", "tools/bin/uv", "steady-use.json", "of-somebody-else"):
+    for place in ("stamps/node.json", "logs/up.log", "tools/bin/uv", "sizing.json", "of-somebody-else"):
         (tmp_path / "cache" / place).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "cache" / place).touch()
     monkeypatch.setattr(local_lab.engine, "ensure", lambda _: None)
@@ -52,8 +54,7 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
 
 
 def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        "lab.backends.kind.world.calibrate", calibrate := Mock(return_value=Mock(use_cores=0.1, use_cores_max=0.1, window_s=20))
-    )
+    sizing = Sizing(calibration=Calibration(0.1, 0.1, 20, "2026-01-15T09:30:00+00:00"))
+    monkeypatch.setattr("lab.backends.kind.runner.size", size := Mock(return_value=sizing))
     assert "uses 0.100 cores" in lab("calibrate").text
-    assert calibrate.call_args.args[1] == load_experiment("cascade").workload
+    assert size.call_args.args[0] == load_experiment("cascade")

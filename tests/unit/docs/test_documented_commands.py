@@ -92,7 +92,7 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "manifests").symlink_to(project() / "manifests")
     shutil.copytree(RECORDED, tmp_path / "runs" / "example")
     histories.store(histories.baseline().history(), tmp_path / "runs" / BASELINE)
-    monkeypatch.setattr("lab.platform.calibrate.KEPT", "of-no-machine.json")  # what fits one machine is refused on another
+    monkeypatch.setattr("lab.platform.sizing.CACHE_FILE", "of-no-machine.json")  # what fits one machine is refused on another
     for command in ("sweep", "edge"):
         monkeypatch.setattr(f"lab.cli.{command}_commands.keep", lambda *_: sys.exit(0))
     monkeypatch.chdir(tmp_path)

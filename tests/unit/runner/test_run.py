@@ -347,3 +347,10 @@ def test_the_watchdog_is_notified_before_injection_and_after_healing(harness: Ha
     harness.watchdog.ledger_changed = lambda: heard.append((len(harness.ledger.open_entries()), harness.world.frozen))
     harness.run()
     assert heard == [(1, False), (0, False)]
+
+
+def test_no_fault_is_injected_if_the_setup_changed_in_the_steady_phase(harness: Harness) -> None:
+    harness.world.changed_setup = "worker2 is not pinned"
+    outcome = harness.run()
+    assert (outcome.status, "worker2 is not pinned" in outcome.reason) == ("aborted", True)
+    assert harness.history.first("fault") is None
