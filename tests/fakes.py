@@ -144,6 +144,9 @@ class FakeAgent:
             self.frozen -= set() if self.stuck else {program}
         return 1
 
+    def kill_shippers(self, nodes: Sequence[str]) -> int:
+        return len(nodes)
+
     def states(self, nodes: Sequence[str], program: str) -> list[str]:
         return ["T" if program in self.frozen else "S"]
 
@@ -250,6 +253,9 @@ class FakeWorld:
 
     def facts(self) -> dict[str, Any]:
         return {"host": {"cores": 2}, "versions": {}, "settings": {"cap": 0.2}, "fidelity": []}
+
+    def logs_arrive(self, waited_s: float) -> bool:
+        return True
 
     def accounting(self) -> dict[str, Any]:
         return {"written": 3, "delivered": 3, "backlog": 0, "gone_with_pod": 0, "unaccounted": 0, "duplicates": 0}

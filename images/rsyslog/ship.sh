@@ -1,22 +1,13 @@
 #!/bin/sh
-# rsyslog as a shipper: `ship.sh sidecar` in a pod, `ship.sh collector` once on a node.
+# Starts rsyslog as a sidecar or as the collector of a node.
 #
-#   KAFKA       the broker
-#   NODE_NAME   where it runs: each message says so, and a collector goes by this name
-#   POD_NAME    by which a sidecar goes
-#   LOG_FILE    the file to tail; a collector's is a pattern
-#   WORK        folder for what must outlive a restart: imfile's offsets, the queue, failed messages
-#   TALLY_DIR   the node's folder of tallies
-#
-# rsyslog keeps no tally, so each start writes rsyslog's counters to a file of its own beside the tallies: NAME.SECOND. The lab reads it.
+#   KAFKA, KAFKA_TOPIC   the broker and the topic
+#   NODE_NAME            the node, which each message names
+#   LOG_FILE             the file or pattern to tail
+#   STATE_DIR or WORK    the folder for offsets, the queue and failed messages, which must survive a restart
+#   CONFIG_FILE          a config to use instead of ship.conf
 set -eu
-: "${KAFKA:?}" "${NODE_NAME:?}" "${LOG_FILE:?}" "${WORK:?}"
-case $1 in
-sidecar) name=${POD_NAME:?} ;;
-collector) name=$NODE_NAME ;;
-esac
+export KAFKA_TOPIC="${KAFKA_TOPIC:-logs}" WORK="${WORK:-${STATE_DIR:?}}"
+: "${KAFKA:?}" "${NODE_NAME:?}" "${LOG_FILE:?}"
 mkdir -p "$WORK"
-STATS="${TALLY_DIR:-/var/lib/cascade-lab/tally}/$name.$(date +%s)"
-: >"$STATS" # for all to read; rsyslog itself would make it its own user's alone
-export STATS CONF="${CONF:-/etc/shipper}"
-exec rsyslog-shipper -n -i NONE -f "$CONF/$1.conf"
+exec rsyslog-shipper -n -i NONE -f "${CONFIG_FILE:-/etc/shipper/ship.conf}"

@@ -1,7 +1,6 @@
-"""Reads a complete topic as raw bytes, fast enough to count a million lines in seconds.
+"""Reads a topic as decompressed record batches, fast enough to count millions of lines in seconds.
 
-kafka-python's consumer takes 50 microseconds per record. Its protocol classes return the raw record batches, which are enough to search for
-a pattern.
+kafka-python's consumer takes 50 microseconds per record. Its protocol classes return the raw batches, which can be searched as they are.
 """
 
 import struct
@@ -15,89 +14,88 @@ from lab.adapters.kafka import Broker
 from lab.core.errors import LabError, Unavailable
 
 _FETCH: Final = FetchRequest[11]
-"""The last version before flexible encoding and topic ids; Kafka 2.3 to 4.3 support it."""
-
-FETCH_BYTES: Final = 8 * 1024 * 1024
-"""Chosen: 30,000 lines per answer make the round trips negligible; more only costs memory."""
-
+"""This is the last version without flexible encoding and topic ids. Kafka 2.3 to 4.3 support it."""
+FETCH_BYTES: Final = 2 * 1024 * 1024
+"""With about 8,000 lines per answer, round trips are negligible, and counting an answer does not delay the probes."""
 FETCH_TIMEOUT_S: Final = 15.0
-"""Chosen: an idle broker answers with 8 MiB in 0.1 s, a busy one needs much longer."""
+"""An idle broker answers within 0.1 s, but one on a starved node needs much longer."""
+_UNKNOWN_TOPIC: Final = 3
 
-_HEADER: Final = struct.Struct(">qiibIhi")
-_COUNT: Final = struct.Struct(">i")
-_COUNT_AT: Final = 57
-_LENGTH_FROM: Final = 12
-_HEADER_BYTES: Final = 61
-"""Record batch, magic 2: base offset, length (of what follows it), leader epoch, magic, CRC, attributes, last offset delta, ..., records
-count.
+_HEADER: Final = struct.Struct(">qi4xb4xhi30xi")
+"""These are the base offset, length, magic, attributes, last offset delta and record count of a batch.
 Source: https://kafka.apache.org/documentation/#recordbatch."""
+_LENGTH_FROM: Final = 12
+_CODEC_BITS, _CONTROL_BIT = 0x07, 0x20
+_CODECS = {1: "gzip", 2: "snappy", 3: "lz4", 4: "zstd"}
+_XERIAL: Final = b"\x82SNAPPY\x00"
 
 
 @dataclass(frozen=True, slots=True)
-class Batches:
-    """Complete, uncompressed record batches: their bytes, number of records, and the offset after the last."""
+class Batch:
+    """Holds the decompressed records of one batch, their number, and the offset that follows them."""
 
-    raw: bytes
+    payload: bytes
     records: int
     next_offset: int
 
 
-def split(raw: bytes, offset: int) -> Batches:
-    """The complete batches at the start of `raw`; the broker may truncate the last one.
+def _decompress(codec: str, packed: bytes) -> bytes:
+    import cramjam  # noqa: PLC0415  # Most runs never see a compressed batch.
+
+    try:
+        if codec != "snappy":
+            return bytes(getattr(cramjam, codec).decompress(packed))
+        return b"".join(bytes(cramjam.snappy.decompress_raw(block)) for block in _snappy_blocks(packed))
+    except cramjam.DecompressionError as error:
+        raise LabError(f"decompress a record batch with {codec}", str(error)) from error
+
+
+def _snappy_blocks(packed: bytes) -> Iterator[bytes]:
+    """Yield the single block that librdkafka writes, or the length-prefixed blocks (xerial framing) of Java clients."""
+    if not packed.startswith(_XERIAL):
+        yield packed
+        return
+    end = 16
+    while end < len(packed):
+        start = end + 4
+        end = start + int.from_bytes(packed[end:start])
+        yield packed[start:end]
+
+
+def split(raw: bytes) -> Iterator[Batch]:
+    """Yield the complete batches in `raw`; the broker may truncate the last one. Transaction markers have no records.
 
     Raises:
-        LabError: the batches are compressed or not of format 2, which the lab's loggers never write.
+        LabError: a batch has an unknown format or cannot be decompressed.
     """
-    position = records = 0
-    while position + _HEADER_BYTES <= len(raw):
-        base, length, _, magic, _, attributes, last = _HEADER.unpack_from(raw, position)
-        if position + _LENGTH_FROM + length > len(raw):
-            break
-        if magic != 2 or attributes & 7:
-            raise LabError("read the record batches of a topic", f"magic {magic}, attributes {attributes} at offset {base}")
-        records += _COUNT.unpack_from(raw, position + _COUNT_AT)[0]
-        position += _LENGTH_FROM + length
-        offset = base + last + 1
-    return Batches(raw[:position], records, offset)
+    position = 0
+    while position + _HEADER.size <= len(raw):
+        base, length, magic, attributes, last, records = _HEADER.unpack_from(raw, position)
+        start, position = position + _HEADER.size, position + _LENGTH_FROM + length
+        if position > len(raw):
+            return
+        codec = attributes & _CODEC_BITS
+        if magic != 2 or position < start or codec > max(_CODECS):
+            raise LabError("read a record batch", f"magic {magic}, length {length}, attributes {attributes} at offset {base}")
+        payload = _decompress(_CODECS[codec], raw[start:position]) if codec else raw[start:position]
+        yield Batch(payload, 0 if attributes & _CONTROL_BIT else records, base + last + 1)
 
 
 class TopicReader(Broker):
-    """A broker connection that can also read a topic from its beginning to its current end."""
+    """Extends a broker connection by reading topics with one partition."""
 
-    def batches(self, topic: str, timeout_s: float) -> Iterator[Batches]:
-        """All record batches of the topic's only partition, up to the end offset at the time of the call.
-
-        Args:
-            topic: its name.
-            timeout_s: time limit for the complete topic.
+    def fetch(self, topic: str, offset: int) -> tuple[bytes, int]:
+        """Return the next batches from `offset` on for `split`, and the topic's end offset. A topic that does not exist yet is empty.
 
         Raises:
-            Unavailable: it took longer than `timeout_s`; the message says how far it got.
+            Unavailable: the broker does not answer in time, or answers with an error.
         """
-        deadline_s = self._clock.now_s() + timeout_s
-        end = self.end_offset(topic, FETCH_TIMEOUT_S)
-        offset = 0
-        while offset < end:
-            left_s = deadline_s - self._clock.now_s()
-            if left_s <= 0:
-                raise Unavailable(
-                    f"read topic {topic}",
-                    f"at offset {offset} of {end} after {timeout_s:g} s",
-                    "run it again when the machine is less busy",
-                )
-            fetched = split(self._fetched(topic, offset, min(left_s, FETCH_TIMEOUT_S)), offset)
-            if fetched.next_offset <= offset:
-                raise LabError(
-                    f"read topic {topic}", f"nothing at offset {offset} of {end}", "check whether Kafka was restarted: lab status"
-                )
-            offset = fetched.next_offset
-            yield fetched
-
-    def _fetched(self, topic: str, offset: int, timeout_s: float) -> bytes:
         named = _FETCH.FetchTopic
         part = named.FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
-        request = _FETCH(max_wait_ms=100, min_bytes=1, max_bytes=FETCH_BYTES, topics=[named(topic=topic, partitions=[part])])
-        answer = self._ask(request, timeout_s).responses[0].partitions[0]
+        request = _FETCH(max_wait_ms=0, min_bytes=0, max_bytes=FETCH_BYTES, topics=[named(topic=topic, partitions=[part])])
+        answer = self._ask(request, FETCH_TIMEOUT_S).responses[0].partitions[0]
+        if answer.error_code == _UNKNOWN_TOPIC and not offset:
+            return b"", 0
         if answer.error_code:
             raise Unavailable(f"read topic {topic} at offset {offset}", f"Kafka error code {answer.error_code}")
-        return bytes(answer.records or b"")
+        return bytes(answer.records or b""), int(answer.high_watermark)

@@ -5,6 +5,7 @@ Undo files on disk contain the names and parameters of commands, so commands tha
 
 import contextlib
 import os
+import signal
 import time
 from base64 import b64encode
 from collections import Counter
@@ -21,11 +22,12 @@ from .machine import MachineCpu
 from .nodes import CpuCounters, CpuSettings
 from .protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request, command
 from .undo import FOLDER, RETRY_FOR_S, Undo
+from .usage import CgroupUsage
 
 COUNTERS = FOLDER / "tally"
 """The app nodes mount this folder, and the workload's pods write their counters into it."""
-COUNTERS_BYTES = 16_384
-"""A pod writes 64 bytes, and this much of rsyslog's statistics holds several complete sets of counters."""
+COUNTERS_BYTES = 128
+"""A pod's tally has 64 bytes, so a longer reply shows that a file is something else."""
 
 
 def _concatenate(replies: list[list[Any]]) -> list[Any]:
@@ -52,6 +54,7 @@ class Handlers:
         self._nodes: dict[str, nodes.Node] = {}
         self._loops = Loops()
         self._logs = AgentLogs()
+        self._usage = CgroupUsage()
         self._agents = processes.ConsulAgents()
         self.undo = Undo(self.dispatch, owner)
         self.claimed = Claim(owner)
@@ -91,6 +94,10 @@ class Handlers:
     @command(on_existing=True)
     def cpu_below(self, node: str, group: str) -> float:
         return self._node(node).cgroup_used_s(group)
+
+    @command(on_existing=True)
+    def cgroup_usage(self, node: str, names: Sequence[str]) -> dict[str, tuple[float, int | None, int | None]]:
+        return self._usage.read(self._node(node), names)
 
     @command(on_existing=True)
     def cpu_weights(self, node: str, groups: Sequence[str]) -> dict[str, float]:
@@ -181,6 +188,13 @@ class Handlers:
         """Send a signal to every process of a program in these nodes, and return the number of processes."""
         targets = processes.of_program(self._cgroup_markers(nodes), program)
         processes.send_signal(targets, number)
+        return len(targets)
+
+    @command(on_existing=True, merge=sum)
+    def kill_shippers(self, nodes: Sequence[str]) -> int:
+        """Kill the processes of all log shippers in these nodes, and return their number."""
+        targets = processes.with_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")
+        processes.send_signal(targets, signal.SIGKILL)
         return len(targets)
 
     @command(on_existing=True)

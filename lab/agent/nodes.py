@@ -166,6 +166,23 @@ class Node:
         spans = [span.split("-") for span in _read(folder / name).strip().split(",")]
         return tuple(core for span in spans for core in range(int(span[0]), int(span[-1]) + 1))
 
+    def find_cgroups(self, names: Sequence[str]) -> dict[str, str]:
+        """Return the path within the node of each cgroup whose own name contains one of `names`, such as a container's id."""
+        folders = (Path(parent, child) for parent, children, _ in os.walk(self._folder) for child in children if "conmon" not in child)
+        return {name: str(folder.relative_to(self._folder)) for folder in folders for name in names if name in folder.name}
+
+    def cgroup_memory_bytes(self, group: str) -> int | None:
+        """Return the anonymous memory of a cgroup within the node, or None if the kernel does not count it."""
+        folder = Path(*("memory" if self._v1 and part == "cpu" else part for part in self._folder.parts), group)
+        with contextlib.suppress(Failed):
+            return int(dict(line.split() for line in _read(folder / "memory.stat").splitlines())["total_rss" if self._v1 else "anon"])
+        return None
+
+    def cgroup_pids(self, group: str) -> list[int]:
+        """Return the processes of a cgroup within the node. Raise `Failed` if the cgroup is gone."""
+        folder = self._folder / group
+        return [int(pid) for file in (folder / "cgroup.procs", *folder.glob("*/**/cgroup.procs")) for pid in _read(file).split()]
+
     def cgroup_used_s(self, group: str) -> float:
         """Return the CPU seconds that a cgroup within the node has used."""
         if self._v1 and not (self._usage.parent / group).is_dir():  # systemd skips a separately mounted cpuacct.

@@ -44,6 +44,12 @@ def of_program(containers: Collection[str], program: str, proc: Path = PROC) -> 
     return list(_in_containers(named(program, proc), containers, proc))
 
 
+def with_variable(containers: Collection[str], variable: str, proc: Path = PROC) -> list[Process]:
+    """Return the running processes in these containers that have this environment variable."""
+    inside = _in_containers(all_pids(proc), containers, proc)
+    return [process for process in inside if f"\0{variable}=" in "\0" + _read(proc, process.pid, "environ")]
+
+
 def named(program: str, proc: Path = PROC) -> list[int]:
     """Return the pids of all processes of `program`, lowest first."""
     return sorted(pid for pid in all_pids(proc) if _read(proc, pid, "comm") == program)

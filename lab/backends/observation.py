@@ -3,17 +3,25 @@
 from dataclasses import asdict
 from typing import Any
 
+from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, labelled
 from lab.adapters.secrets import Deployer, VaultKeys
 from lab.core import paths
+from lab.core.series import OF_SHIPPERS, TOTALS, statistic_of
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
-from lab.platform.shipped import tallies
+from lab.platform.shipped import Arrivals, TopicFollower
+from lab.platform.shipper_pods import nothing_shipped
+from lab.platform.tally import tallies
 from lab.probes.neighbour import by_pool
 from lab.probes.table import ProbeContext
+from lab.shippers.table import DEFAULT_SHIPPER
 from lab.workload.accounting import account
-from lab.workload.delivered import account_arrived
+from lab.workload.delivered import count_acknowledged, count_arrived
+
+FIRST_LINE_ALLOWED_S = 45.0
+"""Locust needs up to 12 s for its first request, and most shippers flush within 10 s."""
 
 
 def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
@@ -28,7 +36,8 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
         cluster.app_nodes,
         deployer=_deployer(cluster),
         logging=workload.logging,
-        shipper=workload.shipper,
+        consul_and_vault=workload.consul_and_vault,
+        topics=_topics_to_follow(experiment, cluster),
         storage=experiment.vault.storage,
         runtime=runtime_for(experiment.shape.runtime, workload.shipper),
         living=living,
@@ -36,12 +45,47 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
     )
 
 
-def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> dict[str, Any]:
-    """Count where every log line of a run went."""
-    living = {pod["metadata"]["name"] for pod in kube.pods(labelled("app"))}
+def _topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower | None:
+    """Return the follower that measures the shippers from outside, or None if a tally does the job without load on Kafka.
+
+    The lab's own logger keeps a tally. A component may have replaced it with a program that does not.
+    """
+    workload = experiment.workload
+    if not workload.logging:
+        return None
+    has_limit = any(statistic_of(limit.series)[0] in {*OF_SHIPPERS, *TOTALS} for limit in experiment.limits)
+    if [shipper.name for shipper in workload.shippers] == [DEFAULT_SHIPPER] and not has_limit:
+        counted = tallies(cluster.nodes.counters()).values() if experiment.components else None
+        if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
+            return None
+    return _follower(experiment, cluster)
+
+
+def _follower(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower:
+    return TopicFollower(experiment.workload.shippers, TopicReader(cluster.clock, port=cluster.endpoints.kafka), cluster.clock)
+
+
+def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
+    """Implement `World.logs_arrive`."""
+    if (topics := context.topics) is None:
+        return True
+    silent = [shipper for shipper in topics.shippers if not topics.arrivals[shipper.name].seen]
+    if silent and waited_s >= FIRST_LINE_ALLOWED_S:
+        raise nothing_shipped(context.kube, silent[0], topics.arrivals[silent[0].name], waited_s)
+    return not silent
+
+
+def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None) -> dict[str, Any]:
+    """Implement `World.accounting`. `topics` is the follower that the probes have used, if any."""
+    running = {pod["metadata"]["name"] for pod in kube.pods(labelled("app"))}
+    counted = tallies(cluster.nodes.counters())
     if not experiment.workload.logging:
-        return asdict(account(tallies(cluster.nodes.counters()), {}, living))
-    return asdict(account_arrived(cluster.clock, living, cluster.nodes.counters))
+        return asdict(account(counted, Arrivals(), running, acks=True, settled=False))
+    follower = topics or _follower(experiment, cluster)
+    try:
+        return (count_arrived if topics else count_acknowledged)(follower, counted, running, cluster.clock)
+    finally:
+        follower.close()
 
 
 def _deployer(cluster: PlatformCluster) -> Deployer | None:

@@ -12,11 +12,14 @@ from lab.checkers.order import monotonic, out_of_order, with_lags
 from lab.checkers.pool import measure
 from lab.checkers.requests import summary
 from lab.checkers.result import LinkResult
-from lab.checkers.run_times import RunTimes
+from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.series import latest
+from lab.checkers.shippers import shipper_results
 from lab.checkers.verdict import Answer, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.core.requests import LoadRequest
 from lab.history.history import History
+
+CONSUL_LINKS = (5, 6)
 
 
 def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
@@ -58,11 +61,12 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "limits": limited,
             "metastable": _metastable(links),
             "logs": trust.logs(history),
+            "shippers": shipper_results(history, times),
             "requests": None if requests is None else summary(requests, history, times),
             "fidelity": header.get("fidelity"),
             "lab": cost,
             "evidence": Evidence(
-                claims=claims(history, times) if times else None,
+                claims=claims(history, times) if times and has_consul(history) else None,
                 strict_order=monotonic(links),
                 out_of_order=wrong_order,
                 pool=measure(history, times) if times else None,
@@ -78,7 +82,7 @@ def check_all(history: History, times: RunTimes | None) -> list[LinkResult]:
         return [link.result("unknown", "the steady phase never ended") for link in LINKS.values()]
     results = [
         link.check(history, times)
-        if history.targets(link.series) or not link.series
+        if (history.targets(link.series) or not link.series) and (has_consul(history) or link.number not in CONSUL_LINKS)
         else link.result("unmeasured", "the run has no probe for it")
         for link in LINKS.values()
         if link.check

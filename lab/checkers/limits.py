@@ -7,12 +7,13 @@ from typing import Literal
 
 from pydantic import Field
 
+from lab.checkers import shippers
 from lab.checkers.requests import samples, span
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import asked, between, percentile, seen_enough, values, waits
 from lab.core.requests import LoadRequest
-from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, statistic_of, unit_of
+from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
 from lab.core.words import number
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
@@ -57,6 +58,8 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     when = _span(limit, history, times)
     if when is None:
         return result("unknown", None, f"the {limit.during or 'steady'} phase never {'began' if limit.during else 'ended'}")
+    if limit.series in TOTALS and times:
+        return result(*_judge_total(limit, shippers.total(limit.series, history, times)))
     series, statistic = statistic_of(limit.series)
     points = between(_points(series, history, requests), *when)
     numbers = values(points)
@@ -73,6 +76,16 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     if not seen_enough(points):
         return result("unknown", value, f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_when(limit)}")
     return result("kept", value, sentence)
+
+
+def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Literal["kept", "broken", "unknown"], float | None, str]:
+    if total is None:
+        return "unknown", None, f"there is no value of {limit.series}"
+    value, is_final = total
+    sentence = f"{limit.series} was {'' if is_final else 'at least '}{value:.12g}; allowed is {_allowed(limit)}"
+    if _breaks(limit, value):
+        return "broken", value, sentence
+    return ("kept", value, sentence) if is_final else ("unknown", value, f"{sentence}, but a shipper had not caught up")
 
 
 def _span(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:

@@ -60,6 +60,11 @@ def has_kafka(history: History) -> bool:
     return bool(history.header["experiment"].get("workload", {}).get("logging", True))
 
 
+def has_consul(history: History) -> bool:
+    """Return whether the experiment has Consul, Vault and the load balancer."""
+    return bool(history.header["experiment"].get("workload", {}).get("consul_and_vault", True))
+
+
 def _release_s(history: History) -> float | None:
     steps = [e.at_s for e in history.of("step") if e.get("step") == "release" and e.get("state") != "end"]
     healed = [e.at_s for e in history.of("fault") if e.get("change") == "healed" and e.get("fault") not in REMEDIES]

@@ -47,7 +47,7 @@ starved.
 
 
 class Logs(VerdictPart):
-    """Where the log lines went. `lost` = gone_with_pod + unaccounted; `delivered` counts distinct lines."""
+    """Where the log lines went. `lost` = dropped + gone_with_pod + unaccounted; `delivered` counts distinct lines."""
 
     written: int
     delivered: int
@@ -56,6 +56,7 @@ class Logs(VerdictPart):
     gone_with_pod: int
     unaccounted: int
     duplicates: int
+    dropped: int = 0
 
 
 class LabCost(VerdictPart):
@@ -72,7 +73,7 @@ def logs(history: History) -> Logs | None:
     if (event := history.last("accounting")) is None:
         return None
     lines = {name: int(event.get(name) or 0) for name in COUNTS["accounting"]}
-    return Logs(lost=lines["gone_with_pod"] + lines["unaccounted"], **lines)
+    return Logs(lost=lines["dropped"] + lines["gone_with_pod"] + lines["unaccounted"], **lines)
 
 
 def lab_cost(history: History) -> LabCost:
@@ -221,7 +222,7 @@ def _lines(lines: Logs | None) -> list[str]:
     reasons = []
     if lines.unaccounted:
         reasons.append(f"{lines.unaccounted:,} log lines are unaccounted for")
-    balance = lines.written - lines.delivered - lines.backlog - lines.gone_with_pod - lines.unaccounted
+    balance = lines.written - lines.delivered - lines.backlog - lines.lost
     if balance:
         reasons.append(f"the log accounting does not add up by {balance:,} lines")
     return reasons

@@ -12,6 +12,7 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
+from lab.checkers.shippers import ShipperResult
 from lab.checkers.trust import LabCost, Logs
 from lab.experiments.neighbour import Wanted
 
@@ -68,6 +69,9 @@ class Verdict(VerdictPart):
     )
     metastable: Metastable
     logs: Logs | None
+    shippers: list[ShipperResult] = Field(
+        default_factory=list, exclude_if=lambda found: not found, description="shippers that were measured from outside; missing if none"
+    )
     requests: RequestSummary | None
     fidelity: Any = Field(description="how the lab differs from the real system, from the first event of the run")
     lab: LabCost

@@ -12,9 +12,10 @@ from lab.experiments.consul import ConsulVersion
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, Shipper
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
-from lab.images import auto, build, state, versions
+from lab.images import auto, build, shippers, state, versions
 from lab.images.auto import REGISTRY
 from lab.live.console import terminal
+from lab.shippers.table import SHIPPERS
 
 Registry = Annotated[
     str,
@@ -84,7 +85,8 @@ def build_command(
     if single:
         shipper = shipper or DEFAULT_SHIPPER
         node = runtime_for("dockerd" if shipper == "docker-fluentd" else runtime or DEFAULT_RUNTIME, shipper)
-        build.build_missing(console, build.parts_on_request(console, consul or versions.CONSUL, vault or DEFAULT_STORAGE, shipper, node))
+        build.build_missing(console, build.parts_on_request(console, consul or versions.CONSUL, vault or DEFAULT_STORAGE, node))
+        shippers.provide(console, [SHIPPERS[shipper]])
     else:
         build.build_all(console, from_scratch=clean)
 

@@ -125,6 +125,10 @@ class Nodes:
         """Send a signal to every process of a program in these nodes, in any pod, and return the number of processes."""
         return self.send(Handlers.send_signal, self._ids_of(nodes), program, int(number))
 
+    def kill_shippers(self, nodes: Sequence[str]) -> int:
+        """Kill the processes of all log shippers in these nodes, and return their number."""
+        return self.send(Handlers.kill_shippers, self._ids_of(nodes))
+
     def stopped(self, nodes: Sequence[str], program: str) -> bool:
         """Return whether any process of a program in these nodes is stopped by a signal."""
         return "T" in self.send(Handlers.states, self._ids_of(nodes), program)
@@ -181,6 +185,10 @@ class Nodes:
     def runtime_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
         """Return how long a node's container runtime took to report its version, or the status of a container."""
         return self.send_to(node, Handlers.runtime, socket, timeout_s, container)
+
+    def cgroup_usage(self, node: str, names: Sequence[str]) -> dict[str, tuple[float, int | None, int | None]]:
+        """Return the CPU seconds, memory bytes and disk bytes of the running containers or services with these ids or names."""
+        return self.send_to(node, Handlers.cgroup_usage, names)
 
     def dropped_messages(self, node: str) -> int:
         """Return the number of gossip messages that the Consul agents on a node have dropped."""

@@ -12,6 +12,15 @@ HELP = {
     "log_backlog_bytes": "Log bytes on a node that have not reached the broker yet.",
     "log_backlog_bytes_max": "The largest log backlog of a single pod.",
     "sidecar_cpu_cores": "CPU cores used by the logging sidecars of a node.",
+    "log_written_lines": "Log lines that the pods have written since the start of the run.",
+    "shipper_undelivered_lines": "Lines of running pods that are not in a shipper's topic, whether they are waiting or lost.",
+    "shipper_cpu_cores": "CPU cores used by all containers of a shipper.",
+    "shipper_memory_bytes": "Anonymous memory of a shipper's largest container.",
+    "shipper_disk_bytes": "Size of the largest state folder of a shipper's containers.",
+    "shipper_restarts_total": "Restarts of a shipper's containers.",
+    "shipper_oom_kills_total": "Containers of a shipper that were killed for exceeding their memory limit.",
+    "nodes_memory_pressure": "Nodes with the condition MemoryPressure.",
+    "nodes_disk_pressure": "Nodes with the condition DiskPressure.",
     "node_cpu_cores": "CPU cores used by a node.",
     "system_services_cpu_cores": "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
     "node_throttled_ratio": "Share of scheduler periods in which a node was CPU-throttled.",
@@ -67,6 +76,16 @@ REQUESTS = {
 """This describes the series that are computed from the users' requests, which are stored in their own file."""
 
 
+TOTALS = {
+    "shipper_lost_lines": "Lines that a shipper dropped, or that were deleted with their pod.",
+    "shipper_duplicate_lines": "Lines that a shipper delivered again.",
+    "shipper_catch_up_s": "Time from Kafka's return until a shipper's backlog had arrived.",
+}
+"""These have one value per shipper and run instead of samples. A limit applies to the worst shipper."""
+
+OF_SHIPPERS = frozenset(name for name in HELP if name.startswith(("shipper_", "log_written")) or name.endswith("_pressure"))
+"""These series exist if shippers are measured from outside, which the lab's own logger only is when a limit asks for it."""
+
 OF_KAFKA = frozenset(
     {"kafka_answer_ms", "kafka_end_offset", "shipped_lines_per_s", "log_backlog_bytes", "log_backlog_bytes_max", "sidecar_cpu_cores"}
 )
@@ -81,7 +100,11 @@ OF_LOG_FILES = frozenset({"gossip_handoff_dropped"})
 """These series are read from the containers' log files on the nodes."""
 
 NOT_SIMULATED = frozenset(
-    {"system_services_cpu_cores", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"} | OF_RUNTIME | OF_LOG_FILES
+    {"system_services_cpu_cores", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
+    | OF_RUNTIME
+    | OF_LOG_FILES
+    | OF_SHIPPERS
+    | set(TOTALS)
 )
 """A simulated run lacks these series."""
 

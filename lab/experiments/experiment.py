@@ -9,17 +9,19 @@ from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
-from lab.core.series import OF_KAFKA, OF_LOG_FILES, OF_RUNTIME, statistic_of
+from lab.core.series import OF_KAFKA, OF_LOG_FILES, OF_RUNTIME, OF_SHIPPERS, TOTALS, statistic_of
 from lab.core.strict import Strict
 from lab.experiments.consul import Consul
 from lab.experiments.limits import Limit
 from lab.experiments.neighbour import Neighbour, Wanted
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
-from lab.experiments.shipper import DEFAULT_SHIPPER, TO_STDOUT, Shipper
+from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, select
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
+from lab.shippers import table as shipper_table
+from lab.shippers.objects import read_config
 
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
@@ -59,9 +61,25 @@ class Workload(Strict):
         default=True,
         description="run Kafka and the logging sidecars; without them the app logs nothing, and links 0 and 1 cannot fire",
     )
-    shipper: Annotated[Shipper, NOT_SIMULATED] = Field(
+    shipper: Annotated[Shipper, Traits(simulated=False, calibration=True)] = Field(
         DEFAULT_SHIPPER,
-        description="program that ships the logs to Kafka: kafka-python (the lab's logging sidecar), rsyslog (as a sidecar), rsyslog-daemonset (one per node, reads stdout), or docker-fluentd (Docker's logging driver sends stdout to a collector on the node; needs shape.runtime dockerd); all but the first are built on first use",
+        description="program that ships the logs to Kafka; kafka-python is the lab's own sidecar, a -daemonset reads the pods' stdout, "
+        "own needs shipper_image, and docker-fluentd needs shape.runtime dockerd",
+    )
+    shipper_config: Annotated[str, Traits(simulated=False, calibration=True)] = Field(
+        "", description="your own config file for the shipper; it can use the variables KAFKA, KAFKA_TOPIC, LOG_FILE and STATE_DIR"
+    )
+    shipper_image: Annotated[str, Traits(simulated=False, calibration=True)] = Field(
+        "", pattern=r"^([A-Za-z0-9][\w.:/-]*)?$", description="your own image for the shipper, as NAME:VERSION in your Docker"
+    )
+    shipper_command: Annotated[list[str], Traits(simulated=False, calibration=True)] = Field(
+        default_factory=list, description="your own command for the shipper; $(CONFIG_FILE) is the path of its config"
+    )
+    compared_shippers: Annotated[list[ComparedShipper], Traits(simulated=False, calibration=True)] = Field(
+        default_factory=list, description="further shippers that ship the same lines, each to its own topic"
+    )
+    consul_and_vault: Annotated[bool, Traits(simulated=False, calibration=True)] = Field(
+        default=True, description="run Consul, Vault and the load balancer; without them links 5 to 9 are not measured"
     )
     watches: Annotated[int, SIMULATED] = Field(
         0,
@@ -89,10 +107,18 @@ class Workload(Strict):
         description="route of requests: pods (a NodePort, to any ready pod) or balancer (to the pods that are healthy in Consul)",
     )
 
+    @property
+    def shippers(self) -> tuple[shipper_table.Shipper, ...]:
+        """Return all shippers of a run. The first one writes to the topic `logs`."""
+        return select(self.shipper, self.shipper_config, self.shipper_image, self.shipper_command, self.compared_shippers)
+
 
 class Shape(Strict):
     """Configures the CPU caps that let a small machine behave like large hosts."""
 
+    capped: Annotated[bool, NOT_SIMULATED] = Field(
+        default=True, description="calibrate and cap the nodes; without caps the run starts sooner, but a flood cannot starve a node"
+    )
     cap_multiple: Annotated[float, SIMULATED] = Field(
         2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its measured steady use"
     )
@@ -224,6 +250,7 @@ class Experiment(Strict):
             raise ValueError(f"workload.shipper (docker-fluentd) needs shape.runtime dockerd: {self.shape.runtime} has no logging drivers")
         if not self.workload.logging:
             self._check_without_kafka()
+        self._check_without_consul()
         self._check_neighbour()
         self._check_limit_times()
         if self.recovery_s < self.metastable_after_s:
@@ -233,11 +260,41 @@ class Experiment(Strict):
     def _check_without_kafka(self) -> None:
         if self.workload.flood_lines_per_s:
             raise ValueError(f"workload.flood_lines_per_s ({self.workload.flood_lines_per_s:g}) must be 0 without workload.logging")
-        if self.workload.shipper != DEFAULT_SHIPPER:
+        if [shipper.name for shipper in self.workload.shippers] != [DEFAULT_SHIPPER]:
             raise ValueError(f"workload.shipper ({self.workload.shipper}) needs workload.logging")
         for number, spec in enumerate(self.faults):
-            if spec.target == "broker":
+            if spec.target in ("broker", "shippers"):
                 raise ValueError(f"faults.{number}.fault ({spec.fault}) needs workload.logging, because Kafka does not run without it")
+
+    def _check_without_consul(self) -> None:
+        workload = self.workload
+        needs_consul = {
+            "workload.through": workload.through == "balancer",
+            "workload.watches": workload.watches,
+            "workload.agents_per_pod": workload.agents_per_pod > 1,
+            "neighbour.pods": self.neighbour.pods,
+            "remedies": self.remedies,
+            "hypothesis_links": set(self.hypothesis_links) & set(range(5, 10)),
+            **{f"faults.{number}.fault": spec.target == "agents" for number, spec in enumerate(self.faults)},
+        }
+        for path in (path for path, needed in needs_consul.items() if needed and not workload.consul_and_vault):
+            raise ValueError(f"{path} has a value that needs workload.consul_and_vault")
+
+    @model_validator(mode="after")
+    def _check_shipper(self, info: ValidationInfo) -> "Experiment":
+        """Refuse a shipper that cannot start. Stored runs are read without a context, because their config file may be gone."""
+        name, first = self.workload.shipper, self.workload.shippers[0]
+        if first.service and (first.name != name or self.workload.compared_shippers):
+            raise ValueError(f"workload.shipper ({name}) is part of the node, so it cannot be changed or compared with others")
+        if not first.image and not first.service:
+            raise ValueError(f"workload.shipper ({name}) needs workload.shipper_image")
+        if name == DEFAULT_SHIPPER and self.workload.shipper_config and not self.workload.shipper_image:
+            raise ValueError("workload.shipper_config needs the program that reads it, such as workload.shipper fluent-bit")
+        if name == DEFAULT_SHIPPER and self.workload.shipper_image and not self.workload.shipper_command:
+            raise ValueError("workload.shipper_image needs workload.shipper own or own-daemonset, or the name of the stock shipper in it")
+        if info.context and self.workload.shipper_config:
+            read_config(first.config)
+        return self
 
     def _check_neighbour(self) -> None:
         if self.expected.neighbour != "unasked" and not self.neighbour.pods:
@@ -261,9 +318,10 @@ class Experiment(Strict):
     def _check_limit_series(self, info: ValidationInfo) -> "Experiment":
         """Refuse a limit that this experiment could not judge. Stored runs are read without a context, and keep theirs."""
         runtime, shipper = self.shape.runtime, self.workload.shipper
+        reads_stdout = any(one.per_node for one in self.workload.shippers)
         needs = (
-            (OF_KAFKA, self.workload.logging, "workload.logging"),
-            (OF_RUNTIME, runtime != DEFAULT_RUNTIME or shipper in TO_STDOUT, "shape.runtime dockerd, or a shipper that reads stdout"),
+            ({*OF_KAFKA, *OF_SHIPPERS, *TOTALS}, self.workload.logging, "workload.logging"),
+            (OF_RUNTIME, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
             (OF_LOG_FILES, runtime_for(runtime, shipper).logs_to_files, "log files, which workload.shipper docker-fluentd does not write"),
         )
         for number, limit in enumerate(self.limits if info.context else ()):

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema, field_validator, model_validator
 
 from lab.core.durations import Duration
-from lab.core.series import HELP, REQUESTS, STATISTICS, TIMED_OUT_MS, statistic_of, unit_of
+from lab.core.series import HELP, REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
 from lab.core.strict import Strict
 
 Phase = Literal["steady", "outage", "flood", "recovery"]
@@ -57,7 +57,9 @@ class Limit(Strict):
     @classmethod
     def _check_series(cls, name: str) -> str:
         series, _ = statistic_of(name)
-        measured = {**REQUESTS, **HELP}
+        measured = {**REQUESTS, **HELP, **TOTALS}
+        if series in TOTALS and name != series:
+            raise ValueError(f"there is no {name}: {series} has one value per run")
         if series in measured:
             return name
         endings = f"_{', _'.join(STATISTICS)}"
@@ -73,6 +75,8 @@ class Limit(Strict):
             raise ValueError(f"{self.name} needs max or min")
         if self.max is not None and self.min is not None and self.min > self.max:
             raise ValueError(f"{self.name} has a min ({self.min:g}) above its max ({self.max:g})")
+        if self.series in TOTALS and (self.during, self.from_s, self.to_s, self.min) != (None, None, None, None):
+            raise ValueError(f"{self.name} can only have a max: {self.series} has one value per run")
         if self.during is not None and (self.from_s is not None or self.to_s is not None):
             raise ValueError(f"{self.name} has both during and from_s or to_s; use one of them")
         if self.from_s is not None and self.to_s is not None and self.to_s <= self.from_s:

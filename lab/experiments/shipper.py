@@ -1,15 +1,34 @@
-"""The programs that can ship the pods' logs to Kafka."""
+"""Selects the log shippers of a workload from `lab.shippers.table`."""
 
-from typing import Final, Literal
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
 
-Shipper = Literal["kafka-python", "rsyslog", "rsyslog-daemonset", "docker-fluentd"]
-"""kafka-python is the lab's own logging sidecar, rsyslog a sidecar with rsyslog. rsyslog-daemonset is one rsyslog per node, which reads the
-pods' stdout. With docker-fluentd, Docker's logging driver `fluentd` sends stdout to a collector on the node."""
+from lab.core import paths
+from lab.shippers import table
+from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
 
-TO_STDOUT: Final[tuple[Shipper, ...]] = ("rsyslog-daemonset", "docker-fluentd")
-"""With these the app logs to stdout, and one collector per node ships the lines."""
+__all__ = ["DEFAULT_SHIPPER", "ComparedShipper", "Shipper", "select"]
 
-DEFAULT_SHIPPER: Shipper = "kafka-python"
+if TYPE_CHECKING:
+    Shipper = str
+    ComparedShipper = str
+else:
+    Shipper = Literal[tuple(SHIPPERS)]
+    ComparedShipper = Literal[tuple(name for name, shipper in SHIPPERS.items() if shipper.image and name != DEFAULT_SHIPPER)]
 
-RSYSLOG: Final[tuple[Shipper, ...]] = ("rsyslog", "rsyslog-daemonset")
-"""These need the rsyslog image."""
+
+def select(name: str, config: str, image: str, command: Sequence[str], compared: Sequence[str]) -> tuple[table.Shipper, ...]:
+    """Return the named shipper with the user's changes, followed by the compared ones, each with its own topic."""
+    first = SHIPPERS[name]
+    if config or image or command:
+        first = replace(
+            first,
+            name=OWN,
+            config=str(Path(paths.in_project(config)).resolve()) if config else first.config,
+            image=(image if ":" in image.rpartition("/")[2] else f"{image}:latest") if image else first.image,
+            command=tuple(command) or first.command,
+        )
+    others = (other for other in dict.fromkeys(compared) if other != first.name)
+    return first, *(replace(SHIPPERS[other], topic=f"{first.topic}-{other}") for other in others)

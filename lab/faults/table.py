@@ -6,13 +6,15 @@ from lab.faults.churn_pods import ChurnPods
 from lab.faults.fault import Action, Fault, Remedy
 from lab.faults.flap_broker import FlapBroker
 from lab.faults.kill_agents import KillAgents
+from lab.faults.kill_shipper import KillShipper
 from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_agents import PauseAgents
 from lab.faults.pause_broker import PauseBroker
 from lab.faults.redeploy_agents import RedeployAgents
+from lab.faults.stop_broker import StopBroker
 from lab.faults.stress_node import StressNode
 
-AnyFault = PauseBroker | FlapBroker | PartitionBroker | KillAgents | PauseAgents | ChurnPods | StressNode
+AnyFault = PauseBroker | FlapBroker | PartitionBroker | KillAgents | PauseAgents | ChurnPods | StressNode | StopBroker | KillShipper
 AnyRemedy = RedeployAgents
 
 

@@ -23,7 +23,7 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
 }
 """Each kind of event requires these text fields."""
 COUNTS: Mapping[str, tuple[str, ...]] = {
-    "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates"),
+    "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates", "dropped"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
 """These optional fields must be numbers of at least 0."""
@@ -55,6 +55,14 @@ def _is_number(value: object) -> bool:
     return (type(value) is float and isfinite(value)) or (type(value) is int and abs(value) <= COUNT_MAX)
 
 
+def _is_shipper(row: object) -> bool:
+    match row:
+        case {"shipper": str(), "missing_periods": list(periods), **counts}:
+            are_periods = all(type(period) is list and len(period) == 3 and all(map(_is_number, period)) for period in periods)
+            return are_periods and all(type(count := counts.get(name)) is int and _is_number(count) for name in COUNTS["accounting"])
+    return False
+
+
 def _is_request(row: object) -> bool:
     match row:
         case [at_s, str(), str(), latency_ms, bool()]:
@@ -71,6 +79,8 @@ def _nested_error(kind: str, fields: Mapping[str, Any]) -> str | None:
     experiment = fields.get("experiment", {}) if kind == "run" else {}
     if not isinstance(experiment, dict) or not all(_is_number(value) for name, value in experiment.items() if name.endswith("_s")):
         return "the experiment of a run must be an object whose times are numbers"
+    if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper, rows))):
+        return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
     if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
     return None

@@ -14,7 +14,6 @@ from lab.core.errors import Refused
 from lab.core.paths import cache, project
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, DOCKERD, DOCKERD_FLUENTD, NodeRuntime
-from lab.experiments.shipper import DEFAULT_SHIPPER, RSYSLOG, Shipper
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import containers, golang, linked, nodes, programs, pull, versions
 from lab.images.debian import debian
@@ -29,7 +28,7 @@ CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundl
 
 NODE_SETTINGS = (*nodes.UNUSED, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_HOOK)
 
-PLAIN = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20}
+PLAIN = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20, "syslog-ng": 30}
 """These images need only their folder below images/. The values are build times in seconds."""
 
 
@@ -59,14 +58,13 @@ def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
     """
     running = [image.part for image in IMAGES if image.on != "build"]
     kubectl = [pull.kubectl()] if "kindest-node" in pulled else []
-    return [*_with_needs(["go-kind", *running], pulled, registry), *kubectl]
+    return [*with_needs(["go-kind", *running], pulled, registry), *kubectl]
 
 
 def parts_on_request(
     progress: Progress,
     consul: str = versions.CONSUL,
     vault: Storage = DEFAULT_STORAGE,
-    shipper: Shipper = DEFAULT_SHIPPER,
     runtime: NodeRuntime = CONTAINERD,
 ) -> list[Part]:
     """Return the parts of the requested images that are not in the default set, with their dependencies.
@@ -80,13 +78,12 @@ def parts_on_request(
     }
     if any(wanted.values()):
         golang.prepare(progress)
-    wanted["rsyslog"] = shipper in RSYSLOG
-    return _with_needs([name for name in wanted if wanted[name]], pull.pulled())
+    return with_needs([name for name in wanted if wanted[name]], pull.pulled())
 
 
 def parts_for_existing_cluster() -> list[Part]:
     """Return the parts of the images that only an existing cluster needs."""
-    return _with_needs(["locust"], pull.pulled())
+    return with_needs(["locust"], pull.pulled())
 
 
 def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
@@ -99,12 +96,12 @@ def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
     return make_all(wanted, progress, SystemClock(), nodes.clean_work)
 
 
-def _with_needs(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
+def with_needs(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
     """Return these parts, each after those that it is made from."""
     needed: dict[str, Part] = {}
     for name in names:
         part = pull.part(by_part(name), registry) if name in pulled else _built(name)
-        needed |= {need.name: need for need in _with_needs(part.needs, pulled, registry)}
+        needed |= {need.name: need for need in with_needs(part.needs, pulled, registry)}
         needed[name] = part
     return list(needed.values())
 
@@ -127,6 +124,7 @@ def _built(name: str) -> Part:
         *(_image(part, partial(_with_pip, part), 20, _recipe(part)) for part in ("workload", "locust")),
         _from_dockerfile("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
         _from_dockerfile("consul-template", 3, {"consul-template": golang.binary("consul-template")}, "Dockerfile"),
+        _from_dockerfile("otel-collector", 3, {"otelcol-contrib": golang.binary("otelcol-contrib")}, "Dockerfile"),
         _from_dockerfile(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary("fluentd-collector")}),
         *(_from_dockerfile(vault, 3, {"vault": golang.binary(vault)}, "Dockerfile") for vault in vaults),
         *(_from_dockerfile(part, expect_s, {}) for part, expect_s in PLAIN.items()),

@@ -49,6 +49,7 @@ PROGRAMS = (
     _consul("1.22.3", expect_s=440),
     Program(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
     Program("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.
+    Program("otel-collector", (".",), ("otelcol-contrib",), expect_s=260),
     Program("fluentd-collector", (".",), ("fluentd-collector",), expect_s=40),
 )
 

@@ -109,6 +109,15 @@ ON_REQUEST: tuple[Image, ...] = (
         "the same with Docker's logging driver fluentd and images/fluentd-collector",
     ),
     Image("rsyslog", "1", ("debian",), "app", "Debian's rsyslog with omkafka, and images/rsyslog"),
+    Image("syslog-ng", "3.38.1", ("debian",), "app", "Debian's syslog-ng with its Kafka module", "balabit/syslog-ng:3.38.1"),
+    Image(
+        "otel-collector",
+        "0.165.0",
+        ("go-otel-collector",),
+        "app",
+        "Go modules, with only the components in images/otel-collector",
+        "otel/opentelemetry-collector-contrib:0.165.0",
+    ),
     Image("locust", "1", ("python",), "core", "Locust from PyPI, for an existing cluster"),
 )
 """Only some experiments need these images. They are built on first use, and loaded into the nodes of the running cluster."""

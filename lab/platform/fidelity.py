@@ -4,7 +4,6 @@ from collections.abc import Mapping
 
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import CONTAINERD, runtime_for
-from lab.experiments.shipper import Shipper
 from lab.experiments.vault import Storage
 
 WEIGHT_PER_CORE_V2 = 0.39
@@ -46,13 +45,14 @@ _VAULTS: Mapping[Storage, str] = {
 }
 
 _NO_KAFKA = "This run has no Kafka, no shipper and no logs, unlike described above."
-_COLLECTED: Mapping[Shipper, str] = {
-    "rsyslog-daemonset": "In this run pods have no logging sidecar: they write their lines to stdout, and one rsyslog per node ships them.",
-    "docker-fluentd": (
-        "In this run pods have no logging sidecar: they write their lines to stdout, and Docker's logging driver fluentd sends them to "
-        "a collector on the node, a program of the lab's in fluentd's place. Its buffer and the socket's are small, so that they fill in seconds and not in hours."
-    ),
-}
+_DAEMONSET = "In this run pods write their lines to stdout, and a DaemonSet ships them from the node's log files."
+_LOGGING_DRIVER = (
+    "In this run pods have no logging sidecar: they write their lines to stdout, and Docker's logging driver fluentd sends them to a "
+    "collector on the node, which stands in for fluentd. Its buffer and the socket's are small, so that they fill within seconds."
+)
+_COMPARED = "In this run {count} shippers ship the same lines side by side. They share the machine, which lengthens their time to catch up."
+_UNCAPPED = "In this run the nodes have no CPU caps and keep their default weights, unlike described above."
+_NO_CONSUL = "This run has no Consul, no Vault and no load balancer, unlike described above."
 _SHARED_POD = "In this run each pod has {agents} Consul agents in one container. Each is a member with its own name and port."
 _SLOW_GOSSIP = (
     "In this run gossip is slowed down: its intervals and time-outs are {times:g} times their defaults (0.2, 1 and 0.5 s), so that a small machine can "
@@ -96,8 +96,10 @@ def on_kind(experiment: Experiment) -> list[str]:
     common = [sentence.format(**values) for sentence in _FIDELITY]
     shared = [_SHARED_POD.format(agents=workload.agents_per_pod)] if workload.agents_per_pod > 1 else []
     slow = [_SLOW_GOSSIP.format(times=workload.gossip_slowdown)] if workload.gossip_slowdown > 1 else []
-    collected = [_COLLECTED[workload.shipper]] if workload.shipper in _COLLECTED else []
+    collected = [_LOGGING_DRIVER if shipper.service else _DAEMONSET for shipper in workload.shippers if shipper.per_node][:1]
+    collected += [_COMPARED.format(count=len(workload.shippers))] if len(workload.shippers) > 1 else []
+    absent = {_NO_KAFKA: workload.logging, _NO_CONSUL: workload.consul_and_vault, _UNCAPPED: experiment.shape.capped}
     burst = [_LOG_BURST.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
     watched = [_WATCHED.format(watches=workload.watches)] if workload.watches else []
     second = [_NEIGHBOUR.format(pods=neighbour.pods, pool=_POOLS[neighbour.pool])] if neighbour.pods else []
-    return [*common, *shared, *slow, *collected, *burst, *watched, *second, *([] if workload.logging else [_NO_KAFKA])]
+    return [*common, *shared, *slow, *collected, *burst, *watched, *second, *(text for text, present in absent.items() if not present)]

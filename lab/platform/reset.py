@@ -21,6 +21,8 @@ from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.platform.redeploy import settle
 from lab.platform.settle import until
+from lab.platform.shipper_pods import refuse_crashing_shipper
+from lab.shippers.objects import COLLECTOR
 
 SETTLE_ALLOWED_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""
@@ -47,8 +49,6 @@ CORE_PODS = {"vault": INSTANCES[DEFAULT_STORAGE], "balancer": 1, "consul": SERVE
 the new lock.
 """
 CORE_KINDS = {"vault": "statefulsets", "balancer": "deployments", "consul": "statefulsets", "kafka": "statefulsets"}
-COLLECTOR = "collector"
-"""This label marks the nodes' log collectors. They restart too, so that their counters begin at 0."""
 COLLECTORS = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR}"
 
 
@@ -104,7 +104,9 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
     await_steady(cluster, kube, progress, pods, overlay)
     if overlay.agents_per_pod > 1:
         _await_idle_pool(cluster, kube, progress, pods * overlay.agents_per_pod)
-    _await_service(cluster, progress, f"{pods} pods behind the load balancer", lambda: _missing_backends(cluster, pods), BALANCED_ALLOWED_S)
+    if overlay.consul_and_vault:
+        title = f"{pods} pods behind the load balancer"
+        _await_service(cluster, progress, title, lambda: _missing_backends(cluster, pods), BALANCED_ALLOWED_S)
 
 
 def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
@@ -151,9 +153,12 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
     """
     if overlay.logging:
         until(progress, cluster.clock, "Kafka", lambda: "" if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
-    until(progress, cluster.clock, "a Consul leader", lambda: "" if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S)
-    cluster.open_vault(progress, overlay.vault)
+    if overlay.consul_and_vault:
+        until(progress, cluster.clock, "a Consul leader", lambda: "" if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S)
+        cluster.open_vault(progress, overlay.vault)
     until(progress, cluster.clock, f"{pods} workload pods", lambda: _missing_pods(kube, pods), SETTLE_ALLOWED_S)
+    if not overlay.consul_and_vault:
+        return
     stale: list[str] = []
 
     def check() -> str:
@@ -225,7 +230,7 @@ def _await_service(cluster: PlatformCluster, progress: Progress, title: str, che
 
 def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]:
     """Return the number of pods of each service that restarts before a run, in the order of deletion."""
-    core = {**CORE_PODS, "vault": INSTANCES[overlay.vault]}
+    core = {**CORE_PODS, "vault": INSTANCES[overlay.vault]} if overlay.consul_and_vault else {"kafka": 1}
     if not overlay.logging:
         del core["kafka"]
     return {COLLECTOR: len(cluster.app_nodes), **core} if overlay.collects else core
@@ -263,6 +268,7 @@ def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
     missing = []
     for name, number in wanted.items():
         new = [pod for pod in kube.pods(labelled(name)) if uid_of(pod) not in old]
+        refuse_crashing_shipper(new)
         if (ready := sum(map(pod_ready, new))) != number:
             missing.append(f"{ready} of {number} {name} ready{held_up(new)}")
     return ", ".join(missing)
@@ -277,6 +283,7 @@ def held_up(pods: Sequence[Object]) -> str:
 
 def _missing_pods(kube: Kube, pods: int) -> str:
     existing = kube.pods(labelled("app"))
+    refuse_crashing_shipper(existing)
     ready = sum(pod_ready(pod) for pod in existing)
     return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{held_up(existing)}"
 

@@ -1,78 +1,134 @@
-"""Reads rsyslog's statistics (module impstats) from the files that it writes next to the pods' counters.
+"""Counts the log lines that have arrived in Kafka, by following each shipper's topic. It needs nothing from the shipper."""
 
-They have the lines that Kafka acknowledged and the CPU time used, which the lab's own logging sidecar writes to its counter file.
-"""
-
-import json
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+import threading
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from itertools import groupby
 
-from lab.platform import tally
-from lab.platform.tally import Tally
+from lab.adapters.kafka_topic import Batch, TopicReader, split
+from lab.core.clock import Clock
+from lab.core.errors import Unavailable
+from lab.shippers.table import Shipper
 
-STATS_FILE = re.compile(r"^(?P<who>.+)\.\d+$")
-"""File names: the pod, or for a collector the node, and the start time (images/rsyslog/ship.sh)."""
+MARKER = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
+"""The message of each line starts with its pod and sequence number (images/workload/app.py). JSON, MessagePack and protobuf all store
+these characters unchanged, at any depth and in any order of fields."""
+LINE_START = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
+"""A logger that drops the message can still be counted if it keeps the start of the line."""
+SAMPLE_BYTES = 400
+CHECKPOINT_S = 3.0
+"""The time at which a lost line was written is known to this precision."""
 
-_LINE = re.compile(r'\{ "name": "(?P<name>omkafka|resource-usage|taken)", .*\}$', re.MULTILINE)
-"""The relevant objects. Source: rsyslog 8.2302, plugins/omkafka/omkafka.c, plugins/impstats/impstats.c, and the bucket of
-images/rsyslog/ship.conf."""
 
+class Arrivals:
+    """Tracks which lines of each pod are in one topic, with one byte per line.
 
-@dataclass(frozen=True, slots=True)
-class Shipped:
-    """The statistics of one shipper.
-
-    Args:
-        acked: acknowledged sends, with repeated ones. The last ones are counted with the next line, because omkafka only then polls its
-            client.
-        cpu_us: CPU time, user and system, in microseconds.
-        taken: lines of each pod that its Kafka client has received.
+    Attributes:
+        seen: has for each pod a 1 at the sequence number of each line that arrived, up to the highest. Index 0 is unused and always 1.
+        distinct: counts the different lines of each pod.
+        duplicates: counts the lines that arrived again.
+        offset: gives the next offset to read.
+        unreadable: holds the start of the latest batch without any line of the app.
+        arrived_s: gives the time at which a new line last arrived.
+        gaps_changed_s: gives the time at which the number of missing lines below the highest last changed.
     """
 
-    acked: int = 0
-    cpu_us: int = 0
-    taken: Mapping[str, int] = field(default_factory=dict)
+    def __init__(self, now_s: float = 0.0) -> None:
+        self.seen: dict[str, bytearray] = {}
+        self.distinct: Counter[str] = Counter()
+        self.duplicates = self.offset = 0
+        self.unreadable = b""
+        self.arrived_s = self.gaps_changed_s = now_s
 
-    def __add__(self, other: "Shipped") -> "Shipped":
-        taken = {pod: self.taken.get(pod, 0) + other.taken.get(pod, 0) for pod in {**self.taken, **other.taken}}
-        return Shipped(self.acked + other.acked, self.cpu_us + other.cpu_us, taken)
+    def highest(self, pod: str) -> int:
+        """Return the highest sequence number of this pod that arrived, or 0."""
+        return len(self.seen.get(pod, b"\1")) - 1
 
-    @property
-    def in_flight(self) -> int:
-        """Lines in its Kafka client that Kafka has not acknowledged, including those of deleted pods."""
-        return max(0, sum(self.taken.values()) - self.acked)
+    def add(self, raw: bytes, now_s: float) -> None:
+        """Count the lines in the batches of one fetch."""
+        lines_before, gaps_before = self.distinct.total(), self._gaps()
+        numbers: defaultdict[bytes, list[int]] = defaultdict(list)
+        offset = self.offset
+        for batch in split(raw):
+            for pod, number in self._lines(batch):
+                numbers[pod].append(int(number))
+            offset = batch.next_offset
+        for pod, arrived in numbers.items():
+            self._mark(pod.decode(), arrived)
+        self.offset = offset
+        if self.distinct.total() > lines_before:
+            self.arrived_s = now_s
+        if self._gaps() != gaps_before:
+            self.gaps_changed_s = now_s
+
+    def _lines(self, batch: Batch) -> list[tuple[bytes, bytes]]:
+        lines = MARKER.findall(batch.payload) or LINE_START.findall(batch.payload)
+        if batch.records and not lines:
+            self.unreadable = batch.payload[:SAMPLE_BYTES]
+        # A record that has a line both raw and parsed has its marker twice in a row, which is no duplicate.
+        return lines if len(lines) <= batch.records else [line for line, _ in groupby(lines)]
+
+    def _mark(self, pod: str, numbers: list[int]) -> None:
+        seen = self.seen.setdefault(pod, bytearray(b"\1"))
+        seen.extend(bytes(max(0, max(numbers) + 1 - len(seen))))
+        new = 0
+        for number in numbers:
+            new += not seen[number]
+            seen[number] = 1
+        self.distinct[pod] += new
+        self.duplicates += len(numbers) - new
+
+    def _gaps(self) -> int:
+        return sum(map(self.highest, self.seen)) - self.distinct.total()
 
 
-def parse(text: str) -> Shipped:
-    """The latest counters in the end of a file; 0 for missing ones. The first and last line may be incomplete."""
-    whole = text[: text.rfind("\n") + 1]
-    newest = {match["name"]: json.loads(match[0]) for match in _LINE.finditer(whole)}
-    used = newest.get("resource-usage", {})
-    taken = newest.get("taken", {}).get("values", {})
-    return Shipped(newest.get("omkafka", {}).get("acked", 0), used.get("utime", 0) + used.get("stime", 0), taken)
+class TopicFollower:
+    """Reads each record of the shippers' topics once. One thread may poll while others read the counts.
 
-
-def added(files: Mapping[str, bytes]) -> dict[str, Shipped]:
-    """The sum over all starts of each shipper, by name.
-
-    Args:
-        files: name and last bytes of each file; names that do not match `STATS_FILE` are skipped.
+    Attributes:
+        arrivals: holds the counts of each shipper, by name.
+        checkpoints: lists times, each with the number of lines that every pod had written by then.
     """
-    sums: dict[str, Shipped] = {}
-    for name, raw in files.items():
-        if match := STATS_FILE.match(name):
-            sums[match["who"]] = sums.get(match["who"], Shipped()) + parse(raw.decode(errors="replace"))
-    return sums
 
+    def __init__(self, shippers: Sequence[Shipper], reader: TopicReader, clock: Clock) -> None:
+        self.shippers = shippers
+        self.arrivals = {shipper.name: Arrivals(clock.now_s()) for shipper in shippers}
+        self.checkpoints: list[tuple[float, Mapping[str, int]]] = []
+        self._reader = reader
+        self._clock = clock
+        self._lock = threading.Lock()
 
-def tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
-    """The counters of each pod, from the same files. Skips pods that have not written anything yet."""
-    return {name: tally.parse(raw) for name, raw in files.items() if not STATS_FILE.match(name) and len(raw) >= tally.SIZE_BYTES}
+    def poll(self, timeout_s: float) -> None:
+        """Read all topics up to their current ends, taking turns so that no shipper seems slower than another.
 
+        Raises:
+            Unavailable: the broker does not answer, or the time is up. The next call continues where this one stopped.
+        """
+        with self._lock:
+            deadline_s = self._clock.now_s() + timeout_s
+            ends: dict[str, int] = {}
+            behind = list(self.shippers)
+            while behind:
+                if self._clock.now_s() > deadline_s:
+                    progress = f"at offset {self.arrivals[behind[0].name].offset} after {timeout_s:g} s"
+                    raise Unavailable(f"read topic {behind[0].topic}", progress, "run it again when the machine is less busy")
+                for shipper in behind:
+                    arrivals = self.arrivals[shipper.name]
+                    raw, end = self._reader.fetch(shipper.topic, arrivals.offset)
+                    ends.setdefault(shipper.name, end)
+                    arrivals.add(raw, self._clock.now_s())
+                behind = [shipper for shipper in behind if self.arrivals[shipper.name].offset < ends[shipper.name]]
 
-def credited(written: Tally, shipped: Shipped) -> Tally:
-    """The counters of a pod whose shipper has no counter file. Bytes are estimated from the mean line length, which varies by 3 %."""
-    lines = min(shipped.acked, written.written_lines)
-    size = written.written_bytes * lines // max(1, written.written_lines)
-    return replace(written, shipped_lines=lines, shipped_bytes=size, logger_cpu_us=shipped.cpu_us)
+    def checkpoint(self, written: Mapping[str, int]) -> None:
+        """Remember how many lines each pod has written, at most every `CHECKPOINT_S`."""
+        if not self.checkpoints or self._clock.now_s() - self.checkpoints[-1][0] >= CHECKPOINT_S:
+            self.checkpoints.append((self._clock.now_s(), written))
+
+    def lines(self) -> int:
+        """Return the number of lines that arrived in all topics, with duplicates."""
+        return sum(sum(list(arrivals.distinct.values())) + arrivals.duplicates for arrivals in self.arrivals.values())
+
+    def close(self) -> None:
+        """Close the connection to the broker."""
+        self._reader.close()

@@ -4,6 +4,7 @@ The pod's programs map the file into memory, so reading it costs a starved node 
 """
 
 import struct
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 _LAYOUT = struct.Struct("<8Q")
@@ -39,3 +40,8 @@ class Tally:
 def parse(raw: bytes) -> Tally:
     """Parse the first `SIZE_BYTES` of `raw`, which must have that many."""
     return Tally(*_LAYOUT.unpack_from(raw)[:6])
+
+
+def tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
+    """Return the tally of each pod from the files of `Nodes.counters`. Files of another size are not, or not yet, a tally."""
+    return {pod: parse(raw) for pod, raw in files.items() if len(raw) == SIZE_BYTES}

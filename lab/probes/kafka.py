@@ -1,6 +1,6 @@
-"""Link 0 and 1: does the broker answer, and how fast do lines arrive."""
+"""Measures whether the broker answers (link 0), and how fast lines arrive (link 1)."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from lab.adapters.kafka import Broker
@@ -8,24 +8,24 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
 from lab.probes.polling import Poller, Rate, reason, timed
-
-TOPIC = "logs"
+from lab.shippers.table import TOPIC
 
 
 @dataclass(slots=True)
 class KafkaProbe:
-    """Time of a metadata request, end offset of `logs`, and its growth per second.
+    """Measures the duration of a metadata request, the end offset of `logs`, and the lines that arrive per second.
 
-    A frozen broker still accepts connections, so only an answer counts. One request at a time: the connection is kept, and another is made when it breaks.
+    A frozen broker still accepts connections, so only an answer counts. The probe keeps one connection, with one request at a time.
 
     Args:
-        interval_s: chosen: the outage and the flood last tens of seconds, so 1 s shows their edges; less costs CPU.
-        timeout_s: chosen: a healthy broker answers within 10 ms, and one on a starved core node within 1.7 s. Just under two intervals, so that
-            a frozen one is asked again every 2 s. A higher value hides a freeze for longer.
+        arrived: returns the number of lines in Kafka. Without it, each record counts as one line.
+        interval_s: is short enough to show the start and end of an outage and a flood.
+        timeout_s: exceeds the 1.7 s that a broker on a starved node needs, and lets a frozen one be asked every 2 s.
     """
 
     broker: Broker
     clock: Clock
+    arrived: Callable[[], int] | None = None
     interval_s: float = 1.0
     timeout_s: float = 1.8
     name: str = "kafka"
@@ -37,7 +37,7 @@ class KafkaProbe:
         self._shipped = Rate(self.clock, self.interval_s / 2)
 
     def sample(self) -> Sequence[Reading]:
-        """`kafka_answer_ms`, `kafka_end_offset`, `shipped_lines_per_s`."""
+        """Return `kafka_answer_ms`, `kafka_end_offset` and `shipped_lines_per_s`."""
         return self._poller.poll(self._ask, self.name)
 
     def _ask(self) -> Sequence[Reading]:
@@ -50,7 +50,7 @@ class KafkaProbe:
             end = self.broker.end_offset(TOPIC, left_s)
         except Unavailable as error:
             return [answer, *self._unknown(reason(error))]
-        rate = self._shipped.of(end)
+        rate = self._shipped.of(self.arrived() if self.arrived else end)
         growth = [] if rate is None else [Reading("shipped_lines_per_s", TOPIC, round(rate, 1))]
         return [answer, Reading("kafka_end_offset", TOPIC, float(end)), *growth]
 

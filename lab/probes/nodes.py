@@ -97,10 +97,15 @@ class NodeWatch(Reflector):
     def __init__(self, source: KubeCollection) -> None:
         super().__init__(source)
         self._ready: dict[str, str] = {}
+        self._true_conditions: dict[str, set[str]] = {}
 
     def ready(self) -> dict[str, str]:
         """Return each node's Ready status: "True", "False" or "Unknown"."""
         return dict(self._ready)
+
+    def count_with(self, condition: str) -> int:
+        """Return the number of nodes on which a condition such as MemoryPressure is true."""
+        return sum(condition in self._true_conditions.get(name, ()) for name in self.ready())
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
         listed = list(objects)
@@ -115,6 +120,7 @@ class NodeWatch(Reflector):
             self._ready.pop(name, None)
             return
         conditions = item.get("status", {}).get("conditions", ())
+        self._true_conditions[name] = {entry["type"] for entry in conditions if entry["status"] == "True"}
         condition = next((entry for entry in conditions if entry["type"] == "Ready"), {"status": "Unknown"})
         ready = str(condition["status"])
         if self._ready.get(name) != ready:
@@ -163,6 +169,17 @@ def node_health(nodes: NodeWatch, leases: Sequence[LeaseWatch], clock: Clock) ->
         return [Reading("nodes_not_ready", "cluster", None if nodes_problem else not_ready, nodes_problem), *gaps]
 
     return SimpleProbe("nodes", interval_s=1.0, timeout_s=1.0, sample=sample)
+
+
+def node_pressure(nodes: NodeWatch) -> Probe:
+    """Return a probe that counts the nodes whose kubelet reports memory or disk pressure."""
+    conditions = {"nodes_memory_pressure": "MemoryPressure", "nodes_disk_pressure": "DiskPressure"}
+
+    def sample() -> list[Reading]:
+        problem = nodes.problem
+        return [Reading(series, "cluster", None if problem else nodes.count_with(name), problem) for series, name in conditions.items()]
+
+    return SimpleProbe("pressure", interval_s=2.0, timeout_s=1.0, sample=sample)
 
 
 def runtime_latency(nodes: Sequence[str], answer_s: Callable[[str, float], float]) -> Probe:

@@ -1,39 +1,32 @@
-"""Link 1: the pods' log backlog and their loggers' CPU use, from the tallies on the nodes' machine."""
+"""Measures the log backlog (link 1) and the CPU use of loggers that keep a tally. It puts no load on Kafka or the nodes."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
+from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
-from lab.platform.tally import Tally
+from lab.platform.tally import Tally, tallies
 from lab.probes.pods import Pod, PodWatch
 from lab.probes.polling import FIRST_READING, reason
 
-ReadTallies = Callable[[Iterable[str]], Mapping[str, Tally]]
-"""Returns the tallies of the named pods, without pods that have none yet."""
 MEAN_S = 10.0
-"""A logger counts its CPU time after each batch of lines, which takes seconds on a starved node. Chosen: with a mean over this time, the
+"""A logger counts its CPU time after each batch of lines, which takes seconds on a starved node. With a mean over this time, the
 loggers never seem to use more than their node."""
 
 
 @dataclass(slots=True)
 class TalliesProbe:
-    """Backlog and logger CPU per node.
+    """Reads the backlog and the loggers' CPU use of each node from the tallies.
 
     A pod on a lost node counts until the API deletes it, because its log is still on that node.
-
-    Args:
-        nodes: app nodes; one without pods has a backlog of zero.
-        watch: which pod is on which node.
-        read: reads the tallies.
-        interval_s: chosen: a flood lasts seconds, and reading 60 files costs 2 ms of CPU.
-        timeout_s: only reads files.
+    The interval is short because a flood lasts seconds, and reading 60 files costs only 2 ms of CPU.
     """
 
-    nodes: Sequence[str]
+    app_nodes: Sequence[str]
     watch: PodWatch
-    read: ReadTallies
+    nodes: Nodes
     clock: Clock
     interval_s: float = 1.0
     timeout_s: float = 1.0
@@ -41,51 +34,52 @@ class TalliesProbe:
     _counted: dict[str, "CountedCpu"] | None = None
 
     def sample(self) -> Sequence[Reading]:
-        """`log_backlog_bytes` and `sidecar_cpu_cores` of each node, `log_backlog_bytes_max` of the pod with the largest backlog."""
+        """Return `log_backlog_bytes` and `sidecar_cpu_cores` of each node, and `log_backlog_bytes_max` of the worst pod."""
         if self.watch.problem:
             self._counted = None
-            return unknown(self.nodes, self.watch.problem)
-        living = [pod for pod in self.watch.pods() if pod.phase not in ("Succeeded", "Failed")]
+            return _unknown(self.app_nodes, self.watch.problem)
+        running = [pod for pod in self.watch.pods() if pod.phase not in ("Succeeded", "Failed")]
+        names = {pod.name for pod in running}
         try:
-            tallies = self.read(pod.name for pod in living)
+            counted = {name: tally for name, tally in tallies(self.nodes.counters()).items() if name in names}
         except Unavailable as error:
-            return unknown(self.nodes, reason(error))
+            return _unknown(self.app_nodes, reason(error))
         before, now_s = self._counted, self.clock.now_s()
-        self._counted = {name: (before or {}).get(name, CountedCpu()) for name in tallies}
-        cores = {name: self._counted[name].cores(now_s, tally.logger_cpu_us) for name, tally in tallies.items()}
-        worst = max((tally.backlog_bytes for tally in tallies.values()), default=0)
+        self._counted = {name: (before or {}).get(name, CountedCpu()) for name in counted}
+        cores = {name: self._counted[name].cores(now_s, tally.logger_cpu_us) for name, tally in counted.items()}
+        worst = max((tally.backlog_bytes for tally in counted.values()), default=0)
         return [
-            *(Reading("log_backlog_bytes", node, float(_backlog(living, tallies, node))) for node in self.nodes),
+            *(Reading("log_backlog_bytes", node, float(_backlog(running, counted, node))) for node in self.app_nodes),
             Reading("log_backlog_bytes_max", "pod-max", float(worst)),
-            *(_cores(living, None if before is None else cores, node) for node in self.nodes),
+            *(_cores(running, None if before is None else cores, node) for node in self.app_nodes),
         ]
 
 
-def unknown(nodes: Sequence[str], why: str) -> list[Reading]:
-    """The readings of link 1 if the list of pods is not up to date."""
+def _unknown(nodes: Sequence[str], why: str) -> list[Reading]:
+    """Return readings without values."""
     per_node = [Reading(series, node, None, why) for node in nodes for series in ("log_backlog_bytes", "sidecar_cpu_cores")]
     return [*per_node, Reading("log_backlog_bytes_max", "pod-max", None, why)]
 
 
-def _backlog(living: Sequence[Pod], tallies: Mapping[str, Tally], node: str) -> int:
-    return sum(tallies[pod.name].backlog_bytes for pod in living if pod.node == node and pod.name in tallies)
+def _backlog(running: Sequence[Pod], counted: Mapping[str, Tally], node: str) -> int:
+    return sum(counted[pod.name].backlog_bytes for pod in running if pod.node == node and pod.name in counted)
 
 
-def _cores(living: Sequence[Pod], cores: Mapping[str, float] | None, node: str) -> Reading:
-    """Cores used by the loggers of `node`."""
+def _cores(running: Sequence[Pod], cores: Mapping[str, float] | None, node: str) -> Reading:
+    """Return the cores used by the loggers of `node`."""
     if cores is None:
         return Reading("sidecar_cpu_cores", node, None, FIRST_READING)
-    return Reading("sidecar_cpu_cores", node, round(sum(cores.get(pod.name, 0.0) for pod in living if pod.node == node), 4))
+    return Reading("sidecar_cpu_cores", node, round(sum(cores.get(pod.name, 0.0) for pod in running if pod.node == node), 4))
 
 
 class CountedCpu:
-    """CPU use of a program that counts its CPU time now and then: the mean over the `MEAN_S` before its last count."""
+    """Smooths the CPU time that a program reports now and then, as the mean over the `MEAN_S` before its last report."""
 
     def __init__(self) -> None:
         self._counts: list[tuple[float, int]] = []
 
     def cores(self, now_s: float, cpu_us: int) -> float:
-        """Cores, from its count at this time; 0 without a new count for `MEAN_S`, and after a restart, when it counts from zero."""
+        """Return the cores used. The result is 0 after `MEAN_S` without a new count, and after a restart."""
         counts = self._counts
         if not counts or cpu_us < counts[-1][1]:
             counts[:] = [(now_s, cpu_us)]

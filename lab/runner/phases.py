@@ -69,6 +69,14 @@ class World(Protocol):
         """Return the facts for the start of the history: host, versions, CPU caps and fidelity."""
         ...
 
+    def logs_arrive(self, waited_s: float) -> bool:
+        """Return whether each shipper has delivered a line, `waited_s` after the load began.
+
+        Raises:
+            Aborted: a shipper has had enough time; the message has a sample of its records or the end of its log.
+        """
+        ...
+
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went; called once, after the run."""
         ...
@@ -153,6 +161,8 @@ class Phases:
             self._sampling.start()
         self._start_load("steady", self.experiment.steady_s + WAIT_S + end_s(self.experiment), phase)
         begun_s = self.recorder.now_s()
+        while not self.world.logs_arrive(self.recorder.now_s() - begun_s):
+            self._wait_until(self.recorder.now_s() + 0.5)
         self._wait_until(begun_s + self.experiment.steady_s)
         deadline_s = self.recorder.now_s() + WAIT_S
         while violations := self.gate.violations(self.recorder.now_s()):

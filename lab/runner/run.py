@@ -117,7 +117,9 @@ class _Run:
         self._folder = folder
         self._interrupts = interrupts
         experiment = request.experiment
-        gate = SteadyStateCheck(experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2))
+        gate = SteadyStateCheck(
+            experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2), consul=experiment.workload.consul_and_vault
+        )
         self._history = HistoryWriter(folder / HISTORY_FILE, context.clock, (gate.see, *context.observers))
         self._recorder = Recorder(self._history, interrupts.shielded)
         ledger = Ledger(request.state / LEDGER.name)

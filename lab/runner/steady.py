@@ -18,7 +18,8 @@ _CONSUL_READS = ("consul_read_ms", "servers")
 class SteadyStateCheck:
     """Keeps the latest readings that the check needs; `see` is an observer of the history."""
 
-    def __init__(self, pods: int, window_s: float = WINDOW_S) -> None:
+    def __init__(self, pods: int, window_s: float = WINDOW_S, *, consul: bool = True) -> None:
+        self._consul = consul
         self._wanted = {("nodes_not_ready", "cluster"): 0, ("pods_running", "lab"): pods}
         self._window_s = window_s
         self._lock = threading.Lock()
@@ -44,4 +45,4 @@ class SteadyStateCheck:
                 violations.append(f"{series}[{target}] was not measured")
             elif off := [value for value in values if value != wanted]:
                 violations.append(f"{series}[{target}] was {off[-1]:g}, must be {wanted:g}")
-        return violations if recent(_CONSUL_READS) else [*violations, "the Consul servers did not answer a read"]
+        return violations if not self._consul or recent(_CONSUL_READS) else [*violations, "the Consul servers did not answer a read"]

@@ -1,104 +1,79 @@
-"""Where every log line went. Each line has the name of its pod and a consecutive number, so a missing one is noticed.
+"""Accounts for every log line. Each line has its pod's name and a sequence number, so a missing line is noticed.
 
-    written = delivered + backlog + gone_with_pod + unaccounted
-
-A line that Kafka acknowledged and that is not in the topic is unaccounted for, which is a defect.
-A line that was never acknowledged is in the backlog of a running pod, or was deleted with the volume of an evicted one.
+written = delivered + backlog + dropped + gone_with_pod + unaccounted
 """
 
-from collections.abc import Collection, Mapping
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
 
-import numpy as np
-from numpy.typing import NDArray
-
+from lab.platform.shipped import Arrivals
 from lab.platform.tally import Tally
 
-Seqs = NDArray[np.int64]
-"""(N,) int64: numbers of one pod's lines in the topic, in any order, with duplicates."""
 
-_NONE: Seqs = np.empty(0, np.int64)
-_NOTHING = Tally(0, 0, 0, 0, 0, 0)
-
-
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Accounting:
-    """Numbers of log lines.
+    """Holds numbers of log lines.
 
     Args:
-        written: by the app. Includes every delivered line, even if the app was killed before it counted it.
-        delivered: in the topic, without duplicates.
-        backlog: not acknowledged, in the file of a running pod.
-        gone_with_pod: not acknowledged, in the file of a deleted pod.
-        unaccounted: acknowledged, but not in the topic; any is a defect.
-        duplicates: lines delivered again, which an at-least-once shipper causes. Not part of the sum.
+        written: counts the lines that the app wrote, including delivered ones that a killed app did not count.
+        delivered: counts the distinct lines in the topic.
+        backlog: counts the lines of running pods that may still arrive.
+        dropped: counts the lines of running pods that the shipper skipped: later lines arrived, and these did not follow.
+        gone_with_pod: counts the undelivered lines of deleted pods.
+        unaccounted: counts the lines that are not in the topic although a tally says that Kafka acknowledged them, which is a defect.
+        duplicates: counts the lines that were delivered again. They are not part of the sum.
     """
 
     written: int = 0
     delivered: int = 0
     backlog: int = 0
+    dropped: int = 0
     gone_with_pod: int = 0
     unaccounted: int = 0
     duplicates: int = 0
 
-    def __add__(self, other: "Accounting") -> "Accounting":
-        mine, theirs = asdict(self), asdict(other)
-        return Accounting(**{name: mine[name] + theirs[name] for name in mine})
 
-
-def of_pod(tally: Tally, seqs: Seqs, *, living: bool) -> Accounting:
-    """Account for one pod.
+def account(tallies: Mapping[str, Tally], arrivals: Arrivals, running: Collection[str], *, acks: bool, settled: bool) -> Accounting:
+    """Account for one shipper's lines from all pods that have a tally or a line in the topic.
 
     Args:
-        tally: must be read before the topic, so that the topic contains every acknowledged line.
-        seqs: numbers of its lines in the topic.
-        living: does its volume still exist?
+        tallies: holds the tally of each pod. They must be read before the topic, so that it has every acknowledged line.
+        arrivals: holds the lines in the shipper's topic.
+        running: names the pods that still exist.
+        acks: says that the acknowledged lines in the tallies are this shipper's.
+        settled: says that the shipper no longer fills gaps, so that they count as dropped and not as backlog.
     """
-    distinct = np.unique(seqs)
-    delivered = int(distinct.size)
-    written = max(tally.written_lines, int(distinct[-1]) if delivered else 0)
-    acknowledged = min(tally.shipped_lines, written)
-    unaccounted = acknowledged - int(np.searchsorted(distinct, acknowledged, side="right"))
-    waiting = written - delivered - unaccounted
-    return Accounting(
-        written=written,
-        delivered=delivered,
-        backlog=waiting if living else 0,
-        gone_with_pod=0 if living else waiting,
-        unaccounted=unaccounted,
-        duplicates=int(seqs.size) - delivered,
-    )
+    total = Accounting(duplicates=arrivals.duplicates)
+    for pod in tallies.keys() | arrivals.seen.keys():
+        tally, seen = tallies.get(pod), arrivals.seen.get(pod, bytearray(b"\1"))
+        written = max(tally.written_lines if tally else 0, arrivals.highest(pod))
+        acknowledged = min(tally.shipped_lines, written) if tally and acks else 0
+        unaccounted = acknowledged - seen.count(1, 1, acknowledged + 1)
+        missing = written - arrivals.distinct[pod] - unaccounted
+        total.written += written
+        total.delivered += arrivals.distinct[pod]
+        total.unaccounted += unaccounted
+        if pod in running:
+            dropped = seen.count(0, acknowledged + 1) if settled else 0
+            total.dropped += dropped
+            total.backlog += missing - dropped
+        else:
+            total.gone_with_pod += missing
+    return total
 
 
-def account(
-    tallies: Mapping[str, Tally], topic: Mapping[str, Seqs], living: Collection[str], acked: Mapping[str, int] | None = None
-) -> Accounting:
-    """Account for all pods that have a tally or a line in the topic.
-
-    Args:
-        tallies: by pod; must be read before the topic.
-        topic: numbers of the lines in the topic, by pod.
-        living: pods whose volumes still exist.
-        acked: lines that Kafka acknowledged to a shipper that keeps no tally, by pod, or by node for a collector; must be read before the topic.
-            Such a shipper sends in any order, so it is known how many lines must be there, but not which. Lines that it lost before they reached
-            Kafka count as backlog.
-    """
-    total = Accounting()
-    for pod in tallies.keys() | topic.keys():
-        total += of_pod(tallies.get(pod, _NOTHING), topic.get(pod, _NONE), living=pod in living)
-    return _without(total, _absent(acked or {}, topic, tallies.keys() | topic.keys()))
-
-
-def _absent(acked: Mapping[str, int], topic: Mapping[str, Seqs], pods: Collection[str]) -> int:
-    """Number of acknowledged lines that are not in the topic. A collector's lines come from many pods, so they are compared with all lines."""
-    of_pods = sum(max(0, sends - topic.get(pod, _NONE).size) for pod, sends in acked.items() if pod in pods)
-    collected = sum(sends for who, sends in acked.items() if who not in pods)
-    return of_pods + (max(0, collected - sum(seqs.size for seqs in topic.values())) if collected else 0)
-
-
-def _without(total: Accounting, absent: int) -> Accounting:
-    """Count `absent` lines as unaccounted for, instead of as backlog or as deleted with a pod."""
-    waiting = min(absent, total.backlog)
-    gone = min(absent - waiting, total.gone_with_pod)
-    unaccounted = total.unaccounted + waiting + gone
-    return replace(total, backlog=total.backlog - waiting, gone_with_pod=total.gone_with_pod - gone, unaccounted=unaccounted)
+def missing_periods(arrivals: Arrivals, checkpoints: Sequence[tuple[float, Mapping[str, int]]], now_s: float) -> list[list[float]]:
+    """Return when the missing lines were written: the begin and end of each period in seconds before now, and its missing share."""
+    periods: list[list[float]] = []
+    for (begin_s, before), (end_s, after) in pairwise(checkpoints):
+        spans = [(arrivals.seen.get(pod, bytearray()), before.get(pod, 0) + 1, last + 1) for pod, last in after.items()]
+        written = sum(end - first for _, first, end in spans)
+        if written <= 0 or not (missing := written - sum(seen.count(1, first, end) for seen, first, end in spans)):
+            continue
+        begin_ago_s, end_ago_s, share = round(now_s - begin_s, 1), round(now_s - end_s, 1), max(0.1, round(missing / written, 1))
+        if periods and periods[-1][1:] == [begin_ago_s, share]:
+            periods[-1][1] = end_ago_s
+        else:
+            periods.append([begin_ago_s, end_ago_s, share])
+    return periods

@@ -1,78 +1,65 @@
-"""Count the log lines that arrived in Kafka, by reading the topic from its start."""
+"""Waits for the shippers at the end of a run, and counts where the log lines went."""
 
-import re
-from array import array
-from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import asdict, fields
+from typing import Any
 
-import numpy as np
-
-from lab.adapters.kafka_topic import Batches, TopicReader
 from lab.core.clock import Clock
-from lab.core.errors import LabError
-from lab.platform.shipped import added, tallies
-from lab.workload.accounting import Accounting, Seqs, account
+from lab.platform.shipped import Arrivals, TopicFollower
+from lab.platform.tally import Tally
+from lab.shippers.table import TOPIC
+from lab.workload.accounting import Accounting, account, missing_periods
 
-TOPIC = "logs"
-
-TIMEOUT_S = 120.0
-"""Chosen: a million lines take 5 s; a CPU-capped broker on a busy machine is slower."""
-
-ARRIVE_WITHIN_S, ON_THEIR_WAY = 5.0, 1000
-"""Wait up to 5 s for at most 1,000 lines that were written just before the count. Chosen: twice what `baseline` writes in a second. The backlog
-of a flood is larger, and is not waited for."""
-
-LINE = re.compile(rb'\{"pod": "([^"]{1,253})", "seq": ([0-9]{1,18}), "at": ')
-"""Start of each line. Source: images/workload/app.py; the logger keeps the order of the fields."""
+READ_TIMEOUT_S = 120.0
+"""Reading a million lines takes 2 s, but much longer from a CPU-capped broker on a busy machine."""
+SETTLE_S = 60.0
+"""Missing lines count as dropped if no gap has opened or closed for this long. The Collector's longest retry interval is 45 s."""
+CATCH_UP_ALLOWED_S = 150.0
+"""After this time, the lines that are still missing count as backlog."""
+IN_FLIGHT_S, IN_FLIGHT_LINES = 5.0, 1000
+"""A logger with a tally gets 5 s for at most 1,000 lines that were written just before the count. A flood's backlog is not waited for."""
 
 
-def by_pod(batches: Iterable[Batches]) -> dict[str, Seqs]:
-    """Numbers of the lines in `batches`, by pod.
+def count_acknowledged(topics: TopicFollower, tallies: Mapping[str, Tally], running: Collection[str], clock: Clock) -> dict[str, Any]:
+    """Return the fields of the `accounting` event for a logger that keeps a tally.
 
     Raises:
-        LabError: the number of lines differs from the number of records, so the count cannot be trusted.
+        Unavailable: the topic cannot be read.
     """
-    numbers: defaultdict[bytes, array[int]] = defaultdict(lambda: array("q"))
-    for batch in batches:
-        lines = LINE.findall(batch.raw)
-        if len(lines) != batch.records:
-            raise LabError(
-                "count the lines in the topic", f"{len(lines)} lines in {batch.records} records before offset {batch.next_offset}"
-            )
-        for pod, seq in lines:
-            numbers[pod].append(int(seq))
-    return {pod.decode(): np.frombuffer(seqs, np.int64) for pod, seqs in numbers.items()}
-
-
-Files = Callable[[], Mapping[str, bytes]]
-"""Reads the files in which pods and collectors count (`Nodes.counters`)."""
-
-
-def account_arrived(clock: Clock, living: Collection[str], files: Files) -> Accounting:
-    """`account_now`, repeated while a few lines are still on their way, so that they do not count as backlog."""
-    give_up_s = clock.now_s() + ARRIVE_WITHIN_S
-    while 0 < (lines := account_now(clock, living, files)).backlog <= ON_THEIR_WAY and clock.now_s() < give_up_s:
+    deadline_s = clock.now_s() + IN_FLIGHT_S
+    (arrivals,) = topics.arrivals.values()
+    while True:
+        topics.poll(READ_TIMEOUT_S)
+        lines = account(tallies, arrivals, running, acks=True, settled=False)
+        if not 0 < lines.backlog <= IN_FLIGHT_LINES or clock.now_s() >= deadline_s:
+            return asdict(lines)
         clock.sleep(0.5)
-    return lines
 
 
-def account_now(clock: Clock, living: Collection[str], files: Files, reader: TopicReader | None = None) -> Accounting:
-    """Read all tallies, then the topic, and account for every line.
-
-    Args:
-        clock: for the time-out.
-        living: names of the pods whose volumes still exist.
-        files: where pods and collectors count.
-        reader: connection to the broker; by default to the lab's Kafka on this host.
+def count_arrived(topics: TopicFollower, tallies: Mapping[str, Tally], running: Collection[str], clock: Clock) -> dict[str, Any]:
+    """Wait until all shippers have caught up, and return the fields of the `accounting` event: the sums, and a row for each shipper.
 
     Raises:
-        Unavailable: reading the topic took longer than `TIMEOUT_S`.
+        Unavailable: a topic cannot be read.
     """
-    counters = files()
-    acked = {who: shipped.acked for who, shipped in added(counters).items()}
-    reader = reader or TopicReader(clock)
-    try:
-        topic = by_pod(reader.batches(TOPIC, TIMEOUT_S))
-    finally:
-        reader.close()
-    return account(tallies(counters), topic, living, acked)
+    deadline_s = clock.now_s() + CATCH_UP_ALLOWED_S
+    while True:
+        topics.poll(READ_TIMEOUT_S)
+        now_s, counts, done = clock.now_s(), {}, True
+        for shipper in topics.shippers:
+            arrivals = topics.arrivals[shipper.name]
+            settled = now_s - arrivals.gaps_changed_s >= SETTLE_S
+            counts[shipper.name] = account(tallies, arrivals, running, acks=shipper.topic == TOPIC, settled=settled)
+            done &= not counts[shipper.name].backlog or _is_stalled(arrivals, now_s)
+        if done or now_s >= deadline_s:
+            break
+        clock.sleep(1.0)
+    rows = [
+        {"shipper": name, **asdict(lines), "missing_periods": missing_periods(topics.arrivals[name], topics.checkpoints, now_s)}
+        for name, lines in counts.items()
+    ]
+    return {**{field.name: sum(getattr(lines, field.name) for lines in counts.values()) for field in fields(Accounting)}, "shippers": rows}
+
+
+def _is_stalled(arrivals: Arrivals, now_s: float) -> bool:
+    return now_s - arrivals.arrived_s >= SETTLE_S

@@ -115,9 +115,15 @@ class ExistingWorld:
         differences = fidelity.on_existing(experiment, len(cluster.app_nodes))
         return {"host": host, "versions": programs, "settings": settings, "fidelity": differences}
 
+    def logs_arrive(self, waited_s: float) -> bool:
+        """Return whether each shipper has delivered a line."""
+        return self._probe_context is None or observation.logs_arrive(self._probe_context, waited_s)
+
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went."""
-        return observation.accounting(self._experiment, self.cluster, self._kube)
+        return observation.accounting(
+            self._experiment, self.cluster, self._kube, self._probe_context.topics if self._probe_context else None
+        )
 
     def close(self) -> None:
         """Delete the workload that this run has started. It may keep nodes NotReady, and cloud providers replace such nodes."""

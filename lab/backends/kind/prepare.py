@@ -14,9 +14,8 @@ from lab.core.errors import LabError, Refused
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import NodeRuntime, runtime_for
-from lab.experiments.shipper import RSYSLOG
 from lab.experiments.vault import DEFAULT_STORAGE
-from lab.images import versions
+from lab.images import shippers, versions
 from lab.images.build import build_missing, parts_on_request
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
@@ -24,7 +23,9 @@ from lab.images.table import by_part
 from lab.platform import components, reset
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
+from lab.platform.shipper_pods import block_egress
 from lab.runner.lock import run_lock
+from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
 
 
 def runtime_of(experiment: Experiment) -> NodeRuntime:
@@ -48,7 +49,7 @@ def build_ahead(progress: Progress, experiments: Iterable[Experiment]) -> None:
     cluster = open_all()[0]
     with run_lock(paths.LOCK, SystemClock()):
         for experiment in experiments:
-            build_images(progress, cluster, experiment)
+            build_images(progress, cluster, shippers.without_unavailable(progress, experiment)[0])
 
 
 def build_images(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
@@ -60,11 +61,12 @@ def build_images(progress: Progress, cluster: KindCluster, experiment: Experimen
             raise Refused(
                 f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
             )
-    parts = parts_on_request(progress, overlay.consul, overlay.vault, overlay.shipper, runtime_of(experiment))
+    parts = parts_on_request(progress, overlay.consul, overlay.vault, runtime_of(experiment))
     if missing_parts(parts):
         with contextlib.closing(cluster.kube()) as kube:
             pause_unrecoverable(cluster, kube)
     build_missing(progress, parts)
+    shippers.provide(progress, overlay.shipper_pods)
 
 
 @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
@@ -92,6 +94,8 @@ def reset_cluster(
         for tag, roles in images.items():
             for target in (cluster, *neighbours):
                 target.load_image(progress, tag, roles, partial(_image_id, tag))
+        if overlay.shippers[0].name == OWN:
+            block_egress(cluster.nodes, cluster.app_nodes)
         cluster.set_housekeeping(experiment.shape.kubelet_housekeeping_s)
         reset.reset_platform(cluster, kube, progress, experiment.workload.pods, overlay)
 
@@ -113,10 +117,10 @@ def images_to_load(overlay: Overlay) -> dict[str, list[str]]:
     needed = {
         versions.CONSUL_RECIPES[overlay.consul]: overlay.consul != versions.CONSUL,
         versions.VAULT_RAFT_RECIPE: overlay.vault != DEFAULT_STORAGE,
-        "rsyslog": overlay.shipper in RSYSLOG,
     }
     own = (by_part(part) for part, is_needed in needed.items() if is_needed)
-    return {image.tag: image.on.split() for image in own} | {tag: ["core", "app"] for tag in components.user_images(overlay)}
+    of_shippers = {shipper.image: ["app"] for shipper in overlay.shipper_pods if shipper.image != SHIPPERS[DEFAULT_SHIPPER].image}
+    return {image.tag: image.on.split() for image in own} | of_shippers | {tag: ["core", "app"] for tag in components.user_images(overlay)}
 
 
 def _image_id(tag: str) -> str:

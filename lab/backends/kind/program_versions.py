@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from importlib.metadata import version
 
 from lab.experiments.experiment import Experiment
-from lab.experiments.shipper import RSYSLOG
 from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import versions
 from lab.images.linked import of_image
 from lab.images.table import by_part
+from lab.shippers.table import OWN
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 
@@ -17,6 +17,7 @@ PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", 
 def of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
     """Return the version of each program in a run of `experiment` with this container runtime."""
     consul = experiment.consul.version
+    shippers = experiment.workload.shippers
     return {
         "python": platform.python_version(),
         "Kubernetes": versions.KUBERNETES,
@@ -29,5 +30,6 @@ def of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
         "kind": versions.KIND,
         **{name: version(name) for name in PACKAGES},
         "runtime of the app nodes": runtime,
-        **({"rsyslog": versions.RSYSLOG} if experiment.workload.shipper in RSYSLOG else {}),
+        **({"rsyslog": versions.RSYSLOG} if any("rsyslog" in shipper.image for shipper in shippers) else {}),
+        **{shipper.name: shipper.image for shipper in shippers if shipper.config or shipper.name == OWN},
     }

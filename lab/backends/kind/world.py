@@ -19,6 +19,7 @@ from lab.clusters.kind.cluster import KindCluster, open_all
 from lab.core.errors import Aborted, Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
+from lab.images import shippers
 from lab.live.console import LabConsole
 from lab.platform import calibrate, caps, fidelity, neighbour, node_check, sizing
 from lab.platform.overlays import Overlay
@@ -61,9 +62,15 @@ class KindWorld:
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.need_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
+        self._requested, left_out = shippers.without_unavailable(self._console, self._requested)
+        self._experiment = self._requested
+        for line in left_out:
+            self._console.line(line)
         with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
             prepare.build_images(self._console, self.cluster, self._requested)
             prepare.remove_neighbours(self._console, self._clusters)
+            if not self._requested.shape.capped:
+                return self._requested
             known = self._given or sizing.cached(self._requested, self.cluster.clock.utc())
             self._sizing = known or adapt.measure(self._console, self.cluster, self._requested)
         self._measured_now = known is None
@@ -83,6 +90,8 @@ class KindWorld:
         cluster, experiment, overlay = self.cluster, self._experiment, Overlay.of(self._experiment)
         prepare.reset_cluster(self._console, cluster, experiment, overlay, self._neighbours)
         self._start_neighbours()
+        if not experiment.shape.capped:
+            return
         if not self._measured_now or self._neighbours or overlay != Overlay.of_workload(experiment.workload):
             calibrate.await_idle(cluster, self._console, self._plan)
         cluster.limit(self._plan, experiment.shape)
@@ -99,6 +108,8 @@ class KindWorld:
 
     def verify(self) -> None:
         """Check the nodes' limits again before the first fault. Docker or systemd may have changed them in the meantime."""
+        if not self._experiment.shape.capped:
+            return
         self._checked_settings()
         uses = calibrate.use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
         drift = fmean(uses.values()) / self._sizing.calibration.use_cores
@@ -122,8 +133,7 @@ class KindWorld:
         """Return the host, versions, settings and fidelity statement. After `reset` the settings include what was read back."""
         experiment, runtime = self._experiment, prepare.runtime_of(self._experiment)
         settings = {
-            "caps": asdict(self._plan),
-            **self._sizing.as_facts(),
+            **({"caps": asdict(self._plan), **self._sizing.as_facts()} if experiment.shape.capped else {}),
             **self._checked,
             "timers": fidelity.SCALED_TIMERS,
             "workload": experiment.workload.model_dump(),
@@ -136,9 +146,13 @@ class KindWorld:
             "fidelity": fidelity.on_kind(experiment),
         }
 
+    def logs_arrive(self, waited_s: float) -> bool:
+        """Return whether each shipper has delivered a line."""
+        return observation.logs_arrive(self._context, waited_s)
+
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went."""
-        return observation.accounting(self._experiment, self.cluster, self._context.kube)
+        return observation.accounting(self._experiment, self.cluster, self._context.kube, self._context.topics)
 
     @cached_property
     def _context(self) -> ProbeContext:

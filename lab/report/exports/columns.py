@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from importlib import import_module
 from typing import Any
 
+from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
 from lab.core.paths import add_packages
 from lab.report.events import describe
@@ -17,7 +18,7 @@ EVENTS = ("seq", "at_s", "kind", "cause", "what", "fields", "world")
 LINKS = ("world", "link", "title", "status", "fired_at_s", "after", "lag_s", "peak", "unit", "recovered_at_s", "reason")
 
 LIMITS = ("world", "name", "status", "series", "value", "max", "min", "reason")
-
+SHIPPERS = ("world", *(name for name in ShipperResult.model_fields if name != "missing_periods"))
 
 TYPES = {"at_s": "float64", "value": "float64", "late": "bool", "seq": "int64", "cause": "int64", "what": "string", "fields": "string"}
 """These Parquet columns have their own type; all others are dictionary-encoded strings."""
@@ -55,6 +56,7 @@ def csv_files(run: Stored) -> Files:
         "events.csv": _csv(EVENTS, event_rows(run)),
         "links.csv": _csv(LINKS, _result_rows(run, run.verdict.links, LINKS)),
         **({"limits.csv": _csv(LIMITS, _result_rows(run, run.verdict.limits, LIMITS))} if run.verdict.limits else {}),
+        **({"shippers.csv": _csv(SHIPPERS, _result_rows(run, run.verdict.shippers, SHIPPERS))} if run.verdict.shippers else {}),
     }
 
 

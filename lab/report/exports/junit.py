@@ -8,6 +8,7 @@ from typing import Literal
 
 from lab.checkers.limits import LimitResult
 from lab.checkers.result import LinkResult
+from lab.checkers.shippers import ShipperResult
 from lab.report.exports.stored import Files, Stored
 from lab.report.run.sentence import what_happened
 
@@ -72,8 +73,9 @@ def all_cases(run: Stored) -> list[Case]:
     return [
         *(_link_case(result, verdict.expected.verdict, verdict.expected.links) for result in verdict.links),
         *(_limit_case(result) for result in verdict.limits),
-        _order_case(verdict.evidence.out_order_case),
+        _order_case(verdict.evidence.out_of_order),
         _lines_case(run),
+        *(_shipper_case(result) for result in verdict.shippers),
         Case("the run is as expected", outcome, f"{answer}: {reasons}"),
     ]
 
@@ -105,7 +107,14 @@ def _lines_case(run: Stored) -> Case:
     counts = (
         f"{logs.written:,} written, {logs.delivered:,} delivered, {logs.backlog:,} in a backlog, {logs.gone_with_pod:,} gone with a pod"
     )
-    return Case(name, "failure" if logs.unaccounted else "passed", f"{counts}, {logs.unaccounted:,} unaccounted")
+    dropped = f", {logs.dropped:,} dropped by a shipper" if logs.dropped else ""
+    return Case(name, "failure" if logs.unaccounted else "passed", f"{counts}{dropped}, {logs.unaccounted:,} unaccounted")
+
+
+def _shipper_case(result: ShipperResult) -> Case:
+    """Report a shipper's counts. Lost lines fail a run only through a limit on `shipper_lost_lines`, which is a case of its own."""
+    counts = f"{result.lost:,} of {result.written:,} lost, {result.duplicates:,} duplicated, {result.backlog:,} still waiting"
+    return Case(f"the lines of the shipper {result.shipper} are counted", "passed", counts)
 
 
 def _facts(run: Stored) -> dict[str, str]:
@@ -113,6 +122,7 @@ def _facts(run: Stored) -> dict[str, str]:
     versions = {f"version.{name}": str(value) for name, value in (header.get("versions") or {}).items()}
     git = header.get("git") or {}
     facts = {"run": run.name, "world": run.world, "seed": str(run.experiment.get("seed", "")), "commit": str(git.get("commit", "unknown"))}
+    facts |= {f"lost_lines.{result.shipper}": str(result.lost) for result in run.verdict.shippers}
     return {**facts, "status": run.verdict.status, "verdict": run.verdict.verdict, **versions}
 
 

@@ -68,6 +68,15 @@ def summary(run: Stored) -> Iterator[Metric]:
     if verdict.logs is not None:
         fates = [({**run_labels, "fate": fate}, float(getattr(verdict.logs, fate))) for fate in COUNTS["accounting"]]
         yield gauge("log_lines", "Where the log lines went.", fates)
+    if verdict.shippers:
+        fates = [
+            ({**run_labels, "shipper": result.shipper, "fate": fate}, float(getattr(result, fate)))
+            for result in verdict.shippers
+            for fate in ("written", "delivered", "lost", "backlog", "duplicates")
+        ]
+        yield gauge("shipper_lines", "Where the log lines of each shipper went.", fates)
+        times = [({**run_labels, "shipper": result.shipper}, result.catch_up_s) for result in verdict.shippers]
+        yield gauge("shipper_catch_up_seconds", "Time from Kafka's return until the shipper's backlog had arrived.", times)
     yield from _requests(run, run_labels)
 
 

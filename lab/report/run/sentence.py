@@ -7,11 +7,12 @@ from lab.checkers.links.metastable import EFFECTS
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
-from lab.checkers.run_times import RunTimes
+from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.verdict import Verdict
 from lab.core.words import counted, listed, number
 from lab.faults.table import ACTS
 from lab.history.history import History
+from lab.shippers.table import OWN
 
 WORDS_MAX = 30
 REASON_WORDS_MAX = 23
@@ -20,13 +21,28 @@ LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
 
 
 def what_happened(history: History, verdict: Verdict) -> str:
-    """Return one sentence from cause to outcome. A simulated run is labelled."""
-    return f"{'Simulated: ' if is_simulated(history) else ''}{_happened(history, verdict)}"
+    """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
+    return f"{'Simulated: ' if is_simulated(history) else ''}{_lost_lines(verdict)}{_happened(history, verdict)}"
 
 
 def is_simulated(history: History) -> bool:
     """Return whether the simulator wrote this history."""
     return bool(history.header.get("world") == "simulated")
+
+
+def _lost_lines(verdict: Verdict) -> str:
+    if not (results := verdict.shippers):
+        return ""
+    worst, losers = max(results, key=lambda result: result.lost), sum(result.lost > 0 for result in results)
+    name = "Your shipper" if worst.shipper == OWN else f"The shipper {worst.shipper}"
+    lost = f"{f'{worst.lost:,}' if worst.lost else 'none'} of {worst.written:,} log lines"
+    waiting = f"; {counted(backlog, 'line')} had not arrived yet" if (backlog := sum(result.backlog for result in results)) else ""
+    if len(results) == 1:
+        return f"{name} lost {lost}{waiting}. "
+    own = f"; yours lost {f'{results[0].lost:,}' if results[0].lost else 'none'}" if results[0].shipper == OWN else ""
+    if not losers:
+        return f"None of the {len(results)} shippers lost any of the {worst.written:,} log lines{waiting}. "
+    return f"{losers} of {len(results)} shippers lost lines, up to {lost} ({worst.shipper}){own}{waiting}. "
 
 
 def _happened(history: History, verdict: Verdict) -> str:
@@ -115,8 +131,8 @@ def _nothing(history: History, times: RunTimes, verdict: Verdict) -> str:
     nodes = len({event["node"] for event in history.of("node")})
     watched_s = times.end_s - times.steady_end_s
     return (
-        f"Nothing left its steady state in {watched_s:.0f} s: {counted(nodes, 'node')} stayed Ready, no pod was evicted, "
-        f"Consul answered as fast as before{went}."
+        f"Nothing left its steady state in {watched_s:.0f} s: {counted(nodes, 'node')} stayed Ready, no pod was evicted"
+        f"{', Consul answered as fast as before' if has_consul(history) else ''}{went}."
     )
 
 

@@ -1,8 +1,10 @@
 """Runs images/workload/app.py with its log on stdout instead of in a file.
 
 After a restart, the tally has the number of lines written so far. A write blocks while the container runtime does not read.
+With ALSO_TO_FILE, the lines go to both, so that sidecars and DaemonSets can be compared on the same lines.
 """
 
+import os
 import sys
 
 sys.path.insert(0, "/opt/workload")
@@ -23,5 +25,15 @@ class Stdout(app.LogFile):
         self.head = f'{{"pod": "{tally.POD}", "seq": '
 
 
-app.LogFile = Stdout
+class FileAndStdout(app.LogFile):
+    """Copies the new lines of the log file to stdout."""
+
+    def log(self, count: int, message: str) -> None:
+        start = self.size
+        super().log(count, message)
+        sys.stdout.buffer.write(os.pread(self.file, self.size - start, start))
+        sys.stdout.buffer.flush()
+
+
+app.LogFile = FileAndStdout if os.environ.get("ALSO_TO_FILE") else Stdout
 app.main()

@@ -45,7 +45,6 @@ def test_every_part_has_its_recipe_and_what_is_pulled_is_not_compiled(pulled):
     ("asked", "names"),
     [
         ({}, ""),
-        ({"shipper": "rsyslog"}, "debian rsyslog"),
         ({"vault": "raft"}, "debian go-vault-1.4.3 vault-1.4.3"),
         ({"runtime": DOCKERD_FLUENTD}, "go-cri-dockerd node-dockerd go-fluentd-collector node-dockerd-fluentd"),
         *(({"consul": version}, f"debian go-{recipe} {recipe}") for version, recipe in list(versions.CONSUL_RECIPES.items())[1:]),

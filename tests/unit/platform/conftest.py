@@ -18,7 +18,7 @@ from tests.fakes import FakeAgent, FakeClock
 NAMESPACE = "/api/v1/namespaces/lab"
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 CORE = {"vault": 2, "balancer": 1, "consul": 3, "kafka": 1}
-CHANGES = {"no-kafka": {"kafka": 0}, "vault-raft": {"vault": 3}, "rsyslog-daemonset": {"collector": 2}}
+CHANGES = {"no-kafka": {"kafka": 0}, "vault-raft": {"vault": 3}, "shippers": {"collector": 2}}
 
 
 def merged(old, change):

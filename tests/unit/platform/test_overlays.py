@@ -1,4 +1,4 @@
-"""What an experiment changes in the manifests, how the cluster remembers it, and what the report says of it."""
+"""Tests what an experiment changes in the manifests, and how the cluster records it."""
 
 import json
 from pathlib import Path
@@ -13,6 +13,7 @@ from lab.images import versions
 from lab.platform import calibrate, overlays
 from lab.platform.fidelity import fidelity
 from lab.platform.overlays import Overlay
+from lab.shippers.table import SHIPPERS
 
 NOW = "2019-01-15T00:00:00+00:00"
 
@@ -23,8 +24,9 @@ NOW = "2019-01-15T00:00:00+00:00"
         ([], Overlay(), ""),
         (["consul.version=1.22.3"], Overlay("1.22.3"), "unlimited-connections"),
         (["remedies=[{remedy: redeploy-agents, heal_at_s: 60}]"], Overlay(encryption="off"), "gossip-encryption"),
-        (["workload.shipper=rsyslog", "consul.encryption=on"], Overlay(encryption="on", shipper="rsyslog"), "gossip-encryption rsyslog"),
-        (["workload.shipper=rsyslog-daemonset"], Overlay(shipper="rsyslog-daemonset"), "rsyslog-daemonset"),
+        (["consul.encryption=on"], Overlay(encryption="on"), "gossip-encryption"),
+        (["workload.shipper=docker-fluentd", "shape.runtime=dockerd"], Overlay(shippers=(SHIPPERS["docker-fluentd"],)), "stdout"),
+        (["faults.0.fault=stop-broker"], Overlay(stoppable_broker=True), "stoppable-kafka"),
         (["vault.storage=raft"], Overlay(vault="raft"), "vault-raft"),
     ],
 )

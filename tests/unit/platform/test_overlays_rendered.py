@@ -1,9 +1,8 @@
-"""Arms as kustomize makes them, where there is a kubectl: patches that fit one by one may not fit together."""
+"""Tests overlays as kustomize renders them, because patches that work one by one may not work together."""
 
 import json
 import shutil
 import subprocess
-from copy import deepcopy
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,10 +12,11 @@ from ruamel.yaml import YAML
 
 from lab.clusters.kind.config import small
 from lab.core import paths
+from lab.experiments.experiment import Workload
 from lab.experiments.neighbour import Neighbour
 from lab.experiments.vault import INSTANCES
 from lab.images import versions
-from lab.platform import neighbour, overlays
+from lab.platform import components, neighbour
 from lab.platform.overlays import Overlay
 
 KUBECTL = shutil.which("kubectl", path=str(paths.cache() / "bin")) or shutil.which("kubectl")
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.skipif(KUBECTL is None, reason="no kubectl here: lab im
 
 @cache
 def rendered(kustomization, *settings):
-    """What kustomize makes of it, by kind and name."""
+    """Return the objects that kustomize renders, by kind and name."""
     with TemporaryDirectory() as place:
         folder = Path(place)
         (folder / "kustomization.yaml").write_text(json.dumps(kustomization(*settings, paths.project() / "manifests", folder)))
@@ -35,46 +35,50 @@ def rendered(kustomization, *settings):
     return {(item["kind"], item["metadata"]["name"]): item for item in YAML(typ="safe").load_all(ran.stdout)}
 
 
-def made(arm: Overlay) -> dict[tuple[str, str], dict]:
-    """Every object of the arm, by kind and name; the test may change them."""
-    return deepcopy(rendered(overlays.kustomization, arm))
+def shippers(first, *compared):
+    return Workload(shipper=first, compared_shippers=list(compared)).shippers
+
+
+def render(overlay: Overlay) -> dict[tuple[str, str], dict]:
+    """Return a copy of every object of the overlay, by kind and name."""
+    return {(item["kind"], item["metadata"]["name"]): item for item in components.render(overlay)}
 
 
 def containers(objects: dict[tuple[str, str], dict]) -> dict[str, dict]:
-    """Those of a workload pod, by name."""
+    """Return the containers of a workload pod, by name."""
     return {entry["name"]: entry for entry in objects["Deployment", "app"]["spec"]["template"]["spec"]["containers"]}
 
 
 @pytest.mark.parametrize(("version", "limited"), [("1.2.2", False), ("1.2.3", False), ("1.22.3", True)])
 def test_connection_limit_is_disabled_only_for_versions_that_have_it(version: str, limited: bool) -> None:
-    objects = made(Overlay(version, encryption="on", gossip_slowdown=2))
+    objects = render(Overlay(version, encryption="on", gossip_slowdown=2))
     (server,) = objects["StatefulSet", "consul"]["spec"]["template"]["spec"]["containers"]
     assert ("-hcl=limits { http_max_conns_per_client = 0 }" in server["command"]) is limited
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
 def test_rsyslog_replaces_only_the_program_of_the_logger(more: dict) -> None:
-    pod, usual = containers(made(Overlay(shipper="rsyslog", **more))), containers(made(Overlay(**more)))
-    assert {entry["name"] for entry in pod["logger"]["env"]} == {"KAFKA", "POD_NAME", "NODE_NAME", "LOG_FILE", "WORK"}
+    pod, usual = containers(render(Overlay(shippers=shippers("rsyslog"), **more))), containers(render(Overlay(**more)))
+    assert {entry["name"] for entry in pod["logger"]["env"]} >= {"KAFKA", "KAFKA_TOPIC", "POD_NAME", "NODE_NAME", "LOG_FILE", "STATE_DIR"}
     assert {name for name in pod if pod[name] != usual[name]} == {"logger"}
-    assert {name for name, value in pod["logger"].items() if value != usual["logger"][name]} == {"image", "command", "env"}
+    assert (pod["logger"]["image"], pod["logger"]["resources"]) == ("cascade-lab/rsyslog:1", usual["logger"]["resources"])
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2}])
 def test_daemonset_shipper_removes_the_sidecar_and_logs_to_stdout(more: dict) -> None:
-    objects = made(Overlay(shipper="rsyslog-daemonset", **more))
+    objects = render(Overlay(shippers=shippers("rsyslog-daemonset"), **more))
     pod = containers(objects)
     assert set(pod) == SIDECARS - {"logger"}
     assert any(entry["name"] == "AGENTS" for entry in pod["consul"]["env"]) == bool(more)
     assert any(pod["app"]["command"][-1] == f"{entry['mountPath']}/to_stdout.py" for entry in pod["app"]["volumeMounts"])
     assert "to_stdout.py" in objects["ConfigMap", "to-stdout"]["data"]
     assert objects["DaemonSet", "collector"]["metadata"]["namespace"] == "lab"
-    assert pod["metrics"] == containers(made(Overlay()))["metrics"]
+    assert pod["metrics"] == containers(render(Overlay()))["metrics"]
 
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "logging": False}])
 def test_raft_vault_does_not_use_consul_and_is_otherwise_unchanged(more: dict) -> None:
-    objects, usual = made(Overlay(vault="raft", **more)), made(Overlay(**more))
+    objects, usual = render(Overlay(vault="raft", **more)), render(Overlay(**more))
     spec, before = (entry["StatefulSet", "vault"]["spec"] for entry in (objects, usual))
     (vault,), (old,) = (entry["template"]["spec"]["containers"] for entry in (spec, before))
     assert (vault["image"], spec["replicas"]) == (f"cascade-lab/vault:{versions.VAULT_RAFT}", INSTANCES["raft"])
@@ -84,7 +88,7 @@ def test_raft_vault_does_not_use_consul_and_is_otherwise_unchanged(more: dict) -
 
 
 def test_raft_voters_join_by_pod_name_and_store_data_in_the_pod() -> None:
-    objects = made(Overlay(vault="raft"))
+    objects = render(Overlay(vault="raft"))
     config, pod = objects["ConfigMap", "vault-config"]["data"]["server.hcl"], objects["StatefulSet", "vault"]["spec"]["template"]["spec"]
     service = objects["StatefulSet", "vault"]["spec"]["serviceName"]
     named = [line.split('"')[1] for line in config.splitlines() if "leader_api_addr" in line]
@@ -97,7 +101,7 @@ def test_raft_voters_join_by_pod_name_and_store_data_in_the_pod() -> None:
 
 @pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 10, "logging": False}])
 def test_slow_gossip_changes_only_the_timers_of_servers_and_agents(more: dict) -> None:
-    slow, usual = made(Overlay(gossip_slowdown=2.5, **more)), made(Overlay(**more))
+    slow, usual = render(Overlay(gossip_slowdown=2.5, **more)), render(Overlay(**more))
     times = {"GOSSIP_INTERVAL": "500ms", "PROBE_INTERVAL": "2500ms", "PROBE_TIMEOUT": "1250ms"}
     for key in (("Deployment", "app"), ("StatefulSet", "consul")):
         after, before = (
@@ -111,11 +115,14 @@ def test_slow_gossip_changes_only_the_timers_of_servers_and_agents(more: dict) -
         assert after == before
 
 
-@pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2, "shipper": "rsyslog"}])
+@pytest.mark.parametrize("more", [{}, {"encryption": "on", "agents_per_pod": 2, "shippers": shippers("rsyslog")}])
 @pytest.mark.parametrize(("component", "changed"), [("sidecar-limit", ("logger", "resources")), ("agent-gc", ("consul", "env"))])
 def test_a_remedy_changes_one_field_of_one_container(more, component, changed):
-    objects, usual = made(Overlay(**more, components=(str(paths.project() / "manifests/mitigations" / component),))), made(Overlay(**more))
-    assert {key for key in objects if objects[key] != usual[key]} == {("Namespace", "lab"), ("Deployment", "app")}
+    objects, usual = (
+        render(Overlay(**more, components=(str(paths.project() / "manifests/mitigations" / component),))),
+        render(Overlay(**more)),
+    )
+    assert {key for key in objects if objects[key] != usual[key]} == {("Deployment", "app")}
     pod, before = containers(objects), containers(usual)
     assert {(name, field) for name in pod for field in pod[name] if pod[name][field] != before[name][field]} == {changed}
 

@@ -7,6 +7,7 @@ from lab.core.errors import Aborted, Unavailable
 from lab.platform import overlays, reset
 from lab.platform.gossip_key import gossip_key
 from lab.platform.overlays import Overlay
+from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeProgress, silent
 
 
@@ -19,7 +20,9 @@ def fresh(cluster, pods=2, **arm):
     return len(before & set(map(reset.uid_of, cluster.api.pods())))
 
 
-@pytest.mark.parametrize(("arm", "pods"), [({"logging": False}, 8), ({"vault": "raft"}, 10), ({"shipper": "rsyslog-daemonset"}, 11)])
+@pytest.mark.parametrize(
+    ("arm", "pods"), [({"logging": False}, 8), ({"vault": "raft"}, 10), ({"shippers": (SHIPPERS["rsyslog-daemonset"],)}, 11)]
+)
 def test_all_pods_are_replaced_when_an_arm_comes_stays_and_goes(cluster, kube, arm, pods):
     cluster.agent.tallies["old-pod"] = b""
     assert [(fresh(cluster, **wanted), len(kube.pods())) for wanted in (arm, arm, {})] == [(0, pods), (0, pods), (0, 9)]

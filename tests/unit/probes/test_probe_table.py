@@ -1,6 +1,5 @@
-"""The probes as a run gets them: their names, and the log backlog with each shipper. None that has a real client is sampled."""
+"""Tests the probes that a run gets, and the backlog from tallies. Probes with a real client are not sampled."""
 
-import json
 import struct
 from types import SimpleNamespace
 
@@ -8,10 +7,12 @@ import pytest
 from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.neighbour import Neighbour
+from lab.platform.shipped import TopicFollower
 from lab.probes.neighbour import NeighbourContext, NeighbourWatch, by_pool, neighbour_probes, neighbour_watches
 from lab.probes.polling import FIRST_READING
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from tests.fakes import FakeCluster, silent
+from lab.shippers.table import SHIPPERS
+from tests.fakes import FakeClock, FakeCluster, silent
 
 KUBE = SimpleNamespace(pods_source=ignore, nodes_source=ignore, leases_sources=lambda: [None], events_source=ignore)
 
@@ -22,61 +23,52 @@ def cluster(clock):
 
 
 def probes(cluster, pods=None, **settings):
-    handles = ProbeContext(cluster.clock, KUBE, cluster.nodes, ["n1", "n2"], ["n1", "n2"], **settings)
+    context = ProbeContext(cluster.clock, KUBE, cluster.nodes, ["n1", "n2"], ["n1", "n2"], **settings)
     if pods is not None:
-        watch = next(watch for watch in standard_watches(handles) if watch.name == "pods")
+        watch = next(watch for watch in standard_watches(context) if watch.name == "pods")
         watch.replace(pods, ignore)
         watch.problem = None
-    return {probe.name: probe for probe in standard_probes(handles)}
+    return {probe.name: probe for probe in standard_probes(context)}
 
 
 def tally(written=0, shipped=0, cpu_s=0):
     return struct.pack("<8Q", written, written * 200, shipped, shipped * 200, round(cpu_s * 1e6), 0, 0, 0)
 
 
-def rsyslog(acked=0, cpu_s=0, **taken):
-    lines = {"omkafka": f'"acked": {acked}', "resource-usage": f'"utime": {cpu_s * 1e6}', "taken": f'"values": {json.dumps(taken)}'}
-    return "".join(f'now: {{ "name": "{name}", {counter} }}\n' for name, counter in lines.items()).encode()
+def follower(name):
+    return TopicFollower([SHIPPERS[name]], None, FakeClock())
 
 
 def test_probes_depend_on_the_settings(cluster):
     usual, raft = probes(cluster), probes(cluster, storage="raft")
     assert usual.keys() - probes(cluster, logging=False).keys() == {"kafka"}
-    assert (len(usual), len(probes(cluster, shipper="rsyslog-daemonset"))) == (21, 25)
+    assert usual.keys() ^ probes(cluster, topics=follower("rsyslog")).keys() == {"tallies", "backlog", "shippers", "pressure"}
+    assert "stuck_pods" in probes(cluster, topics=follower("rsyslog-daemonset")).keys() - usual.keys()
+    assert {"vault", "deploys", "gossip"} <= usual.keys() - probes(cluster, consul_and_vault=False).keys()
     assert len(raft["vault"].instances) == len(raft["vault_login"].instances) == len(raft["deploys"].vaults) == 3
 
 
 def test_probes_have_no_values_before_their_watches_start(cluster):
-    collected = probes(cluster, shipper="rsyslog-daemonset")
-    for probe in (probes(cluster)["tallies"], *(collected[name] for name in ("pods", "nodes", "gossip", "tallies", "stuck_pods"))):
+    collected = probes(cluster, topics=follower("rsyslog-daemonset"))
+    for probe in (probes(cluster)["tallies"], *(collected[name] for name in ("pods", "nodes", "gossip", "backlog", "shippers", "stuck_pods"))):
         assert set(sampled(probe).values()) == {"not read yet"}
 
 
-@pytest.mark.parametrize(
-    ("shipper", "files", "lines"),
-    [
-        ("kafka-python", {"a": tally(10, 4), "c": tally(7, 8)}, [36, 0, 30]),
-        ("rsyslog", {"b.1": rsyslog(20), "b.2": rsyslog(5), "c.1": rsyslog(9)}, [15, 0, 10]),
-        ("rsyslog-daemonset", {"n1.1": rsyslog(9, a=10, b=4, gone=3)}, [26 + 8, 7, 26]),
-    ],
-)
-def test_the_backlog_is_what_running_pods_wrote_and_kafka_has_not_acknowledged(cluster, shipper, files, lines):
+def test_backlog_is_what_running_pods_wrote_and_kafka_has_not_acknowledged(cluster):
+    files, lines = {"a": tally(10, 4), "c": tally(7, 8), "n1.1": b"statistics of a collector, " * 4}, [36, 0, 30]
     pods = [pod("a"), pod("b", deletionTimestamp="soon"), pod("c", "n2"), pod("failed", phase="Failed"), pod("new")]
     cluster.agent.tallies = {"a": tally(10), "b": tally(30), "c": tally(7), "failed": tally(99), "gone": tally(99), "new": b"", **files}
-    probe = probes(cluster, pods, shipper=shipper)["tallies"]
+    probe = probes(cluster, pods)["tallies"]
     sample = sampled(probe)
     assert [sample[f"log_backlog_bytes{rest}"] / 200 for rest in (" n1", " n2", "_max pod-max")] == lines
     cluster.agent.counters = silent
     assert sampled(probe) == dict.fromkeys(sample, "timed out")
 
 
-@pytest.mark.parametrize(
-    ("shipper", "file", "counts"), [("kafka-python", "a", tally), ("rsyslog", "a.1", rsyslog), ("rsyslog-daemonset", "n1.1", rsyslog)]
-)
-def test_the_cpu_of_a_shipper_is_a_rate_and_not_negative_after_a_restart(cluster, shipper, file, counts):
-    probe = probes(cluster, [pod("a")], shipper=shipper)["tallies"]
+def test_logger_cpu_is_a_rate_and_not_negative_after_a_restart(cluster):
+    probe = probes(cluster, [pod("a")])["tallies"]
     for cpu_s, cores in ((1, FIRST_READING), (1.5, 0.25), (0.1, 0)):
-        cluster.agent.tallies = {"a": tally(), file: counts(cpu_s=cpu_s)}
+        cluster.agent.tallies = {"a": tally(cpu_s=cpu_s)}
         assert over_time(probe, cluster.clock, 1, "sidecar_cpu_cores n1") == [cores]
 
 
@@ -91,9 +83,9 @@ def test_late_cpu_counts_of_a_starved_logger_are_smoothed(cluster):
 
 @pytest.mark.parametrize(("number", "mark"), [(1, "neighbour_"), (2, "neighbour2_")])
 def test_neighbour_probes_and_events_have_a_prefix(cluster, number, mark):
-    handles, events = NeighbourContext(number, cluster, KUBE, 0, set), Events()
-    assert all(part.name.startswith(mark) for part in (*neighbour_probes(handles), *neighbour_watches(handles)))
-    assert sampled(neighbour_probes(handles)[0]) == {f"{mark}nodes_not_ready cluster": "not read yet"}
+    context, events = NeighbourContext(number, cluster, KUBE, 0, set), Events()
+    assert all(part.name.startswith(mark) for part in (*neighbour_probes(context), *neighbour_watches(context)))
+    assert sampled(neighbour_probes(context)[0]) == {f"{mark}nodes_not_ready cluster": "not read yet"}
     NeighbourWatch(SimpleNamespace(name="nodes", run=lambda emit, stop: emit("node", {"node": "n1"})), mark).run(events, None)
     assert events == [f"{mark}node n1"]
 

@@ -10,8 +10,8 @@ import urllib.request
 import pytest
 
 from lab.core.paths import project
+from lab.platform.shipped import MARKER
 from lab.platform.tally import parse
-from lab.workload.delivered import LINE
 
 PROGRAM = project() / "manifests" / "factors" / "stdout" / "to_stdout.py"
 
@@ -22,7 +22,7 @@ def port():
         return free.getsockname()[1]
 
 
-def started(folder, port):
+def started(folder, port, **variables):
     (folder / "tally").mkdir(exist_ok=True)
     env = {
         **os.environ,
@@ -33,6 +33,7 @@ def started(folder, port):
         "TALLY_DIR": str(folder / "tally"),
         "LOG_DIR": str(folder / "no-such-folder"),
         "LINES_PER_REQUEST": "3",
+        **variables,
     }
     return subprocess.Popen([sys.executable, "-S", str(PROGRAM)], env=env, stdout=subprocess.PIPE, text=True)
 
@@ -55,7 +56,16 @@ def test_lines_go_to_stdout_and_the_tally_counts_on_after_a_restart(tmp_path, po
             ask(app, port, "/")
             lines += [app.stdout.readline() for _ in range(3)]
             app.terminate()
-    assert [LINE.findall(line.encode()) for line in lines] == [[(b"app-1", str(seq).encode())] for seq in range(1, 7)]
+    assert [MARKER.findall(line.encode()) for line in lines] == [[(b"app-1", str(seq).encode())] for seq in range(1, 7)]
     assert all(set(json.loads(line)) == {"pod", "seq", "at", "message"} for line in lines)
     tally = parse((tmp_path / "tally" / "app-1").read_bytes())
     assert (tally.written_lines, tally.written_bytes) == (6, sum(map(len, lines)))
+
+
+def test_sidecars_and_daemonsets_get_the_same_lines(tmp_path, port):
+    with started(tmp_path, port, ALSO_TO_FILE="1", LOG_DIR=str(tmp_path)) as app:
+        for _ in range(2):
+            ask(app, port, "/")
+        lines = [app.stdout.readline() for _ in range(6)]
+        app.terminate()
+    assert "".join(lines) == (tmp_path / "app.log").read_text()

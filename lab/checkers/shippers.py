@@ -1,0 +1,94 @@
+"""Computes what each log shipper lost, and what the outage cost it."""
+
+from collections.abc import Mapping
+from itertools import pairwise
+from typing import Any
+
+from pydantic import Field
+
+from lab.checkers.links.broker_away import answered_at_s
+from lab.checkers.result import VerdictPart
+from lab.checkers.run_times import RunTimes
+from lab.checkers.series import between, peak, steady, values
+from lab.history.history import History
+
+NORMAL_LAG_S = 2.0
+"""A shipper has caught up when it lags by no more than its steady maximum plus the lines of this many seconds."""
+
+
+class ShipperResult(VerdictPart):
+    """These are the results of one shipper. Null means not measured."""
+
+    shipper: str
+    written: int
+    delivered: int
+    lost: int = Field(description="lines that the shipper dropped, or that were deleted with their pod")
+    backlog: int = Field(description="lines that were still waiting when the lab stopped counting")
+    duplicates: int
+    memory_bytes_max: float | None = Field(description="peak anonymous memory of one container")
+    disk_bytes_max: float | None = Field(description="peak size of one container's $STATE_DIR")
+    cpu_us_per_line: float | None = Field(description="CPU time of all its containers over the run, per written line")
+    cpu_burst_cores: float | None = Field(description="peak CPU of all its containers after Kafka's return, over 2 s")
+    catch_up_s: float | None = Field(description="time from Kafka's return until its backlog had arrived; null if it did not in the run")
+    restarts: int
+    oom_kills: int
+    missing_periods: list[tuple[float, float, float]] = Field(
+        description="when the missing lines were written: begin and end on the run clock, and the missing share in steps of 0.1"
+    )
+
+
+def shipper_results(history: History, times: RunTimes | None) -> list[ShipperResult]:
+    """Return the results of all shippers that were measured from outside, in the order of the experiment."""
+    event = history.last("accounting")
+    return [_result(row, event.at_s, history, times) for row in event.get("shippers") or ()] if event and times else []
+
+
+def returned_at_s(history: History, times: RunTimes) -> float | None:
+    """Return when Kafka first answered after the last fault was healed, or None without a fault or an answer."""
+    return None if times.release_s is None else answered_at_s(history, times.release_s)
+
+
+def total(series: str, history: History, times: RunTimes) -> tuple[float, bool] | None:
+    """Return the worst shipper's value of one of `lab.core.series.TOTALS`, and whether it is final or only a lower bound."""
+    results, returned_s = shipper_results(history, times), returned_at_s(history, times)
+    if not results:
+        return None
+    if series == "shipper_catch_up_s":
+        took_s = [result.catch_up_s for result in results if result.catch_up_s is not None]
+        if len(took_s) == len(results):
+            return max(took_s), True
+        return None if returned_s is None else (round(times.end_s - returned_s, 1), False)
+    worst = max(result.lost if series == "shipper_lost_lines" else result.duplicates for result in results)
+    return worst, not any(result.backlog for result in results)
+
+
+def _result(row: Mapping[str, Any], counted_s: float, history: History, times: RunTimes) -> ShipperResult:
+    name, returned_s = row["shipper"], returned_at_s(history, times)
+    cores = history.samples("shipper_cpu_cores", name)
+    used_s = sum((point.at_s - before.at_s) * point.value for before, point in pairwise(cores) if point.value is not None)
+    return ShipperResult(
+        shipper=name,
+        written=row["written"],
+        delivered=row["delivered"],
+        lost=row["dropped"] + row["gone_with_pod"] + row["unaccounted"],
+        backlog=row["backlog"],
+        duplicates=row["duplicates"],
+        memory_bytes_max=peak(history.samples("shipper_memory_bytes", name)),
+        disk_bytes_max=peak(history.samples("shipper_disk_bytes", name)),
+        cpu_us_per_line=round(1e6 * used_s / row["written"], 1) if used_s and row["written"] else None,
+        cpu_burst_cores=None if returned_s is None else peak(between(cores, returned_s, times.end_s)),
+        catch_up_s=None if returned_s is None else _catch_up_s(row, history, times, returned_s),
+        restarts=int(peak(history.samples("shipper_restarts_total", name)) or 0),
+        oom_kills=int(peak(history.samples("shipper_oom_kills_total", name)) or 0),
+        missing_periods=[(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]],
+    )
+
+
+def _catch_up_s(row: Mapping[str, Any], history: History, times: RunTimes, returned_s: float) -> float | None:
+    """Return the time until only the dropped lines and the usual lag were undelivered."""
+    undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
+    written = values(steady(history.samples("log_written_lines"), times)) or [0.0]
+    lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
+    threshold = row["dropped"] + row["unaccounted"] + (peak(steady(undelivered, times)) or 0) + NORMAL_LAG_S * lines_per_s
+    later = between(undelivered, returned_s, times.end_s)
+    return next((round(point.at_s - returned_s, 1) for point in later if point.value is not None and point.value <= threshold), None)

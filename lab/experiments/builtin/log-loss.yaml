@@ -1,0 +1,48 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: log-loss
+title: Kafka is away for six and a half minutes, and log shippers run side by side
+hypothesis: >-
+  Nodes stay Ready and pods stay where they are, so every line that goes missing was lost by its shipper.
+hypothesis_links: [3, 4]
+seed: 20190115
+
+# Test your own config next to the stock ones:
+#   --set workload.shipper=fluent-bit --set workload.shipper_config=mine.yaml
+# Stop Kafka instead of freezing it:
+#   --set faults.0.fault=stop-broker
+steady_s: 30
+outage_s: 390     # Most shippers drop lines after 300 s.
+recovery_s: 90    # The Collector waits up to 45 s between retries.
+metastable_after_s: 60
+
+workload:
+  pods: 5
+  requests_per_s: 20
+  lines_per_request: 30   # At 120 lines a second, the kubelet rotates a pod's stdout log (10 MiB) during the outage.
+  consul_and_vault: false
+  shipper: rsyslog
+  compared_shippers:
+    - fluent-bit
+    - fluent-bit-lossless
+    - otel-collector
+    - otel-collector-lossless
+    - syslog-ng
+    - syslog-ng-lossless
+    - fluent-bit-daemonset
+    - fluent-bit-lossless-daemonset
+    - otel-collector-daemonset
+    - otel-collector-lossless-daemonset
+    - syslog-ng-daemonset
+    - syslog-ng-lossless-daemonset
+
+shape:
+  capped: false
+
+faults:
+  - fault: pause-broker
+    inject_at_s: 0
+    heal_at_s: 390
+
+expected:
+  verdict: held
+  links: [0, 1]

@@ -1,0 +1,34 @@
+"""Kills every log shipper once, as an OOM kill would. The kubelet restarts the containers, and their state folders remain."""
+
+from typing import Literal
+
+from lab.core.cluster import Cluster
+from lab.faults.fault import Fault
+
+KILLED = "/run/lab-kill-shipper.count"
+"""While the fault is active, this file on the core node has the number of killed processes. Otherwise it is empty or missing."""
+
+
+class KillShipper(Fault):
+    """Kill the containers of all shippers once, with SIGKILL, at inject_at_s."""
+
+    fault: Literal["kill-shipper"]
+    target = "shippers"
+    title = "Shippers killed"
+
+    @property
+    def blast_radius(self) -> str:
+        return "every log shipper of the lab, and the lines that it holds in memory"
+
+    def inject(self, cluster: Cluster) -> None:
+        if not self.is_active(cluster):
+            cluster.nodes.write(cluster.core, KILLED, str(cluster.nodes.kill_shippers(cluster.app_nodes)))
+
+    def heal(self, cluster: Cluster) -> None:
+        cluster.nodes.write(cluster.core, KILLED, "")
+
+    def is_active(self, cluster: Cluster) -> bool:
+        return cluster.nodes.run(cluster.core, ["test", "-s", KILLED]).code == 0
+
+    def witness(self, cluster: Cluster) -> bool:
+        return int(cluster.nodes.read(cluster.core, KILLED) or 0) > 0

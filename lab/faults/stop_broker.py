@@ -1,0 +1,36 @@
+"""Shuts Kafka down, so that its connections close and new ones are refused."""
+
+from signal import SIGCONT, SIGSTOP, SIGTERM
+from typing import Literal
+
+from lab.core.cluster import Cluster
+from lab.faults.fault import Fault
+from lab.faults.pause_broker import BROKER, WITNESS_TIMEOUT_S
+
+RESTARTER = "kafka-restarter"
+"""This shell restarts the broker unless it is frozen (manifests/factors/stoppable-kafka)."""
+
+
+class StopBroker(Fault):
+    """Shut the broker down, and start it again with its data when the fault is healed."""
+
+    fault: Literal["stop-broker"]
+    target = "broker"
+    title = "Kafka stopped"
+
+    @property
+    def blast_radius(self) -> str:
+        return "the one broker, and all its clients"
+
+    def inject(self, cluster: Cluster) -> None:
+        if cluster.nodes.signal([cluster.core], RESTARTER, SIGSTOP):
+            cluster.nodes.signal([cluster.core], BROKER, SIGTERM)
+
+    def heal(self, cluster: Cluster) -> None:
+        cluster.nodes.signal([cluster.core], RESTARTER, SIGCONT)
+
+    def is_active(self, cluster: Cluster) -> bool:
+        return cluster.nodes.stopped([cluster.core], RESTARTER)
+
+    def witness(self, cluster: Cluster) -> bool:
+        return not cluster.broker_answers(WITNESS_TIMEOUT_S)

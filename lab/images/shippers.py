@@ -1,0 +1,74 @@
+"""Provides the images of log shippers, which only the runs that use them need."""
+
+import contextlib
+from collections.abc import Iterable
+
+from lab.adapters import shell
+from lab.core.errors import Refused
+from lab.core.progress import Progress
+from lab.experiments.experiment import Experiment
+from lab.images import build, containers, golang, pull
+from lab.images.parts import last_made
+from lab.images.table import ON_REQUEST, Image
+from lab.shippers.table import SHIPPERS, Shipper
+
+
+def lab_images(shippers: Iterable[Shipper]) -> list[Image]:
+    """Return the images of these shippers that the lab pulls or builds on request."""
+    tags = {shipper.image for shipper in shippers}
+    return [image for image in ON_REQUEST if image.tag in tags]
+
+
+def provide(progress: Progress, shippers: Iterable[Shipper]) -> None:
+    """Pull the makers' images if the lab's other images were pulled, and build those that cannot be pulled.
+
+    Raises:
+        Refused: the engine lacks an image that the lab cannot build.
+        LabError: a build failed; the message names its log.
+    """
+    shippers = list(shippers)
+    for shipper in shippers:
+        if not _is_available(progress, shipper):
+            raise Refused(
+                f"use the shipper {shipper.name}", f"Docker does not have the image {shipper.image}", f"docker pull {shipper.image}"
+            )
+    for image in lab_images(shippers):
+        made = last_made(image.stamp)
+        if image.pulled_from and ("pulled" in made or (not made and pull.pulled())):
+            with contextlib.suppress(pull.NotPulled):
+                build.build_missing(progress, [pull.part(image)])
+                continue
+        if any(need.startswith("go-") for need in image.needs):
+            golang.prepare(progress)
+        build.build_missing(progress, build.with_needs([image.part], pull.pulled()))
+
+
+def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Experiment, list[str]]:
+    """Return the experiment without the compared shippers whose image cannot be had, and a line for the user about each such image."""
+    compared = experiment.workload.compared_shippers
+    by_image = {SHIPPERS[name].image: SHIPPERS[name] for name in compared}
+    absent = {
+        image: [name for name in compared if SHIPPERS[name].image == image]
+        for image, one in by_image.items()
+        if not _is_available(progress, one)
+    }
+    if not absent:
+        return experiment, []
+    workload = experiment.workload.model_copy(
+        update={"compared_shippers": [name for name in compared if SHIPPERS[name].image not in absent]}
+    )
+    lines = [
+        f"left out {', '.join(names)}: Docker does not have the image; to get it: docker pull {image}" for image, names in absent.items()
+    ]
+    return experiment.model_copy(update={"workload": workload}), lines
+
+
+def _is_available(progress: Progress, shipper: Shipper) -> bool:
+    """Return whether the lab can make the shipper's image or the engine has it. A stock image is pulled if a registry is known to answer."""
+    is_stock = any(shipper.image == stock.image for stock in SHIPPERS.values())
+    if not shipper.image or (is_stock and shipper.image.startswith("cascade-lab/")) or containers.image_id(shipper.image):
+        return True
+    if not is_stock or not pull.pulled():
+        return False
+    with progress.step(f"Pulling {shipper.image}", pull.PULL_S_MAX):
+        return shell.attempt(["docker", "pull", "--quiet", shipper.image], timeout_s=pull.PULL_S_MAX).code == 0

@@ -1,0 +1,99 @@
+"""Finds the shippers' containers in pods, explains why one does not work, and keeps a user's config inside the lab's network."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from urllib.parse import urlencode
+
+from lab.adapters.kube import NAME_LABEL, PODS, Kube, Object
+from lab.core.errors import Aborted, LabError, Refused
+from lab.core.nodes import Nodes, in_parallel
+from lab.platform.shipped import Arrivals
+from lab.shippers.objects import COLLECTOR, MARKER
+from lab.shippers.table import DEFAULT_SHIPPER, Shipper
+
+SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR})"
+"""This label selector matches all pods that can have a shipper."""
+LOG_LINES = 12
+_EGRESS_RULE = "FORWARD -s 198.19.0.0/17 ! -d 198.19.0.0/16 -m conntrack --ctstate NEW -j REJECT"
+"""The first range is that of the pods, and the second also has the nodes and services (kind-config.yaml)."""
+
+
+@dataclass(frozen=True, slots=True)
+class ShipperContainer:
+    """Describes one container of a shipper. `id` is None unless it runs, and `last_exit` is Kubernetes' record of its latest exit."""
+
+    shipper: str
+    pod: str
+    name: str
+    node: str
+    id: str | None
+    restarts: int
+    last_exit: Object
+
+
+def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
+    """Yield the shippers' containers in these pods."""
+    for pod in pods:
+        statuses = {status.get("name"): status for status in pod.get("status", {}).get("containerStatuses", ())}
+        for spec in pod.get("spec", {}).get("containers", ()):
+            shipper = next((variable.get("value") for variable in spec.get("env", ()) if variable["name"] == MARKER), None)
+            if shipper and (status := statuses.get(spec["name"])):
+                yield ShipperContainer(
+                    shipper,
+                    pod["metadata"]["name"],
+                    spec["name"],
+                    pod["spec"].get("nodeName", ""),
+                    status["containerID"].rpartition("//")[2] if "running" in status["state"] else None,
+                    status.get("restartCount", 0),
+                    status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {},
+                )
+
+
+def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
+    """Check that no shipper in these starting pods has exited twice. The lab's own logger only fails on an overloaded machine.
+
+    Raises:
+        Refused: a shipper does not start; the message has the end of its log.
+    """
+    for container in shipper_containers(pods):
+        if container.shipper != DEFAULT_SHIPPER and container.id is None and container.restarts:
+            exited = f"it exited with code {container.last_exit.get('exitCode')} ({container.last_exit.get('reason')})"
+            cause = f"{exited}; its log ends with:\n{_indented(container.last_exit.get('message', ''))}"
+            raise Refused(f"start the shipper {container.shipper}", cause, "correct its config or command, and run again")
+
+
+def nothing_shipped(kube: Kube, shipper: Shipper, arrivals: Arrivals, waited_s: float) -> Aborted:
+    """Return the error for a shipper from which no line has arrived, with a sample of its records or the end of its log."""
+    if arrivals.unreadable:
+        return Aborted(
+            f"count the lines of the shipper {shipper.name}",
+            f"the records in the topic {shipper.topic} do not have the text line:POD:NUMBER: of the app's lines; one starts with\n"
+            + _indented(repr(arrivals.unreadable)[2:-1]),
+            "keep the field `message` of each line, and do not encode, encrypt or compress it inside the record",
+        )
+    log = ""
+    for container in shipper_containers(kube.pods(SELECTOR)):
+        if container.shipper == shipper.name:
+            log = container.last_exit.get("message") or _log_tail(kube, container)
+            break
+    return Aborted(
+        f"get log lines from the shipper {shipper.name}",
+        f"none arrived in the topic {shipper.topic} within {waited_s:.0f} s; its log ends with:\n{_indented(log)}",
+        "let its config read $LOG_FILE and write to the topic $KAFKA_TOPIC of the broker $KAFKA; other brokers cannot be reached",
+    )
+
+
+def _log_tail(kube: Kube, container: ShipperContainer) -> str:
+    try:
+        return kube.text(f"{PODS}/{container.pod}/log?{urlencode({'container': container.name, 'tailLines': LOG_LINES})}")
+    except LabError:  # The lab's role on an existing cluster does not include pods/log.
+        return f"(not readable; see kubectl --namespace lab logs {container.pod} --container {container.name})"
+
+
+def _indented(log: str) -> str:
+    return "\n".join(f"           {line[:500]}" for line in log.strip().splitlines()[-LOG_LINES:] or ["(nothing)"])
+
+
+def block_egress(nodes: Nodes, names: Sequence[str]) -> None:
+    """Reject the pods' connections to addresses outside the lab, on these nodes of kind. This is idempotent."""
+    in_parallel(names, lambda node: nodes.shell(node, f"iptables -w -C {_EGRESS_RULE} 2>/dev/null || iptables -w -I {_EGRESS_RULE}"))

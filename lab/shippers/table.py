@@ -1,0 +1,70 @@
+"""Lists the log shippers. To add one, put its configs into a folder below manifests/shippers and add a line to `STOCK`."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+TOPIC = "logs"
+"""The first shipper of a run writes to this topic. Shippers that run next to it each get their own."""
+DEFAULT_SHIPPER = "kafka-python"
+OWN = "own"
+"""A shipper with the user's image or config has this name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Shipper:
+    """Describes one shipper with one config.
+
+    Args:
+        name: names it in experiments and reports.
+        image: gives its container image. The lab pulls or builds those named `cascade-lab/...` when a run needs them.
+        command: starts it, or is empty for the image's entrypoint. Kubernetes expands `$(VARIABLE)`.
+        config: gives the path of its config file, absolute or relative to the project, if it needs one.
+        per_node: says that it runs once on each node and reads the pods' stdout, instead of as a sidecar that reads a file.
+        service: names its systemd unit, if it runs on the node itself and not in a pod.
+        topic: names the topic that it writes to.
+    """
+
+    name: str
+    image: str = ""
+    command: tuple[str, ...] = ()
+    config: str = ""
+    per_node: bool = False
+    service: str = ""
+    topic: str = TOPIC
+
+
+_SYSLOG_NG_STATE = ("--persist-file=$(STATE_DIR)/persist", "--pidfile=$(STATE_DIR)/pid", "--control=$(STATE_DIR)/control")
+
+STOCK = (
+    Shipper(OWN),
+    Shipper("rsyslog", "cascade-lab/rsyslog:1", ("/bin/sh", "/etc/shipper/ship.sh")),
+    Shipper("fluent-bit", "fluent/fluent-bit:5.1.1", ("/fluent-bit/bin/fluent-bit", "--config=$(CONFIG_FILE)"), "default.yaml"),
+    Shipper("otel-collector", "cascade-lab/otel-collector:0.165.0", ("/otelcol-contrib", "--config=$(CONFIG_FILE)"), "default.yaml"),
+    Shipper(
+        "syslog-ng",
+        "cascade-lab/syslog-ng:3.38.1",
+        ("/usr/sbin/syslog-ng", "--foreground", "--stderr", "--no-caps", "--cfgfile=$(CONFIG_FILE)", *_SYSLOG_NG_STATE),
+        "default.conf",
+    ),
+)
+"""Each of these can run as a sidecar or as a DaemonSet. Next to each `default` config there is a `lossless` one."""
+
+
+def _variants(stock: Shipper) -> Iterator[Shipper]:
+    configs = {"": ""}
+    if stock.config:
+        folder = f"manifests/shippers/{stock.name}/"
+        configs = {"": folder + stock.config, "-lossless": folder + stock.config.replace("default", "lossless")}
+    for suffix, config in configs.items():
+        yield replace(stock, name=stock.name + suffix, config=config)
+        yield replace(stock, name=f"{stock.name}{suffix}-daemonset", config=config, per_node=True)
+
+
+SHIPPERS: Mapping[str, Shipper] = {
+    shipper.name: shipper
+    for shipper in (
+        Shipper(DEFAULT_SHIPPER, "cascade-lab/workload:1", ("python3", "-S", "logger.py")),
+        Shipper("docker-fluentd", per_node=True, service="fluentd-collector.service"),
+        *(variant for stock in STOCK for variant in _variants(stock)),
+    )
+}
