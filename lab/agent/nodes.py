@@ -212,10 +212,11 @@ class Node:
         (self._cpuset / "cpuset.cpus").write_text(wanted, encoding="ascii")
 
     def charge(self, pid: int, group: str) -> None:
-        """Move a process into a cgroup within the node, so that it uses that cgroup's CPU share."""
+        """Move a process into a cgroup within the node, so that it uses that cgroup's CPU share and the node's cores."""
         folder = self._folder / group / "lab-load"  # On cgroup v2, only a leaf cgroup can have processes.
         folder.mkdir(exist_ok=True)
-        (folder / "cgroup.procs").write_text(str(pid), encoding="ascii")
+        for cgroup in (folder, self._cpuset) if self._v1 else (folder,):
+            (cgroup / "cgroup.procs").write_text(str(pid), encoding="ascii")
 
     def command(self, argv: Sequence[str]) -> list[str]:
         """Return the command line that runs `argv` in the node's namespaces."""

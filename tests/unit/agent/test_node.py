@@ -144,3 +144,12 @@ def test_no_command_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypat
             handlers.dispatch({**signal, "nodes": [ours, wrong]})
         with pytest.raises(Failed, match="reach the container"):
             handlers.dispatch({"order": "cpu", "node": wrong})
+
+
+def test_a_charged_process_also_gets_the_nodes_cores_on_cgroup_v1(tmp_path):
+    """On another core it would use up the node's cap without competing with the kubelet by weight."""
+    v1(tmp_path, f"/docker/{ID}")
+    write(tmp_path / f"cg/cpuset/docker/{ID}/cgroup.procs", "")
+    Node(ID, tmp_path / "proc", tmp_path / "cg").charge(42, "kubelet.slice")
+    for group in (f"cpu/docker/{ID}/kubelet.slice/lab-load", f"cpuset/docker/{ID}"):
+        assert (tmp_path / "cg" / group / "cgroup.procs").read_text() == "42"
