@@ -42,6 +42,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
         runtime=runtime_for(experiment.shape.runtime, workload.shipper),
         living=living,
         canary=cluster.canary(),
+        endpoints=cluster.endpoints,
     )
 
 
