@@ -122,7 +122,7 @@ def _under_load(progress: Progress, cluster: KindCluster, experiment: Experiment
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     workload = experiment.workload.model_copy(update={"watches": 0})  # Blocking queries use CPU only for their first replies.
-    load = Load(LoadSettings.of(workload, folder, cluster.clock.now_s()))
+    load = Load(LoadSettings.of(workload, folder, cluster.clock.now_s(), cluster.endpoints))
     load.start("steady", LOAD_ALLOWED_S)
     try:
         until(progress, cluster.clock, "the first replies to requests", lambda: load.problem() or load.unanswered(), FIRST_REPLY_ALLOWED_S)

@@ -127,7 +127,7 @@ class KindWorld:
 
     def load(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""
-        return Load(LoadSettings.of(self._experiment.workload, folder, self.cluster.clock.now_s()))
+        return Load(LoadSettings.of(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.endpoints))
 
     def facts(self) -> dict[str, Any]:
         """Return the host, versions, settings and fidelity statement. After `reset` the settings include what was read back."""
