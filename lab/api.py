@@ -68,6 +68,11 @@ class Run:
         """Return the path of the report, which `run` and `judge` write."""
         return self.folder / "report.html"
 
+    @property
+    def steady_start_s(self) -> float:
+        """Return the `at_s` at which the steady phase began. The report and the summary count their seconds from it."""
+        return self._history.origin_s
+
     def series_names(self) -> list[str]:
         """Return the names of the measured series, such as `consul_read_ms`."""
         return sorted({event["series"] for event in self._history.of("sample")})

@@ -86,7 +86,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
         yield f"  warning: {warning}"
 
 
-def chain(verdict: Verdict, origin_s: float = 0.0) -> Iterator[str]:
+def chain(verdict: Verdict, origin_s: float) -> Iterator[str]:
     """Yield one line for each link. Times count from `origin_s` on the run clock."""
     for link in verdict.links:
         when = f"fired at {link.fired_at_s - origin_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status

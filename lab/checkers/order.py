@@ -40,7 +40,8 @@ def out_of_order(results: Sequence[LinkResult]) -> list[str]:
             continue
         causes = [cause for cause in LINKS[link].causes if cause in fired]
         if causes and min(fired[cause] for cause in causes) > at_s + TOLERANCE_S:
-            wrong.append(f"link {link} fired at {at_s:.1f} s, before any of its causes {causes}")
+            early_s = min(fired[cause] for cause in causes) - at_s
+            wrong.append(f"link {link} fired {early_s:.1f} s before any of its causes {causes}")
     return wrong
 
 

@@ -65,8 +65,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     back_s = back_for_good(p99, max(RECOVERED_FACTOR * usual.high, least_ms / 2), min(onsets))
     served_s = back_for_good(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
     reason = (
-        f"the p99 over {WINDOW_S} s, reached by at least {SLOW_READS_MIN} reads, rose to {peak(p99) or 0:,.0f} ms; "
-        f"in the steady state it was {usual.high:,.0f} ms"
+        f"at least {SLOW_READS_MIN} reads within {WINDOW_S} s took {peak(p99) or 0:,.0f} ms or longer; "
+        f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"
     )
     if not slow_s:  # The p99 of the answered reads would look fine.
         reason = f"up to {100 * (peak(failing) or 0):.0f} % of the reads within {WINDOW_S} s got no answer"

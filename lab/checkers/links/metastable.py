@@ -27,7 +27,7 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     evidence: dict[str, Any] = {"cause_gone_at_s": calm_s, "judged_at_s": judged_s}
     effects = [result for result in earlier if result.link in EFFECTS]
     if judged_s > times.end_s and any(result.status == "fired" and result.recovered_at_s is None for result in effects):
-        return LINK.result("unknown", f"the run ended at {times.end_s:.0f} s, before {judged_s:.0f} s", evidence=evidence)
+        return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell", evidence=evidence)
     out = [result for result in effects if result.status == "fired" and (result.recovered_at_s is None or result.recovered_at_s > judged_s)]
     evidence["still_out"] = [result.link for result in out]
     if not out:

@@ -1,10 +1,12 @@
 """Checks link 2: a node's container runtime and kubelet get no CPU, or the runtime is blocked and the kubelet waits for it."""
 
 import math
+from collections.abc import Collection
 from statistics import fmean
 from typing import Any
 
 from lab.checkers.conditions import unanswered
+from lab.checkers.links.nodes_not_ready import count_of_nodes
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -90,7 +92,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         fired_at_s, node = min((at_s, node) for node, at_s in onsets.items())
         back_s = back_for_good([point for point in later if point.target in onsets], max(GAP_S, baseline.high), fired_at_s)
         left = f"; kubelet and runtime got {number(min(shares.values()), 'share')} of the CPU that they use at rest" if shares else ""
-        reason = f"{len(onsets)} of {_count_nodes(history, len(nodes))} starved, {node} first; "
+        reason = f"{_count_nodes(history, onsets, len(nodes))} starved, {node} first; "
         reason += f"the longest lease gap was {peak(later):.0f} s{left}"
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not seen_enough(later):
@@ -98,10 +100,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
     return LINK.result("quiet", "every lease was renewed in time", **common)
 
 
-def _count_nodes(history: History, sampled: int) -> str:
-    """Return "5 nodes", or "5 sampled nodes (of 8,200)" for a large simulated run, which records the series of only a few."""
+def _count_nodes(history: History, starved: Collection[str], sampled: int) -> str:
+    """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)" for a large simulated run, which samples only a few."""
     total = len({event["node"] for event in history.of("node")}) if history.header.get("world") == "simulated" else sampled
-    return f"{sampled} sampled nodes (of {total:,})" if total > sampled else f"{sampled} nodes"
+    return f"{len(starved)} of {sampled} sampled nodes (of {total:,})" if total > sampled else count_of_nodes(history, starved, sampled)
 
 
 def services_shares(history: History, times: RunTimes) -> dict[str, float]:

@@ -1,7 +1,7 @@
 """Link 3: Kubernetes marks nodes as not Ready."""
 
 import bisect
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from lab.checkers.result import Link, LinkResult, SteadyRange
@@ -38,8 +38,19 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if not lost:
         return LINK.result("quiet", f"all {len(by_node)} nodes stayed Ready", **common)
     fired_at_s = min(bad[0].begin_s for bad in lost.values())
-    reason = f"{len(lost):,} of {len(by_node):,} nodes became not Ready: {named(list(lost))}"
+    reason = f"{count_of_nodes(history, lost, len(by_node))} became not Ready: {named(list(lost))}"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(lost, times), **common)
+
+
+def count_of_nodes(history: History, affected: Collection[str], total: int) -> str:
+    """Return "3 of 5 app nodes" if only app nodes are affected, and otherwise "3 of 7 nodes".
+
+    The app nodes are those with a log backlog. The simulator has no other nodes, so both worlds give the same count.
+    """
+    app_nodes = set(history.targets("log_backlog_bytes"))
+    if history.header.get("world") != "simulated" and app_nodes.issuperset(affected):
+        return f"{len(affected):,} of {len(app_nodes):,} app nodes"
+    return f"{len(affected):,} of {total:,} nodes"
 
 
 def lost_since(history: History, times: RunTimes, since_s: float) -> list[str]:

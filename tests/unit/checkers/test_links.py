@@ -108,7 +108,7 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
     [
         (0, lambda s: s.series("kafka_answer_ms", "broker", lambda at_s: None if at_s in (*range(50, 95), 200) else 4), (50, 95), "45 s"),
         (1, lambda s: s.during("shipped_lines_per_s", "logs", (FLOOD, RECOVERY), 2000.0, 25.0), (95, 95), "the backlog reached"),
-        (2, lambda s: late_renewal(throttled(s)), (101, 103), f"1 of 7 nodes starved, {NODE} first"),
+        (2, lambda s: late_renewal(throttled(s)), (101, 103), f"1 of 5 app nodes starved, {NODE} first"),
         (2, lambda s: throttled(s).during("cri_latency_ms", NODE, (105, 130), None, 60.0, every_s=5), (106, 106), "starved"),
         (2, lambda s: aging(s.drop("node_throttled_ratio"), "lease_gap_s", NODE, (100, 112)), (101, 112), "lease gap was 11 s"),
         (2, lambda s: throttled(blocked(s), (160, 166)), (101, 221), "blocked although CPU was available"),
@@ -117,7 +117,7 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
         (4, lambda s: s.drop("pods_running").add(100, "pod", pod="app-00", **EVICTING), (100, None), "50 ran in the steady state"),
         (5, lambda s: s.members(range(10), 100.5, "alive", 1), (106, 128), "0 members failed or left"),
         (5, lambda s: s.during("members_failed", "pool", (100, 110), 9, 0), (100, 100), "in a pool of 53"),
-        (6, lambda s: reads(s, (100, 104), None), (101, 122.5), "rose to 10,000 ms"),
+        (6, lambda s: reads(s, (100, 104), None), (101, 122.5), "took 10,000 ms or longer; the steady p99 was 2 ms"),
         (6, lambda s: reads(s, (100, 106), None, reason="connection refused"), (103.5, 122), "got no answer"),
         (6, lambda s: reads(s, (280, END), None, reason="connection refused"), (283.5, None), "got no answer"),
         (7, lambda s: vault(s, (100, 140), None), (99, 141), "no instance was active for up to 40 s"),

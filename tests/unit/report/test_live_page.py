@@ -44,7 +44,8 @@ def test_board_shows_phase_time_left_fault_and_a_sentence_for_a_fired_link() -> 
     board = text(update(replayed(after_s=65)[0])["parts"])
     assert "Phase Outage" in board
     assert "Time left" in board
-    assert "Kafka away. The broker did not answer for up to" in board
+    assert "Kafka away 45 s The broker did not answer for up to" in board
+    assert "Kafka away heals in 0:25" in board
     assert "No active fault" not in board
     assert "NotReady worker" not in board
 
