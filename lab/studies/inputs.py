@@ -27,7 +27,7 @@ def input_digests(experiments: Iterable[Experiment], *, simulated: bool) -> dict
 
 
 def _simulator_digests() -> dict[str, str]:
-    from lab.sim.fit.kept import newest  # noqa: PLC0415  # runs on containers need none of the simulator's packages
+    from lab.sim.fit.store import newest  # noqa: PLC0415  # runs on containers need none of the simulator's packages
 
     sources = sorted((Path(__file__).parents[1] / "sim").rglob("*.py"))
     return {
