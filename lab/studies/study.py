@@ -72,9 +72,10 @@ class Study:
                 raise Refused(action, f"the folder is not empty and contains no {self.kind}", ANOTHER_FOLDER)
             stored: dict[str, Any] = json.loads(file.read_text(encoding="utf-8")) if self.has_runs() else current
             self._refuse_changes(stored, current)
-            if not dry_run:
+            text = json.dumps(current | {"inputs": stored.get("inputs", {}) | current["inputs"]}, indent=1) + "\n"
+            if not dry_run and not (file.is_file() and file.read_bytes() == text.encode()):
                 self.folder.mkdir(parents=True, exist_ok=True)
-                write_whole(file, json.dumps(current | {"inputs": stored.get("inputs", {}) | current["inputs"]}, indent=1) + "\n")
+                write_whole(file, text)
         except OSError as error:
             raise Refused(action, str(error), "choose a folder that you can write to with --out") from error
         except (ValueError, TypeError, LookupError, AttributeError) as error:

@@ -16,6 +16,8 @@ from tests.command_line import Lab
 from tests.unit.cli.fake_backends import HELD, LOST, FakeBackends, unknown
 
 EDGE = ("edge", "cascade", "--out", "here")
+NO_HINTS = ("--set", "workload.shipper=rsyslog")
+"""The simulator does not support this shipper, which saves a test the simulated runs."""
 SIMULATED = (*EDGE, "--world", "sim")
 
 
@@ -59,8 +61,8 @@ def test_a_search_on_kind_starts_at_the_estimate_of_the_simulator(backends: Fake
 
 def test_the_same_command_repeats_only_the_failed_run_and_keeps_the_caps(backends: FakeBackends, lab: Lab) -> None:
     backends.fails_at = 3
-    assert lab(*EDGE).code == Aborted.exit_code
-    assert lab(*EDGE).code == lab(*EDGE).code == 0
+    assert lab(*EDGE, *NO_HINTS).code == Aborted.exit_code
+    assert lab(*EDGE, *NO_HINTS).code == lab(*EDGE, *NO_HINTS).code == 0
     assert outages(backends)[2] == outages(backends)[3]
     assert len(backends.runs) == len(arms()[0]["runs"]) + 1
     assert {run.sizing for run in backends.runs} == {1}
@@ -75,7 +77,7 @@ def test_varying_the_load_does_not_resize_the_nodes(backends: FakeBackends, lab:
 
 
 def test_a_wider_range_keeps_the_runs_of_each_arm(backends: FakeBackends, lab: Lab) -> None:
-    two = ("--arm", "a", "--arm", "a 1: workload.pods=10")
+    two = ("--arm", "a", "--arm", "a 1: workload.pods=10", *NO_HINTS)
     assert lab(*EDGE, "--vary", "outage_s=10..100", *two).text.count("the most that was tried") == 2
     before = [arm["runs"] for arm in arms()]
     assert lab(*EDGE, "--vary", "outage_s=10..400", *two).code == 0
