@@ -206,7 +206,7 @@ def check(
     changes = [f"{field}={value if isinstance(value, str) else json.dumps(value, default=str)}" for field, value in wanted.items()]
     source = read(str(experiment))
     chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
-    dispatch.refuse_unsupported(chosen, world, of_a_team=target is not None)
+    dispatch.refuse_unsupported(chosen, world, existing_cluster=target is not None)
     command = shlex.join(["lab", "run", str(experiment), *(word for change in changes for word in ("--set", change))])
     return RunRequest(chosen, world, f"{command} {target.context.options}" if target else command, target)
 

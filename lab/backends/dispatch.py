@@ -70,8 +70,8 @@ def print_plan(experiment: Experiment, console: LabConsole, target: "RemoteTarge
         console.line(line)
 
 
-def refuse_unsupported(experiment: Experiment, world: str, *, of_a_team: bool = False) -> None:
-    """Check that the world exists and supports the experiment. `of_a_team` is True for a run with `--context`.
+def refuse_unsupported(experiment: Experiment, world: str, *, existing_cluster: bool = False) -> None:
+    """Check that the world exists and supports the experiment. `existing_cluster` is True for a run with `--context`.
 
     Raises:
         Refused: it does not.
@@ -79,16 +79,16 @@ def refuse_unsupported(experiment: Experiment, world: str, *, of_a_team: bool = 
     if world not in ("kind", "sim"):
         allowed = '"kind" (containers on this machine) or "sim" (the simulator)'
         raise Refused(f"run {experiment.name}", f"world is {world!r}; allowed: {allowed}", 'world="sim"')
-    if of_a_team and world == "sim":
+    if existing_cluster and world == "sim":
         raise Refused("simulate a run on your cluster", "the simulator has only the lab's own nodes", "remove --context or --world sim")
-    if experiment.workload.pods > PODS_MAX and not of_a_team:
+    if experiment.workload.pods > PODS_MAX and not existing_cluster:
         why = f"workload.pods is {experiment.workload.pods}; allowed on five nodes: 1 to {PODS_MAX}"
         raise Refused(f"run {experiment.name}", why, "on a larger cluster: --context NAME; in the simulator: --set agents=N")
     if world == "sim":
         _refuse_to_simulate(experiment)
         return
     _refuse_on_containers(experiment)
-    if of_a_team:
+    if existing_cluster:
         _refuse_on_existing_cluster(experiment)
 
 

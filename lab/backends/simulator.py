@@ -34,7 +34,7 @@ from lab.history.causes import Causes
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.live.console import LabConsole
 from lab.report.sweep.repeats import summary
-from lab.report.sweep.tables import Simulated
+from lab.report.sweep.tables import SimulatedRun
 from lab.runner.folder import make_folder, run_folder, write_experiment
 from lab.sim import COMPILING_TAKES, compiled
 from lab.sim.chain.parameters import Costs
@@ -146,7 +146,7 @@ def make(job: Job, folder: Path, on_progress: ProgressCallback | None = None) ->
     return judge_and_report(folder)
 
 
-def make_elsewhere(job: Job, settings: tuple[str, ...]) -> Simulated | LabError:
+def make_elsewhere(job: Job, settings: tuple[str, ...]) -> SimulatedRun | LabError:
     """Simulate one run of a sweep without keeping its files. An error is returned, not raised, because a retry on another machine would
     fail too.
 
@@ -162,7 +162,7 @@ def make_elsewhere(job: Job, settings: tuple[str, ...]) -> Simulated | LabError:
     with TemporaryDirectory(prefix="cascade-lab-") as place:
         try:
             _simulate_into(folder := Path(place), job)
-            return Simulated(settings=settings, seed=job.experiment.seed, history_sha256=digest(folder), verdict=judge(folder).verdict)
+            return SimulatedRun(settings=settings, seed=job.experiment.seed, history_sha256=digest(folder), verdict=judge(folder).verdict)
         except LabError as error:
             return error
 

@@ -70,7 +70,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     plan = Plan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_RANGE]), 0, where, tuple(arms or ()))
     spec = SearchSpec.parse(plan, read(experiment), at_least)
     for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
-        refuse_unsupported(at_end, world, of_a_team=target is not None)
+        refuse_unsupported(at_end, world, existing_cluster=target is not None)
     experiments = {arm: spec.experiment(arm) for arm in spec.arms}
     name = next(iter(experiments.values())).name
     suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""

@@ -93,7 +93,7 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
     source = read(experiment)
     chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
     _refuse_options(world, repeat, dry_run=dry_run)
-    refuse_unsupported(chosen, world, of_a_team=target is not None)
+    refuse_unsupported(chosen, world, existing_cluster=target is not None)
     console = terminal(on_stderr=as_json)
     if dry_run:
         dispatch.print_plan(chosen, console, target)

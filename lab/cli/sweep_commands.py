@@ -80,7 +80,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         instead = f"lab sweep {shlex.quote(experiment)} --world sim --seed 1"
         raise Refused("set the seed of simulated runs with --set or --vary", "each round has its own", instead)
     for variant_experiment in study.experiments.values():
-        refuse_unsupported(variant_experiment, world, of_a_team=target is not None)
+        refuse_unsupported(variant_experiment, world, existing_cluster=target is not None)
     console = terminal()
     runner = container_runner(study, source, console, target)
     study.open(console, dry_run=dry_run)

@@ -16,7 +16,7 @@ from lab.report.template import fill
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class PlottedRun:
     """Holds one run for the page: the label of its dot, its verdict, and the relative URL of its report, if there is one."""
 
     name: str
@@ -24,7 +24,7 @@ class Shown:
     href: str | None = None
 
 
-Runs = Mapping[tuple[str, ...], Sequence[Shown]]
+Runs = Mapping[tuple[str, ...], Sequence[PlottedRun]]
 
 
 def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], runs: Runs, *, simulated: bool = False) -> str:
@@ -78,7 +78,7 @@ def plot(figure: Figure, runs: Runs) -> dict[str, Any] | None:
     return {"title": figure.title, "maximum": number(maximum, figure.unit), "rows": rows}
 
 
-def _row(arm: str, runs: Sequence[tuple[Shown, float]], maximum: float, unit: str) -> dict[str, Any]:
+def _row(arm: str, runs: Sequence[tuple[PlottedRun, float]], maximum: float, unit: str) -> dict[str, Any]:
     """Lay out one variant in a plot: a dot for each run, the median, and its interval as start and width."""
     dots = [
         {"x": _x(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {formatted(value, unit)}", "href": run.href}

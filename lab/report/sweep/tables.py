@@ -12,7 +12,7 @@ from lab.report.sweep import link_table, pool_table
 SIMULATED = "SIMULATED: all figures are from a model, no containers ran."
 
 
-class Simulated(VerdictPart):
+class SimulatedRun(VerdictPart):
     """Holds what a study stores of a simulated run: its settings, its verdict, and the SHA-256 of its history.jsonl."""
 
     settings: tuple[str, ...]
@@ -35,7 +35,7 @@ def markdown(fields: Sequence[str], runs: link_table.Runs) -> str:
     return "\n".join([*parts, ""])
 
 
-def simulated_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Simulated]]) -> str:
+def simulated_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return the Markdown table for simulated runs, marked as simulated."""
     verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
     return "\n".join([*link_table.table(fields, verdicts), "", f"{SIMULATED} {link_table.CAPTION}", ""])
@@ -46,7 +46,7 @@ def as_csv(fields: Sequence[str], runs: link_table.Runs) -> str:
     return _csv(fields, runs, lambda verdict: _figures(verdict, pool_table.figures(verdict.evidence)))
 
 
-def simulated_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Simulated]]) -> str:
+def simulated_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return CSV text with one line per simulated run."""
     return _csv(fields, runs, lambda run: {"seed": str(run.seed), "history_sha256": run.history_sha256, **_figures(run.verdict, {})})
 

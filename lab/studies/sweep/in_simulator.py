@@ -16,8 +16,8 @@ from lab.core.errors import Aborted, LabError
 from lab.core.files import write_whole
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.report.sweep.page import Shown
-from lab.report.sweep.tables import Simulated, simulated_csv, simulated_markdown
+from lab.report.sweep.page import PlottedRun
+from lab.report.sweep.tables import SimulatedRun, simulated_csv, simulated_markdown
 from lab.studies.study import Study
 from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun
 from lab.studies.sweep.results import summary, write_results
@@ -80,10 +80,10 @@ def simulate(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
     return result.verdict
 
 
-def read_run(file: Path) -> Simulated | None:
+def read_run(file: Path) -> SimulatedRun | None:
     """Return a stored run, or None if its file is missing or damaged."""
     try:
-        return Simulated.model_validate_json(file.read_text(encoding="utf-8"))
+        return SimulatedRun.model_validate_json(file.read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return None
 
@@ -98,24 +98,26 @@ def _next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
     return study.experiments[run.variant].model_copy(update={"seed": seed})
 
 
-def _as_finished(experiments: Mapping[PlannedRun, Experiment], scheduler: str | None) -> Iterator[tuple[PlannedRun, Simulated | LabError]]:
+def _as_finished(
+    experiments: Mapping[PlannedRun, Experiment], scheduler: str | None
+) -> Iterator[tuple[PlannedRun, SimulatedRun | LabError]]:
     calls = {run: partial(make_elsewhere, job, run.variant.settings) for run, job in jobs(experiments).items()}
     if scheduler is None:
         return parallel.as_finished(calls, TIMEOUT_S, "run the same command again to continue")
     return dask_cluster.as_finished(calls, scheduler, TIMEOUT_S)
 
 
-def _store(folder: Path, run: PlannedRun, result: Simulated) -> None:
+def _store(folder: Path, run: PlannedRun, result: SimulatedRun) -> None:
     """Write the run's file atomically, because its existence means that the run is finished."""
     write_whole(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
 
 
-def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[Simulated]:
+def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRun]:
     """Write the tables and the page, and return the finished runs."""
-    finished: dict[tuple[str, ...], list[Simulated]] = {variant.values: [] for variant in study.experiments}
+    finished: dict[tuple[str, ...], list[SimulatedRun]] = {variant.values: [] for variant in study.experiments}
     for run in runs:
         if result := read_run(study.folder / f"{run.folder}.json"):
             finished[run.variant.values].append(result)
-    plotted = {values: [Shown(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
+    plotted = {values: [PlottedRun(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
     write_results(study, simulated_markdown(study.plan.columns, finished), simulated_csv(study.plan.columns, finished), plotted)
     return [run for row in finished.values() for run in row]

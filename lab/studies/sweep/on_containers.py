@@ -10,7 +10,7 @@ from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.stored import open_stored
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
-from lab.report.sweep.page import Shown
+from lab.report.sweep.page import PlottedRun
 from lab.report.sweep.tables import as_csv, markdown
 from lab.runner.interrupts import Interrupted
 from lab.studies.containers import ContainerRunner, is_conclusive
@@ -55,9 +55,9 @@ def sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsol
 
 def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
     finished = {run: verdict for run in runs if (verdict := completed_verdict(study.folder / run.folder))}
-    plotted: dict[tuple[str, ...], list[Shown]] = {variant.values: [] for variant in study.experiments}
+    plotted: dict[tuple[str, ...], list[PlottedRun]] = {variant.values: [] for variant in study.experiments}
     for run, verdict in finished.items():
-        plotted[run.variant.values].append(Shown(f"round {run.round}", verdict, f"{quote(run.folder)}/report.html"))
+        plotted[run.variant.values].append(PlottedRun(f"round {run.round}", verdict, f"{quote(run.folder)}/report.html"))
     verdicts = {values: [run.verdict for run in row] for values, row in plotted.items()}
     caps = _describe_caps([study.folder / run.folder for run, verdict in finished.items() if verdict.verdict != "unknown"])
     write_results(study, markdown(study.plan.columns, verdicts) + caps, as_csv(study.plan.columns, verdicts), plotted)

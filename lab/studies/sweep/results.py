@@ -4,13 +4,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from lab.core.files import write_whole
-from lab.report.sweep.page import Shown, render_page
+from lab.report.sweep.page import PlottedRun, render_page
 from lab.studies.study import Study
 
 TABLE_FILE, CSV_FILE, PAGE_FILE = "table.md", "runs.csv", "sweep.html"
 
 
-def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, ...], Sequence[Shown]]) -> None:
+def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, ...], Sequence[PlottedRun]]) -> None:
     """Write the table and the CSV text as given, and render the page from the runs of each variant."""
     plan = study.plan
     write_whole(study.folder / TABLE_FILE, table)

@@ -12,7 +12,7 @@ from lab.adapters.kubeconfig import Context
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
 from lab.experiments.experiment import Experiment
-from lab.report.sweep.tables import Simulated
+from lab.report.sweep.tables import SimulatedRun
 from tests import histories
 
 LOST = histories.cascade().verdict()
@@ -69,9 +69,11 @@ class FakeBackends:
         finally:
             self.events.append("uninstall")
 
-    def _simulate(self, job, settings: tuple[str, ...]) -> Simulated:
+    def _simulate(self, job, settings: tuple[str, ...]) -> SimulatedRun:
         self.simulated.append(job.experiment)
-        return Simulated(settings=settings, seed=job.experiment.seed, history_sha256="0" * 64, verdict=self.outcome("sim", job.experiment))
+        return SimulatedRun(
+            settings=settings, seed=job.experiment.seed, history_sha256="0" * 64, verdict=self.outcome("sim", job.experiment)
+        )
 
     def _run(self, experiment: Experiment, folder: Path, command: str, _: object, *, sizing: int | None) -> None:
         self.events.append("run")

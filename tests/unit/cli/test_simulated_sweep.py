@@ -15,7 +15,7 @@ import pytest
 from lab.backends import parallel, simulator
 from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.load import load_experiment
-from lab.report.sweep.tables import Simulated
+from lab.report.sweep.tables import SimulatedRun
 from lab.studies.sweep import in_simulator
 from tests.command_line import SET_SHORT, SHORT, Lab
 from tests.dask_local import local_cluster
@@ -62,14 +62,14 @@ class FakeExecutor:
         self.refused_pods = 0
         self.unknown_below_seed = 0
 
-    def __call__(self, jobs: Mapping[Any, partial[Any]], *_: object) -> Iterator[tuple[Any, Simulated | LabError]]:
+    def __call__(self, jobs: Mapping[Any, partial[Any]], *_: object) -> Iterator[tuple[Any, SimulatedRun | LabError]]:
         for number, (key, job) in enumerate(jobs.items()):
             if number == self.interrupt_after:
                 raise KeyboardInterrupt
             experiment = job.args[0].experiment
             self.simulated.append((experiment.workload.pods, experiment.seed))
             verdict = unknown(HELD) if experiment.seed < self.unknown_below_seed else HELD
-            result = Simulated(settings=(), seed=experiment.seed, history_sha256="0" * 64, verdict=verdict)
+            result = SimulatedRun(settings=(), seed=experiment.seed, history_sha256="0" * 64, verdict=verdict)
             yield key, Refused("simulate it", "too much", "less") if experiment.workload.pods == self.refused_pods else result
 
 

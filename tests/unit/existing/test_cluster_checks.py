@@ -128,12 +128,12 @@ def test_only_the_built_in_collapse_is_not_expected_of_an_existing_cluster(sourc
 )
 def test_experiments_that_would_change_the_nodes_are_refused(name, why):
     with pytest.raises(Refused, match=why):
-        refuse_unsupported(load_experiment(name), "kind", of_a_team=True)
+        refuse_unsupported(load_experiment(name), "kind", existing_cluster=True)
 
 
 def test_thousands_of_pods_need_an_existing_cluster():
     large = load_experiment("cascade", ["workload.pods=2000"])
-    refuse_unsupported(large, "kind", of_a_team=True)
+    refuse_unsupported(large, "kind", existing_cluster=True)
     with pytest.raises(Refused, match="1 to 110"):
         refuse_unsupported(large, "kind")
 

@@ -11,9 +11,9 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
 from lab.checkers.verdict import Verdict
 from lab.core.words import GAP
-from lab.report.sweep.page import Shown, all_figures, plot, render_page
+from lab.report.sweep.page import PlottedRun, all_figures, plot, render_page
 from lab.report.sweep.repeats import summary
-from lab.report.sweep.tables import Simulated, as_csv, markdown, simulated_csv, simulated_markdown
+from lab.report.sweep.tables import SimulatedRun, as_csv, markdown, simulated_csv, simulated_markdown
 from tests.histories import baseline, cascade, with_link
 from tests.pools import pool
 
@@ -53,7 +53,7 @@ def test_each_row_says_how_often_a_link_fired_and_when_of_the_runs_with_a_clear_
 def test_an_unknown_run_is_in_no_pool_table_plot_or_summary() -> None:
     runs = [calm(10), with_link(calm(99), 3, status="fired", fired_at_s=5.0).model_copy(update={"verdict": "unknown"})]
     assert columns(runs)["calm after the last kill, s"] == ["10 (10 to 10)"]
-    page = render_page("poison", [], [], {(): [Shown(f"round {number}", run) for number, run in enumerate(runs, 1)]})
+    page = render_page("poison", [], [], {(): [PlottedRun(f"round {number}", run) for number, run in enumerate(runs, 1)]})
     assert ("round 1" in page, "round 2" in page, "1 not counted" in page) == (True, False, True)
     assert all(line.endswith("fired in 0 of 1") for line in summary(runs) if "link 3" in line)
 
@@ -87,7 +87,7 @@ def test_neighbours_have_a_table_of_their_own() -> None:
 
 
 def test_simulated_runs_are_labelled_and_have_a_digest() -> None:
-    runs = {("30",): [Simulated(settings=(), seed=7, history_sha256="abc", verdict=BASELINE)]}
+    runs = {("30",): [SimulatedRun(settings=(), seed=7, history_sha256="abc", verdict=BASELINE)]}
     assert "SIMULATED" in simulated_markdown(["pods"], runs)
     assert re.match("pods,seed,history_sha256,verdict,.*\n30,7,abc,held,", simulated_csv(["pods"], runs))
 
@@ -100,16 +100,19 @@ def test_no_name_of_an_arm_breaks_a_table_or_becomes_a_formula() -> None:
 
 def test_a_run_is_drawn_at_its_value_and_a_censored_run_at_the_right_edge() -> None:
     arms = {("old",): (50, 10, 20, 30, 40), ("restless",): (10, None), ("new",): ()}
-    old, restless, new = plot(CALM, {arm: [Shown("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})["rows"]
+    old, restless, new = plot(CALM, {arm: [PlottedRun("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})["rows"]
     assert (old["middle"], old["band"], old["label"]) == (56.4, (18.8, 75.2), "30 (10 to 50)")
     assert [(dot["x"], dot["open"]) for dot in restless["dots"]] == [(18.8, False), (100, True)]
     assert (new["dots"], new["band"], new["label"]) == ([], None, "-")
-    assert plot(CALM, {(): [Shown("run", calm(0)), Shown("run", BASELINE)]}) is None
+    assert plot(CALM, {(): [PlottedRun("run", calm(0)), PlottedRun("run", BASELINE)]}) is None
 
 
 @pytest.mark.parametrize("is_simulated", [False, True])
 def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> None:
-    runs = {("old",): [Shown("round 1", with_link(lost(70), 4, status="unknown"))], ("<new>",): [Shown("round 1", calm(None), "a.html")]}
+    runs = {
+        ("old",): [PlottedRun("round 1", with_link(lost(70), 4, status="unknown"))],
+        ("<new>",): [PlottedRun("round 1", calm(None), "a.html")],
+    }
     page = render_page("poison", ["steady_s=20"], ["arm"], runs, simulated=is_simulated)
     assert all(part in page for part in ("poison, 2 variants compared", "steady_s=20", "&lt;new&gt;", '"a.html" title="round 1: not seen"'))
     assert 'style="--share:1.0">1 of 1</td><td>-</td>' in page

@@ -16,7 +16,7 @@ from lab.report.exports.openmetrics import openmetrics
 from lab.report.exports.stored import Stored
 from lab.report.folder import read
 from lab.report.run.page import render
-from lab.report.sweep.page import Shown, plot, render_page
+from lab.report.sweep.page import PlottedRun, plot, render_page
 from lab.report.sweep.tables import as_csv, markdown
 from tests import histories
 from tests.histories import END, OUTAGE, baseline
@@ -59,7 +59,7 @@ def test_the_tables_of_a_sweep(judged: dict[str, Stored]) -> None:
 
 
 def test_the_page_of_a_sweep(judged: dict[str, Stored]) -> None:
-    runs = {(arm,): [Shown("round 1", run.verdict)] for arm, run in judged.items()}
+    runs = {(arm,): [PlottedRun("round 1", run.verdict)] for arm, run in judged.items()}
     found = plot(P99, runs)
     assert [row["label"] for row in found["rows"]] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["dots"][0]["x"] for row in found["rows"]] == sorted(row["dots"][0]["x"] for row in found["rows"])
