@@ -1,17 +1,23 @@
-"""Take the documentation's screenshots of a run, a sweep or a search for edges: `.venv/bin/python scripts/pictures.py runs/example`.
+"""Makes the manual's pictures of a run, a sweep or an edge search: `.venv/bin/python scripts/pictures.py runs/example`.
 
-Needs Chromium and the development packages.
+For a run of `cascade` it also records the live page for the README. It needs Chromium and the development packages.
 """
 
+import io
 import json
 import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from urllib.parse import urlsplit
 
-from playwright.sync_api import Page, sync_playwright
+from PIL import Image
+from playwright.sync_api import Browser, Page, Route, sync_playwright
 
+from lab.adapters.clock import SystemClock
 from lab.core.paths import project
+from lab.report.serve.routes import Site
+from lab.report.serve.run_index import ListedRun, RunIndex
 
 WIDTH = 1040
 MARGIN = 12
@@ -24,22 +30,84 @@ CHARTS = {
     },
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
-"""The report's charts in each picture of an experiment."""
+"""Each picture of an experiment shows these charts of the report."""
 PAGES = {"edge.html": ("edge", "main"), "sweep.html": ("remedies", "main > section")}
-"""For the pages of several runs: the picture, and the part at whose end it stops."""
+"""Each page of a study gives one picture, which ends with the named part."""
 KEEP = """(names) => {
   const section = document.querySelector("section.zooms");
   for (const part of [...section.children]) {
-    const wanted = part.matches(".ruler") || names.some((name) => part.id === `panel-${name}` || part.matches(`.${name}`));
+    const wanted = part.matches("#ruler") || names.some((name) => part.id === `panel-${name}` || part.matches(`.${name}`));
     if (!wanted) part.remove();
   }
   section.style.marginTop = "40px";
   for (const button of section.querySelectorAll("button.plain")) button.remove();
 }"""
+RECORDING_BYTES_MAX = 1_000_000
+RECORDING_SPEED = 4
+"""Each frame of the recording is this many seconds of the run."""
+FRAME_MS, LAST_FRAME_MS = 300, 4000
+SEEK = (
+    "share => document.getAnimations().map((each) => { each.pause(); each.currentTime = share * each.effect.getTiming().duration; }).length"
+)
 
 
-def take_top(page: Page, report: str, picture: Path, down_to: str = "section.time") -> None:
-    """Take the page from the top to the end of a part, by default the chain."""
+class SteppedClock(SystemClock):
+    """Jumps ahead instead of sleeping, so that a recording does not depend on the speed of the machine."""
+
+    def __init__(self) -> None:
+        self._now_s = 0.0
+
+    def now_s(self) -> float:
+        return self._now_s
+
+    def sleep(self, seconds: float) -> None:
+        self._now_s += seconds
+
+
+def record(browser: Browser, run: Path, picture: Path) -> None:
+    """Record the large-screen mode of a replay as an animated GIF. The script answers the page's requests itself, one per frame."""
+    site = Site(RunIndex(run.parent, SteppedClock()))
+    page = browser.new_page(viewport={"width": 1120, "height": 630}, color_scheme="dark")
+    polls: list[Route] = []
+
+    def answer(route: Route) -> None:
+        address = urlsplit(route.request.url)
+        reply = site.answer(f"{address.path}?{address.query}")
+        route.fulfill(status=reply.status, content_type=reply.kind, body=reply.body)
+
+    page.route("**/*", lambda route: polls.append(route) if "wait=" in route.request.url else answer(route))
+    page.goto(f"http://localhost/runs/{ListedRun(run.name).address}/replay?speed={RECORDING_SPEED}#large")
+    frames: list[tuple[bytes, int]] = []
+    while not page.locator("#links").count():
+        if not polls:
+            page.wait_for_timeout(20)
+            continue
+        shares = (0.35, 0.6, 1) if page.evaluate(SEEK, 0) else (1,)  # Moving pods get two more frames.
+        for share in shares:
+            page.evaluate(SEEK, share)
+            frames.append((page.screenshot(), FRAME_MS if len(shares) == 1 else FRAME_MS // 2))
+        answer(polls.pop())
+    frames.append((page.screenshot(), LAST_FRAME_MS))
+    page.close()
+    _save_gif(frames[1:], picture)
+
+
+def _save_gif(frames: Sequence[tuple[bytes, int]], picture: Path) -> None:
+    """Save the frames with one palette, so that each frame only stores the pixels that changed."""
+    images = [Image.open(io.BytesIO(png)).convert("RGB") for png, _ in frames]
+    samples = images[:: len(images) // 4]
+    sheet = Image.new("RGB", (images[0].width, images[0].height * len(samples)))
+    for row, image in enumerate(samples):
+        sheet.paste(image, (0, row * image.height))
+    palette = sheet.quantize(96, Image.Quantize.FASTOCTREE)
+    first, *others = (image.quantize(palette=palette, dither=Image.Dither.NONE) for image in images)
+    first.save(picture, save_all=True, append_images=others, duration=[duration_ms for _, duration_ms in frames], loop=0, optimize=True)
+    if (size := picture.stat().st_size) > RECORDING_BYTES_MAX:
+        sys.exit(f"{picture} has {size:,} bytes, and the limit is {RECORDING_BYTES_MAX:,}. Raise RECORDING_SPEED.")
+
+
+def take_top(page: Page, report: str, picture: Path, down_to: str) -> None:
+    """Take the page from the top to the end of a part."""
     page.goto(report)
     page.wait_for_load_state("networkidle")
     bottom = _bottom(page, down_to)
@@ -66,8 +134,8 @@ def take_all(page: Page, folder: Path) -> None:
             return
     experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]
     report = (folder / "report.html").as_uri()
-    if experiment == "cascade":
-        take_top(page, report, docs / "cascade.png")
+    if experiment == "cascade" and page.context.browser:
+        record(page.context.browser, folder, docs / "cascade.gif")
     take_charts(page, report, docs, CHARTS[experiment])
 
 

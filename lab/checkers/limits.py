@@ -72,7 +72,7 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     sentence = f"{limit.series} was {value:g}{unanswered} {_when(limit)}; allowed is {_allowed(limit)}"
     if _breaks(limit, value):
         first = next((point.at_s for point in points if point.value is not None and _breaks(limit, point.value)), None)
-        return result("broken", value, sentence if statistic or first is None else f"{sentence}; first at {first:.0f} s")
+        return result("broken", value, sentence if statistic or first is None else f"{sentence}; first at {first - history.origin_s:.0f} s")
     if not seen_enough(points):
         return result("unknown", value, f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_when(limit)}")
     return result("kept", value, sentence)

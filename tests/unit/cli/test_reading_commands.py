@@ -1,4 +1,4 @@
-"""What a stored run can be asked, by the command line."""
+"""Tests the commands that read a stored run."""
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor
