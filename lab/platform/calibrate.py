@@ -81,10 +81,12 @@ def use_between(before: Mapping[str, CpuReading], after: Mapping[str, CpuReading
 
 
 def measure(cluster: PlatformCluster) -> Calibration:
-    """Measure the use of the nodes over the first two periods in which it no longer falls. The caller provides the load."""
+    """Measure the use of the nodes over the first two periods in which that of the app nodes no longer falls. The caller provides the
+    load.
+    """
     nodes = [*cluster.app_nodes, cluster.core]
     readings = [read_cpu(cluster, nodes)]
-    while len(readings) <= WINDOWS_MAX and not _settled(readings):
+    while len(readings) <= WINDOWS_MAX and not _settled(readings, cluster.app_nodes):
         cluster.clock.sleep(WINDOW_S)
         readings.append(read_cpu(cluster, nodes))
     first, last = readings[-1 - 2 * PERIOD_WINDOWS], readings[-1]
@@ -99,11 +101,12 @@ def measure(cluster: PlatformCluster) -> Calibration:
     )
 
 
-def _settled(readings: Sequence[Mapping[str, CpuReading]]) -> bool:
+def _settled(readings: Sequence[Mapping[str, CpuReading]], nodes: Sequence[str]) -> bool:
     if len(readings) <= 2 * PERIOD_WINDOWS:
         return False
     first, middle, last = readings[-1 - 2 * PERIOD_WINDOWS :: PERIOD_WINDOWS]
-    return sum(use_between(middle, last).values()) >= SETTLED_SHARE * sum(use_between(first, middle).values())
+    earlier, later = use_between(first, middle), use_between(middle, last)
+    return sum(later[node] for node in nodes) >= SETTLED_SHARE * sum(earlier[node] for node in nodes)
 
 
 def await_idle(cluster: PlatformCluster, progress: Progress, plan: Plan | None = None) -> None:

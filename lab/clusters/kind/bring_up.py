@@ -82,6 +82,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     _create(progress, cluster, runtime or CONTAINERD, first)
     with contextlib.closing(cluster.kube()) as kube, _prioritized(cluster.docker, cluster.control, cluster.core):
         until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
+        kube.scale("app", first.pods)  # Pods that are scheduled earlier would crowd the nodes that are Ready first.
         with _prioritized(cluster.docker, _first_pod_node(progress, cluster, kube)):
             await_steady(cluster, kube, progress, first.pods, first.overlay)
         overlays.note(kube, first.overlay.annotation)
@@ -207,7 +208,7 @@ def _apply(kubeconfig: Path, first: FirstWorkload) -> None:
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(first.overlay, first.pods))], timeout_s=READY_ALLOWED_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(first.overlay, pods=1))], timeout_s=READY_ALLOWED_S)
 
 
 def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str:
