@@ -12,7 +12,6 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.traits import settings
 from lab.live.console import LabConsole
 from lab.runner.folder import choose_folder
-from lab.sim import COMPILING_TAKES as COMPILING_TAKES  # noqa: PLC0414
 from lab.sim.chain.plan import Scenario
 
 if TYPE_CHECKING:

@@ -76,7 +76,7 @@ def run(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged
     """
     clock = SystemClock()
     with run_folder(f"{experiment.name}-sim", out, Path("runs"), clock) as folder:
-        compile_first(console)
+        ensure_compiled(console)
         job = jobs({experiment.seed: experiment})[experiment.seed]
         with console.step(f"Simulating {experiment.name}", RUN_ALLOWED_S) as step:
             judged = make(job, folder, _reporter(step, clock))
@@ -91,7 +91,7 @@ def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, rep
         Refused, Aborted: as for `run`.
     """
     with run_folder(f"{experiment.name}-sim", out, Path("runs"), SystemClock()) as folder:
-        compile_first(console)
+        ensure_compiled(console)
         seeds = range(experiment.seed, experiment.seed + repeat)
         runs = {folder / f"seed-{seed}": experiment.model_copy(update={"seed": seed}) for seed in seeds}
         calls = {place: partial(_verdict, job, place) for place, job in jobs(runs).items()}
@@ -106,7 +106,7 @@ def _verdict(job: Job, folder: Path) -> Verdict:
     return make(job, folder).verdict
 
 
-def compile_first(console: LabConsole) -> None:
+def ensure_compiled(console: LabConsole) -> None:
     """Compile the gossip pool, which every simulation needs, and say if the next run has to do it again."""
     if problem := compiled.cache_problem():
         console.line(f"The gossip pool is compiled for this run only: {problem}")
@@ -146,7 +146,7 @@ def make(job: Job, folder: Path, on_progress: ProgressCallback | None = None) ->
     return judge_and_report(folder)
 
 
-def make_elsewhere(job: Job, settings: tuple[str, ...]) -> SimulatedRun | LabError:
+def simulate_for_sweep(job: Job, settings: tuple[str, ...]) -> SimulatedRun | LabError:
     """Simulate one run of a sweep without keeping its files. An error is returned, not raised, because a retry on another machine would
     fail too.
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, back_for_good, first_reached, latest, peak, values
+from lab.checkers.series import Series, recovery_time_s, first_reached, latest, peak, values
 from lab.history.history import Event, Sample
 
 
@@ -54,7 +54,7 @@ def judged(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: s
     if not met:
         return link.result("quiet", calm, **fields)
     fired_at_s = round(max(min(onset_s for onset_s, _ in met), times.steady_end_s), 4)
-    back_s = latest([back_for_good(condition.series, condition.calm, onset_s) for onset_s, condition in met])
+    back_s = latest([recovery_time_s(condition.series, condition.calm, onset_s) for onset_s, condition in met])
     reason = "; ".join(condition.describe() for _, condition in met)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
 

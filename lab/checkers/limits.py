@@ -11,7 +11,7 @@ from lab.checkers import shippers
 from lab.checkers.requests import samples, span
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import asked, between, percentile, seen_enough, values, waits
+from lab.checkers.series import asked, between, percentile, has_enough_samples, values, waits
 from lab.core.requests import LoadRequest
 from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
 from lab.core.words import number
@@ -73,7 +73,7 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     if _breaks(limit, value):
         first = next((point.at_s for point in points if point.value is not None and _breaks(limit, point.value)), None)
         return result("broken", value, sentence if statistic or first is None else f"{sentence}; first at {first - history.origin_s:.0f} s")
-    if not seen_enough(points):
+    if not has_enough_samples(points):
         return result("unknown", value, f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_when(limit)}")
     return result("kept", value, sentence)
 

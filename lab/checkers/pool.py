@@ -8,7 +8,7 @@ from statistics import fmean
 
 from pydantic import Field
 
-from lab.checkers.links.gossip_churn import KILLERS, WRONGLY_FAILED, members_changed, steady_pool
+from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, WRONGLY_FAILED, members_changed, steady_pool
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import asked, between, by_target, percentile, read, values, waits
@@ -91,7 +91,7 @@ class Pool(VerdictPart):
 
 def measure(history: History, times: RunTimes) -> Pool | None:
     """Compute the figures, or return None if no agents were killed or the fault was never healed."""
-    ends = [event.at_s for event in history.of("fault") if event["fault"] in KILLERS and event["change"] == "healed"]
+    ends = [event.at_s for event in history.of("fault") if event["fault"] in AGENT_LOSS_FAULTS and event["change"] == "healed"]
     if not ends or max(ends) >= times.end_s:
         return None
     killed_s = max(ends)

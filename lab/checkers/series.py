@@ -118,7 +118,7 @@ def peak(series: Series) -> float | None:
     return max(values(series), default=None)
 
 
-def seen_enough(series: Series) -> bool:
+def has_enough_samples(series: Series) -> bool:
     """Return whether there are samples and at most `MISSING_MAX` of them are missing."""
     return bool(series) and len(values(series)) >= (1 - MISSING_MAX) * len(series)
 
@@ -168,7 +168,7 @@ def first_reached(series: Series, bound: float, sustained_s: float) -> tuple[flo
     return min(onsets, default=None)
 
 
-def back_for_good(series: Series, bound: float, fired_at_s: float) -> float | None:
+def recovery_time_s(series: Series, bound: float, fired_at_s: float) -> float | None:
     """Return the time from which every target stays at or below `bound`, or None if that never happens.
 
     A target whose last samples are missing has not recovered.

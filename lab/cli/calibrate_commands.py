@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from lab.backends.parallel import on_all_cores
-from lab.backends.simulator import compile_first, digest
+from lab.backends.simulator import ensure_compiled, digest
 from lab.checkers.judge import judge
 from lab.cli.help import GIVEN_UP, command
 from lab.cli.output import path_option, write_output
@@ -117,7 +117,7 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
 
 def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str, Estimate], seeds: int) -> dict[str, Estimate]:
     """Fit the parameters that need simulations, using the runs with a fault."""
-    compile_first(console)
+    ensure_compiled(console)
     with_faults = [(folder, experiment) for folder in folders if (experiment := experiment_of(folder)).faults]
     if not with_faults:
         console.line("no run has a fault, so the cost of replacements and the waiting time of agents keep their defaults")
@@ -151,7 +151,7 @@ def compare_worlds(
             raise Refused(f"compare {runs[0]} and {other}", "they ran different experiments", "compare only runs of the same experiment")
         conclusive = _conclusive_runs(console, runs)
         runs, lab = list(conclusive), list(conclusive.values())
-    compile_first(console)
+    ensure_compiled(console)
     jobs = {seed: partial(_simulated, experiment.model_copy(update={"seed": seed}), calibration.costs()) for seed in range(seeds)}
     sim = on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_ALLOWED_S, "fewer seeds: --seeds 5")
     comparison = worlds.compare(lab, list(sim.values()))

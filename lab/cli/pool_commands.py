@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from lab.backends.parallel import on_all_cores
-from lab.backends.simulator import compile_first
+from lab.backends.simulator import ensure_compiled
 from lab.cli.help import command
 from lab.cli.output import path_option, write_output
 from lab.core import paths
@@ -47,7 +47,7 @@ def pool(
     """
     console = terminal()
     costs = newest(paths.cache())[0].costs()
-    compile_first(console)
+    ensure_compiled(console)
     jobs = {arm.name: partial(study.study, agents, arm, seed, costs) for arm in study.ARMS}
     findings = list(
         on_all_cores(jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", ALLOWED_S, FEWER_AGENTS_HINT).values()
@@ -79,7 +79,7 @@ def validate(
     Sources: SWIM, Lifeguard, memberlist's timers, the capacity law. The tolerances were fixed before the first run.
     """
     console = terminal()
-    compile_first(console)
+    ensure_compiled(console)
     rows: list[Row] = []
     for title, part in validation.SHORT_PARTS.items():
         with console.step(title, SHORT_ALLOWED_S) as step:

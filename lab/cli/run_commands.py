@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from lab.backends import dispatch, judging
-from lab.backends.dispatch import COMPILING_TAKES, refuse_unsupported
+from lab.backends.dispatch import refuse_unsupported
+from lab.sim import COMPILING_TAKES
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.verdict import Verdict
 from lab.cli import completion

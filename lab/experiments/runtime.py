@@ -78,7 +78,7 @@ def runtime_for(name: Runtime, shipper: Shipper) -> NodeRuntime:
     return DOCKERD_FLUENTD if shipper == "docker-fluentd" else DOCKERD
 
 
-def of_image(image: str) -> NodeRuntime:
+def runtime_of_image(image: str) -> NodeRuntime:
     """Return the runtime of a node with this image (`NAME:TAG`), or containerd for an unknown image."""
     name = image.rpartition(":")[0]
     return next((runtime for runtime in RUNTIMES if runtime.image == name), CONTAINERD)

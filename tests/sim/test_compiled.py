@@ -36,7 +36,7 @@ def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(m
 
 def test_an_unusable_cache_is_reported_before_compiling(monkeypatch, capsys):
     monkeypatch.setattr(compiled, "cache_problem", lambda: "other users can enter /cache/simulator/1")
-    simulator.compile_first(terminal())
+    simulator.ensure_compiled(terminal())
     assert "for this run only: other users can enter /cache/simulator/1" in capsys.readouterr().out
 
 

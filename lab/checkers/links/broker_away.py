@@ -4,7 +4,7 @@ from itertools import groupby
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_kafka
-from lab.checkers.series import Series, after, back_for_good, peak, read, seconds_since, steady_range, values
+from lab.checkers.series import Series, after, recovery_time_s, peak, read, seconds_since, steady_range, values
 from lab.history.history import History
 
 CONSECUTIVE = 2
@@ -29,7 +29,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     common = {"steady": usual, "peak": peak(later), "evidence": evidence}
     if fired_at_s is None:
         return LINK.result("quiet", "the broker answered the whole time", **common)
-    back_s = back_for_good(later, SILENCE_S / 2, fired_at_s)
+    back_s = recovery_time_s(later, SILENCE_S / 2, fired_at_s)
     reason = f"the broker did not answer for up to {peak(later):.0f} s"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
 

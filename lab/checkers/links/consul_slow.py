@@ -9,7 +9,7 @@ from lab.checkers.series import (
     Series,
     after,
     asked,
-    back_for_good,
+    recovery_time_s,
     censored,
     failing_share,
     latest,
@@ -62,8 +62,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
         if len(failing) < WINDOW_N:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
         return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms", **common)
-    back_s = back_for_good(p99, max(RECOVERED_FACTOR * usual.high, least_ms / 2), min(onsets))
-    served_s = back_for_good(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
+    back_s = recovery_time_s(p99, max(RECOVERED_FACTOR * usual.high, least_ms / 2), min(onsets))
+    served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
     reason = (
         f"at least {SLOW_READS_MIN} reads within {WINDOW_S} s took {peak(p99) or 0:,.0f} ms or longer; "
         f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"

@@ -6,7 +6,7 @@ from dataclasses import replace
 from lab.checkers.conditions import consecutive_failures
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, back_for_good, peak, quantile, read, steady, values
+from lab.checkers.series import Series, after, recovery_time_s, peak, quantile, read, steady, values
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History
 
@@ -34,7 +34,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
     reason = f"up to {peak(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
     first_s = failed[reached - CONSECUTIVE + 1].at_s
-    return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=back_for_good(failed, 0, first_s), **common)
+    return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
 
 
 def _steps(deploys: Series) -> Counter[str]:

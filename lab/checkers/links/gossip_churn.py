@@ -8,11 +8,11 @@ from statistics import median_low
 from lab.checkers.gossip_waves import GONE, waves
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, back_for_good, first_reached, latest, peak, read, seen_enough, steady, steady_range, values
+from lab.checkers.series import Series, after, recovery_time_s, first_reached, latest, peak, read, has_enough_samples, steady, steady_range, values
 from lab.faults.table import ACTS
 from lab.history.history import History, Sample
 
-KILLERS = {name for name, act in ACTS.items() if act.agents_lost}
+AGENT_LOSS_FAULTS = {name for name, act in ACTS.items() if act.agents_lost}
 """These faults remove agents from the pool until they are healed."""
 
 WINDOW_S = 20
@@ -49,7 +49,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         reason = f"{distinct:,} members failed or left, in a pool of {pool:,}; "
         reason += f"up to {100 * (peak(later) or 0):.0f} % of it changed within {WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
-    if not seen_enough(later):
+    if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the member samples are missing", **common)
     reason = f"fewer than {100 * least:.0f} % of a pool of {pool} changed within {WINDOW_S} s"
     return LINK.result("quiet", reason, **common)
@@ -98,7 +98,7 @@ SAME_SAMPLE_S = 0.5
 
 def _killers_before(history: History, at_s: float) -> list[str]:
     injected = (event for event in history.of("fault") if event["change"] == "injected" and event.at_s <= at_s)
-    return sorted({str(event["fault"]) for event in injected} & KILLERS)
+    return sorted({str(event["fault"]) for event in injected} & AGENT_LOSS_FAULTS)
 
 
 def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: float, fired_at_s: float) -> float | None:
@@ -107,10 +107,10 @@ def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: flo
     The number of failed members does not matter: Consul lists them for 72 h (reconnect_timeout).
     """
     false_positives = read(history, "gossip_false_positives")
-    moments = [back_for_good(churn, bound, fired_at_s)]
+    moments = [recovery_time_s(churn, bound, fired_at_s)]
     if values(after(false_positives, times)):
         slack = max(values(steady(false_positives, times)), default=0.0) + WRONGLY_FAILED
-        moments.append(back_for_good(after(false_positives, times), slack, fired_at_s))
+        moments.append(recovery_time_s(after(false_positives, times), slack, fired_at_s))
     return latest(moments)
 
 

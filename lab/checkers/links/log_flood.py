@@ -6,7 +6,7 @@ from statistics import fmean
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import after, back_for_good, first_reached, peak, read, seen_enough, steady, steady_range, values
+from lab.checkers.series import after, recovery_time_s, first_reached, peak, read, has_enough_samples, steady, steady_range, values
 from lab.faults.table import FAULTS
 from lab.history.history import Event, History, Sample
 
@@ -47,9 +47,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
     onsets = [onset[0] for onset in (first_reached(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
     if onsets:
         reason = f"the backlog reached {_size(peak(later) or 0)}; in the steady state it was {_size(usual.high, 1)}"
-        back_s = back_for_good(later, max(2 * usual.high, threshold / 5), min(onsets))
+        back_s = recovery_time_s(later, max(2 * usual.high, threshold / 5), min(onsets))
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
-    if not seen_enough(later):
+    if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the backlog samples are missing", **common)
     return LINK.result("quiet", f"the backlog stayed below {_size(threshold)}", **common)
 

@@ -12,13 +12,13 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
     after,
-    back_for_good,
+    recovery_time_s,
     between,
     by_target,
     censored,
     peak,
     read,
-    seen_enough,
+    has_enough_samples,
     steady,
     steady_range,
     stretches,
@@ -90,12 +90,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return _blocked_result(history, blocked, times, common)
     if onsets:
         fired_at_s, node = min((at_s, node) for node, at_s in onsets.items())
-        back_s = back_for_good([point for point in later if point.target in onsets], max(GAP_S, baseline.high), fired_at_s)
+        back_s = recovery_time_s([point for point in later if point.target in onsets], max(GAP_S, baseline.high), fired_at_s)
         left = f"; kubelet and runtime got {number(min(shares.values()), 'share')} of the CPU that they use at rest" if shares else ""
         reason = f"{_count_nodes(history, onsets, len(nodes))} starved, {node} first; "
         reason += f"the longest lease gap was {peak(later):.0f} s{left}"
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
-    if not seen_enough(later):
+    if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the lease samples are missing", **common)
     return LINK.result("quiet", "every lease was renewed in time", **common)
 
@@ -150,7 +150,7 @@ def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes
         f"the runtime of {len(blocked)} nodes was blocked although CPU was available, {node} first: "
         f"it did not report the state of a stopping container{seen}",
         fired_at_s=fired_at_s,
-        recovered_at_s=back_for_good([point for point in ages if point.target in blocked], LIST_AGE_S, fired_at_s),
+        recovered_at_s=recovery_time_s([point for point in ages if point.target in blocked], LIST_AGE_S, fired_at_s),
         **common | {"evidence": {**common["evidence"], "blocked": sorted(blocked)}},
     )
 

@@ -22,7 +22,7 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, Nodes, Transport, in_parallel
 from lab.core.progress import Progress
-from lab.experiments.runtime import CONTAINERD, NodeRuntime, of_image
+from lab.experiments.runtime import CONTAINERD, NodeRuntime, runtime_of_image
 from lab.platform.cluster import ManagedCluster
 
 CREATE_ALLOWED_S = 300.0
@@ -62,7 +62,7 @@ class KindCluster(ManagedCluster):
     def runtime(self) -> NodeRuntime:
         """Return the container runtime of the app nodes, or the default if there are none."""
         images = {node.name: node.image for node in self.docker.nodes(self.name)}
-        return next((of_image(self.docker.inspect(name)["Config"]["Image"]) for name in self.app_nodes if name in images), CONTAINERD)
+        return next((runtime_of_image(self.docker.inspect(name)["Config"]["Image"]) for name in self.app_nodes if name in images), CONTAINERD)
 
     @property
     def agents_port(self) -> int:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from lab.checkers.links.gossip_churn import KILLERS
+from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS
 from lab.checkers.links.metastable import EFFECTS
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
@@ -147,7 +147,7 @@ def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float
     if extra:
         return f"With {extra},"
     faults = [event["fault"] for event in history.of("fault")]
-    if lost := [ACTS[fault].agents_lost for fault in faults if fault in KILLERS]:
+    if lost := [ACTS[fault].agents_lost for fault in faults if fault in AGENT_LOSS_FAULTS]:
         return f"{lost[0]}, and"
     return f"With the fault {faults[0]}," if faults else "Without any fault,"
 

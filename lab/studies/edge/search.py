@@ -127,7 +127,7 @@ def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConso
 
     for experiment in spec.experiments_at(spec.axis.harmful):
         refuse_unsupported(experiment, "sim")
-    simulator.compile_first(console)
+    simulator.ensure_compiled(console)
     folder.mkdir(parents=True, exist_ok=True)
     runs = {file.stem: run for file in folder.glob("[0-9]*-*.json") if (run := read_run(file))}
     stored = {name: Trial(value, run.verdict) for name, run in runs.items() for value in _values_of(spec.field, run.settings)}

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.adapters import dask_cluster
 from lab.backends import parallel
-from lab.backends.simulator import compile_first, jobs, make_elsewhere
+from lab.backends.simulator import ensure_compiled, jobs, simulate_for_sweep
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
 from lab.core.files import write_whole
@@ -49,7 +49,7 @@ def sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | None)
             if not pending:
                 break
             if scheduler is None and not attempt:
-                compile_first(console)
+                ensure_compiled(console)
             study.verify()
             with console.step(f"Simulating {len(pending)} of {len(runs)} runs", TIMEOUT_S) as step:
                 for done, (run, result) in enumerate(_as_finished(pending, scheduler), 1):
@@ -73,7 +73,7 @@ def simulate(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
     Raises:
         LabError: the run cannot be simulated.
     """
-    result = make_elsewhere(jobs({run: experiment})[run], run.variant.settings)
+    result = simulate_for_sweep(jobs({run: experiment})[run], run.variant.settings)
     if isinstance(result, LabError):
         raise result
     _store(folder, run, result)
@@ -101,7 +101,7 @@ def _next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
 def _as_finished(
     experiments: Mapping[PlannedRun, Experiment], scheduler: str | None
 ) -> Iterator[tuple[PlannedRun, SimulatedRun | LabError]]:
-    calls = {run: partial(make_elsewhere, job, run.variant.settings) for run, job in jobs(experiments).items()}
+    calls = {run: partial(simulate_for_sweep, job, run.variant.settings) for run, job in jobs(experiments).items()}
     if scheduler is None:
         return parallel.as_finished(calls, TIMEOUT_S, "run the same command again to continue")
     return dask_cluster.as_finished(calls, scheduler, TIMEOUT_S)

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.checkers.series import back_for_good, censored, percentile, stretches
+from lab.checkers.series import recovery_time_s, censored, percentile, stretches
 from lab.history.history import Sample
 from lab.report.thin import thin
 
@@ -35,12 +35,12 @@ def test_a_stretch_must_last_and_a_missing_sample_neither_breaks_nor_prolongs_it
     ],
 )
 def test_recovery_must_last_until_the_end(values: tuple[float | None, ...], expected: float | None) -> None:
-    assert back_for_good(points(*values), 5, 1) == expected
+    assert recovery_time_s(points(*values), 5, 1) == expected
 
 
 def test_recovery_needs_all_targets() -> None:
     lost = [Sample(at_s, 9, target="lost") for at_s in range(4)]
-    assert [back_for_good([*points(9, 1, 1, 1), *others], 5, 0) for others in ([], lost)] == [1, None]
+    assert [recovery_time_s([*points(9, 1, 1, 1), *others], 5, 0) for others in ([], lost)] == [1, None]
 
 
 def test_a_request_that_timed_out_took_at_least_the_time_out() -> None:

@@ -50,7 +50,7 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
 def test_a_worker_with_different_code_refuses_the_job() -> None:
     job = simulator.jobs({1: load_experiment("cascade", SHORT)})[1]
     with pytest.raises(Refused, match="0123456789abcdef"):
-        simulator.make_elsewhere(replace(job, code="0123456789abcdef"), ())
+        simulator.simulate_for_sweep(replace(job, code="0123456789abcdef"), ())
 
 
 class FakeExecutor:
@@ -77,7 +77,7 @@ class FakeExecutor:
 def executor(monkeypatch: pytest.MonkeyPatch) -> FakeExecutor:
     fake = FakeExecutor()
     monkeypatch.setattr(parallel, "as_finished", fake)
-    monkeypatch.setattr(in_simulator, "compile_first", lambda _: None)
+    monkeypatch.setattr(in_simulator, "ensure_compiled", lambda _: None)
     return fake
 
 
