@@ -207,7 +207,7 @@ class FakeCluster:
         self.deaf = False
 
     def broker_answers(self, timeout_s: float) -> bool:
-        return "java" not in self.agent.frozen or self.deaf
+        return not self.agent.frozen & {"java", "kafka-restarter"} or self.deaf
 
 
 class FakeWorld:

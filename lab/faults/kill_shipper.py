@@ -30,5 +30,5 @@ class KillShipper(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.run(cluster.core, ["test", "-s", KILLED]).code == 0
 
-    def witness(self, cluster: Cluster) -> bool:
+    def has_effect(self, cluster: Cluster) -> bool:
         return int(cluster.nodes.read(cluster.core, KILLED) or 0) > 0

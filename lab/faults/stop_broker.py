@@ -32,5 +32,5 @@ class StopBroker(Fault):
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.stopped([cluster.core], RESTARTER)
 
-    def witness(self, cluster: Cluster) -> bool:
+    def has_effect(self, cluster: Cluster) -> bool:
         return not cluster.broker_answers(WITNESS_TIMEOUT_S)

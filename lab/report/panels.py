@@ -1,7 +1,8 @@
 """Defines the charts of the report: series, unit and scale. To add a chart, add a line here."""
 
+import itertools
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
@@ -71,7 +72,15 @@ def _stroke(node: str) -> Style:
 
 def panels(history: History) -> list[Panel]:
     """Return all charts and lines with samples, from cause to effect."""
-    charts = [*_logs(history), *_nodes(history), _pods(history), *_gossip(history), *_consul(history), *_platform(history)]
+    charts = [
+        *_logs(history),
+        *_shippers(history),
+        *_nodes(history),
+        _pods(history),
+        *_gossip(history),
+        *_consul(history),
+        *_platform(history),
+    ]
     sampled = [replace(panel, lines=[line for line in panel.lines if line.points]) for panel in charts]
     return [panel for panel in sampled if panel.lines]
 
@@ -171,6 +180,23 @@ def _logs(history: History) -> list[Panel]:
         Panel("shipped", "Log lines to Kafka", "lines/s", [line_of(history, "shipped_lines_per_s", "per second", "flood")]),
         Panel("backlog", "Log backlog", "B", backlog, "Written, but not at Kafka yet."),
     ]
+
+
+def _shippers(history: History) -> Iterator[Panel]:
+    """Yield the charts with a line for each shipper. A DaemonSet has the colour of its sidecar, and is dashed."""
+    sidecars = list(dict.fromkeys(name.removesuffix("-daemonset") for name in sorted(history.targets("shipper_cpu_cores"))))
+    tones = dict(zip(sidecars, itertools.cycle((*NODE_TONES, "ink", "grey"))))
+    for series, title, unit, note in (
+        ("shipper_undelivered_lines", "Undelivered lines", "lines", "What remains at the end is lost."),
+        ("shipper_memory_bytes", "Memory of the shippers", "B", "The largest container."),
+        ("shipper_disk_bytes", "Disk of the shippers", "B", "The largest state folder."),
+        ("shipper_cpu_cores", "CPU of the shippers", "cores", "All containers together."),
+    ):
+        lines = [
+            Line(name, tones.get(name.removesuffix("-daemonset"), "ink"), points, "dash" if name.endswith("-daemonset") else "line")
+            for name, points in by_target(read(history, series)).items()
+        ]
+        yield Panel(series.replace("_", "-"), title, unit, lines, note, tall=True)
 
 
 def _nodes(history: History) -> list[Panel]:

@@ -15,7 +15,7 @@ from lab.core import words
 from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
-from lab.report.run import chain, kube_log
+from lab.report.run import chain, kube_log, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import board
 from lab.report.run.control import Control
@@ -57,6 +57,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
             "sentence": sentence,
             "figures": list(zip((tile[0] for tile in key_figures), SHORT_TILES, strict=False)),
         },
+        shippers=shippers.rows(verdict.shippers, time),
         control=control,
         timeline=timeline,
         log=log[: kube_log.ROWS_MAX],
@@ -121,7 +122,7 @@ def render_live(run: RunSoFar, version: str) -> str:
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, figures(panel, times)) for panel in charts],
-        **dict.fromkeys(("result", "tiles", "control", "log", "event_marks")),
+        **dict.fromkeys(("result", "tiles", "shippers", "control", "log", "event_marks")),
         **run.context,
     )
 
@@ -190,6 +191,7 @@ def log_parts(verdict: Verdict) -> list[dict[str, Any]]:
     counts = (
         ("delivered", verdict.logs.delivered, "good"),
         ("in a backlog", verdict.logs.backlog, "wait"),
+        *([("dropped by a shipper", verdict.logs.dropped, "n4")] if verdict.shippers else []),
         ("gone with a pod", verdict.logs.gone_with_pod, "bad"),
         ("unaccounted", verdict.logs.unaccounted, "ink"),
     )

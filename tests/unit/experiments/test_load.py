@@ -35,7 +35,7 @@ def test_cascade_has_no_synthetic_log_burst() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ("pods: 25", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, flood_lines_per_s"),
+        ("pods: 25", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, compared_shippers"),
         ("pods: 25", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
         ("pods: 25", "pods:", "workload.pods is empty"),
         ("pods: 25", "pods: true", "workload.pods is true"),

@@ -56,6 +56,8 @@ class Shell(FakeAgent):
         return (self.folder / "log").read_text().splitlines()
 
     def run(self, node: str, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
+        if argv[:2] == ["test", "-s"]:
+            return (0 if self.files.get(argv[2]) else 1), ""
         script = argv[-1] if argv[0] == "sh" else shlex.join(argv)
         ran = subprocess.run(
             ["/bin/sh", "-ec", PROGRAMS + script],
