@@ -57,7 +57,7 @@ def test_every_field_is_listed_with_what_is_allowed(lab: Lab) -> None:
 
 def test_make_takes_the_path_of_an_experiment_that_holds_spaces() -> None:
     shown = "LAB=printf '%s|'"
-    words = ["make", "--no-print-directory", "-C", str(project()), "-o", "setup", "sim", shown, "EXPERIMENT=my  file.yaml"]
+    words = ["make", "--no-print-directory", "-C", str(project()), "-o", ".venv/.runtime", "sim", shown, "EXPERIMENT=my  file.yaml"]
     ran = subprocess.run(words, capture_output=True, text=True, timeout=60, check=True)
     assert ran.stdout == "run|my  file.yaml|--world|sim|"
 
