@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, recovery_time_s, first_reached, latest, peak, values
+from lab.checkers.series import Series, first_reached, latest, peak, recovery_time_s, values
 from lab.history.history import Event, Sample
 
 

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from lab.backends.parallel import on_all_cores
-from lab.backends.simulator import ensure_compiled, digest
+from lab.backends.simulator import digest, ensure_compiled
 from lab.checkers.judge import judge
 from lab.cli.help import GIVEN_UP, command
 from lab.cli.output import path_option, write_output

@@ -12,7 +12,6 @@ import typer
 
 from lab.backends import dispatch, judging
 from lab.backends.dispatch import refuse_unsupported
-from lab.sim import COMPILING_TAKES
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
@@ -24,6 +23,7 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment, read
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import live_page
+from lab.sim import COMPILING_TAKES
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget

@@ -4,7 +4,7 @@ from itertools import groupby
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_kafka
-from lab.checkers.series import Series, after, recovery_time_s, peak, read, seconds_since, steady_range, values
+from lab.checkers.series import Series, after, peak, read, recovery_time_s, seconds_since, steady_range, values
 from lab.history.history import History
 
 CONSECUTIVE = 2

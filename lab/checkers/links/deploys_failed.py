@@ -6,7 +6,7 @@ from dataclasses import replace
 from lab.checkers.conditions import consecutive_failures
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, recovery_time_s, peak, quantile, read, steady, values
+from lab.checkers.series import Series, after, peak, quantile, read, recovery_time_s, steady, values
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History
 

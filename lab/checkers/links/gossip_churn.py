@@ -8,7 +8,19 @@ from statistics import median_low
 from lab.checkers.gossip_waves import GONE, waves
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, recovery_time_s, first_reached, latest, peak, read, has_enough_samples, steady, steady_range, values
+from lab.checkers.series import (
+    Series,
+    after,
+    first_reached,
+    has_enough_samples,
+    latest,
+    peak,
+    read,
+    recovery_time_s,
+    steady,
+    steady_range,
+    values,
+)
 from lab.faults.table import ACTS
 from lab.history.history import History, Sample
 

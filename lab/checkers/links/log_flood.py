@@ -6,7 +6,7 @@ from statistics import fmean
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import after, recovery_time_s, first_reached, peak, read, has_enough_samples, steady, steady_range, values
+from lab.checkers.series import after, first_reached, has_enough_samples, peak, read, recovery_time_s, steady, steady_range, values
 from lab.faults.table import FAULTS
 from lab.history.history import Event, History, Sample
 

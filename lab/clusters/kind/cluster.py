@@ -62,7 +62,9 @@ class KindCluster(ManagedCluster):
     def runtime(self) -> NodeRuntime:
         """Return the container runtime of the app nodes, or the default if there are none."""
         images = {node.name: node.image for node in self.docker.nodes(self.name)}
-        return next((runtime_of_image(self.docker.inspect(name)["Config"]["Image"]) for name in self.app_nodes if name in images), CONTAINERD)
+        return next(
+            (runtime_of_image(self.docker.inspect(name)["Config"]["Image"]) for name in self.app_nodes if name in images), CONTAINERD
+        )
 
     @property
     def agents_port(self) -> int:

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.checkers.series import recovery_time_s, censored, percentile, stretches
+from lab.checkers.series import censored, percentile, recovery_time_s, stretches
 from lab.history.history import Sample
 from lab.report.thin import thin
 
