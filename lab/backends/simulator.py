@@ -27,7 +27,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.files import write_whole
 from lab.core.progress import Step
-from lab.core.requests import REQUESTS_FILES, to_record
+from lab.core.requests import REQUESTS_FILES, requests_for_history
 from lab.core.stored import find_stored, open_stored
 from lab.experiments.experiment import Experiment
 from lab.history.causes import Causes
@@ -192,7 +192,7 @@ def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None 
     make_folder(folder)
     write_experiment(folder, job.experiment)
     write_whole(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")
-    if (requests := to_record(folder)) is not None:
+    if (requests := requests_for_history(folder)) is not None:
         outcome.events.insert(-1, replace(outcome.events[-1], kind="requests", fields={"rows": requests}))  # The end event stays last.
     writer, causes = HistoryWriter(folder / HISTORY_FILE, SystemClock()), Causes()
     for event in outcome.events:

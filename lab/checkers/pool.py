@@ -144,10 +144,10 @@ def returns(history: History, begin_s: float, end_s: float) -> tuple[list[Event]
         if event["state"] != "alive":
             gone.add(name)
             continue
-        newest[who.pod, who.slot] = max(who.life, newest.get((who.pod, who.slot), 0))
+        newest[who.pod, who.slot] = max(who.generation, newest.get((who.pod, who.slot), 0))
         if name in gone and begin_s <= event.at_s <= end_s:
             living = event.get("living")
-            dead = who.life < newest[who.pod, who.slot] or who.pod in deleted if living is None else not living
+            dead = who.generation < newest[who.pod, who.slot] or who.pod in deleted if living is None else not living
             (phantoms if dead else others).append(event)
         gone.discard(name)
     return phantoms, others

@@ -7,7 +7,7 @@ The replacement of a dead agent has the same slot and the next generation.
 import re
 from dataclasses import dataclass
 
-_MULTI_AGENT_NAME = re.compile(r"^(?P<pod>.+)-a(?P<slot>\d+)-(?P<life>\d+)$")
+_MULTI_AGENT_NAME = re.compile(r"^(?P<pod>.+)-a(?P<slot>\d+)-(?P<generation>\d+)$")
 """This cannot match the end of a pod's own name, where Kubernetes uses only consonants and digits (apimachinery rand.go)."""
 
 
@@ -18,18 +18,18 @@ class Member:
     Args:
         pod: names its pod.
         slot: numbers the agent within its pod, from 1. It is 0 if the pod has only one agent.
-        life: counts the earlier agents in this slot.
+        generation: counts the earlier agents in this slot.
     """
 
     pod: str
     slot: int = 0
-    life: int = 0
+    generation: int = 0
 
 
 def member(name: str) -> Member:
     """Parse a member's name."""
     match = _MULTI_AGENT_NAME.match(name)
-    return Member(match["pod"], int(match["slot"]), int(match["life"])) if match else Member(name)
+    return Member(match["pod"], int(match["slot"]), int(match["generation"])) if match else Member(name)
 
 
 def pod_of(name: str) -> str:

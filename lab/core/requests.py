@@ -58,7 +58,7 @@ def find_requests(folder: Path) -> Path | None:
     return next((folder / name for name in REQUESTS_FILES if find_stored(folder / name)), None)
 
 
-def to_record(folder: Path) -> list[LoadRequest] | None:
+def requests_for_history(folder: Path) -> list[LoadRequest] | None:
     """Return the rows for the history's `requests` event from a run's folder, or None if the file is unreadable or too long."""
     try:
         requests = read_requests(folder / REQUESTS_FILES[0])

@@ -86,23 +86,23 @@ TOTALS = {
 OF_SHIPPERS = frozenset(name for name in HELP if name.startswith(("shipper_", "log_written")) or name.endswith("_pressure"))
 """These series exist if shippers are measured from outside, which the lab's own logger only is when a limit asks for it."""
 
-OF_KAFKA = frozenset(
+KAFKA_SERIES = frozenset(
     {"kafka_answer_ms", "kafka_end_offset", "shipped_lines_per_s", "log_backlog_bytes", "log_backlog_bytes_max", "sidecar_cpu_cores"}
 )
 """An experiment without Kafka lacks these series."""
 
-OF_RUNTIME = frozenset(
+RUNTIME_SERIES = frozenset(
     {"container_status_ms", "kubelet_list_age_s", "runtime_cpu_cores", "kubelet_cpu_cores", "pods_not_stopped", "pods_not_started"}
 )
 """These series are only measured with another container runtime or with log collectors, to keep the load on the nodes low."""
 
-OF_LOG_FILES = frozenset({"gossip_handoff_dropped"})
+LOG_FILE_SERIES = frozenset({"gossip_handoff_dropped"})
 """These series are read from the containers' log files on the nodes."""
 
 NOT_SIMULATED = frozenset(
     {"system_services_cpu_cores", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
-    | OF_RUNTIME
-    | OF_LOG_FILES
+    | RUNTIME_SERIES
+    | LOG_FILE_SERIES
     | OF_SHIPPERS
     | set(TOTALS)
 )

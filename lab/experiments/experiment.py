@@ -9,7 +9,7 @@ from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
-from lab.core.series import OF_KAFKA, OF_LOG_FILES, OF_RUNTIME, OF_SHIPPERS, TOTALS, statistic_of
+from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, OF_SHIPPERS, RUNTIME_SERIES, TOTALS, statistic_of
 from lab.core.strict import Strict
 from lab.experiments.consul import Consul
 from lab.experiments.limits import Limit
@@ -320,9 +320,13 @@ class Experiment(Strict):
         runtime, shipper = self.shape.runtime, self.workload.shipper
         reads_stdout = any(one.per_node for one in self.workload.shippers)
         needs = (
-            ({*OF_KAFKA, *OF_SHIPPERS, *TOTALS}, self.workload.logging, "workload.logging"),
-            (OF_RUNTIME, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
-            (OF_LOG_FILES, runtime_for(runtime, shipper).logs_to_files, "log files, which workload.shipper docker-fluentd does not write"),
+            ({*KAFKA_SERIES, *OF_SHIPPERS, *TOTALS}, self.workload.logging, "workload.logging"),
+            (RUNTIME_SERIES, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
+            (
+                LOG_FILE_SERIES,
+                runtime_for(runtime, shipper).logs_to_files,
+                "log files, which workload.shipper docker-fluentd does not write",
+            ),
         )
         for number, limit in enumerate(self.limits if info.context else ()):
             for series, measured, needed in needs:

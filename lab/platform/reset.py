@@ -190,8 +190,8 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
     absent = sum(max(0, agents - alive[pod]) for pod, agents in wanted.items())
     newest: dict[tuple[str, int], int] = {}
     for who in map(member, members):
-        newest[who.pod, who.slot] = max(who.life, newest.get((who.pod, who.slot), 0))
-    replaced = {name for name in members if (who := member(name)).life < newest[who.pod, who.slot]}
+        newest[who.pod, who.slot] = max(who.generation, newest.get((who.pod, who.slot), 0))
+    replaced = {name for name in members if (who := member(name)).generation < newest[who.pod, who.slot]}
     foreign = {name for name, state in members.items() if pod_of(name) not in wanted or (state != "alive" and name in replaced)}
     surplus = sum(max(0, alive[pod] - agents) for pod, agents in wanted.items())
     if not absent and not foreign and not surplus:

@@ -12,7 +12,7 @@ from lab.core.errors import Aborted, LabError, NotHealed
 from lab.core.ledger import Ledger
 from lab.core.paths import LEDGER, LOCK, STATE
 from lab.core.progress import Progress
-from lab.core.requests import to_record
+from lab.core.requests import requests_for_history
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
 from lab.history.recorder import Recorder
@@ -180,7 +180,7 @@ class _Run:
         if failed and status == "completed":
             status = "aborted"
         reason = "; ".join([*([_reason(failure)] if failure else []), *problems])
-        if (requests := to_record(self._folder)) is not None:
+        if (requests := requests_for_history(self._folder)) is not None:
             self._phases.note("requests", rows=requests)
         self._phases.note("end", sync=True, status=status, reason=reason)
         try:

@@ -81,7 +81,9 @@ class ExistingCluster(PlatformCluster):
         tunnel_command = in_pod(self.context, COORDINATOR, ["python3", "-S", "-m", "agent.tunnel", *routes])
         log = self.state / "kubectl.log"
         local_forwarder = ChildProcess(
-            [sys.executable, "-m", forwarder.MODULE, forwarder.LEASHED, json.dumps(tunnel_command), *map(str, ports)], log, self.context.env
+            [sys.executable, "-m", forwarder.MODULE, forwarder.EXIT_WITH_STDIN, json.dumps(tunnel_command), *map(str, ports)],
+            log,
+            self.context.env,
         )
         try:
             forwarder.await_port(self.name, list(ports)[-1], SystemClock(), log)

@@ -14,6 +14,6 @@ from lab.core.agents import Member, member, pod_of
         ("app-5d9c7bf5c4-x2vqz-a10-12", Member("app-5d9c7bf5c4-x2vqz", 10, 12)),
     ],
 )
-def test_a_name_tells_pod_slot_and_life(name, parsed):
+def test_a_name_tells_pod_slot_and_generation(name, parsed):
     assert member(name) == parsed
     assert pod_of(name) == parsed.pod
