@@ -155,6 +155,7 @@ def on_containers(spec: SearchSpec, study: Study, runner: "ContainerRunner", con
         LabError: a run was refused, aborted or not healed; the same command continues.
     """
     console.line(describe_duration(spec))
+    most_harmful = spec.experiments_at(spec.axis.harmful)
     stored = {}
     for folder in sorted(study.folder.glob("[0-9]*-*")):
         if verdict := completed_verdict(folder):
@@ -162,10 +163,10 @@ def on_containers(spec: SearchSpec, study: Study, runner: "ContainerRunner", con
             stored[folder.name] = Trial(value, verdict, f"{quote(folder.name)}/report.html")
     if not stored:  # without a finished run the study may have been changed, which outdates its hints
         shutil.rmtree(study.folder / HINTS_FOLDER, ignore_errors=True)
-        runner.prepare(spec.experiments_at(spec.axis.harmful), RUNS_MAX)  # fail before the minutes of simulation
+        runner.prepare(most_harmful, RUNS_MAX)  # fail before the minutes of simulation
 
     def execute(run: PlannedRun, value: float) -> Trial:
-        runner.prepare(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
+        runner.prepare(most_harmful, RUNS_MAX)
         console.line(f"run {run.round}: {run.variant.title}")
         verdict = runner.run(run, spec.experiment(run.variant, run.round), 0, [study.folder / name for name in stored])
         return Trial(value, verdict, f"{quote(run.folder)}/report.html")

@@ -69,9 +69,9 @@ def run(tmp_path: Path, added: None) -> Path:
         ("run cascade --dry-run --set expected.links=[98]", ["expected.links.0 is 98; allowed: 0, 1, ", " or 99"]),
     ],
 )
-def test_a_command_tells_of_it(lab: Lab, run: Path, command: str, said: list[str]) -> None:
+def test_each_command_shows_the_new_link(lab: Lab, run: Path, command: str, said: list[str]) -> None:
     text = lab(*command.replace("RUN", str(run)).split()).text.replace("\u00a0", " ")
-    assert all(words in text for words in said)
+    assert [part for part in said if part not in text] == [], text
 
 
 def test_the_report_and_every_export_have_it(run: Path) -> None:
@@ -80,10 +80,10 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
     assert '<a href="#link-99">Disks fill up</a>' in page
     assert 'id="link-99"><th scope="row"><b>99</b> Disks fill up</th>' in page
     stored = Stored("run", history, verdict)
-    told = {
+    exported = {
         form: any(b"Disks fill up" in file for file in export(stored).values()) for form, export in FORMATS.items() if form != "parquet"
     }
-    assert all(told.values()), told  # parquet has no links
+    assert all(exported.values()), exported  # parquet has no links
 
 
 @pytest.mark.parametrize("name", ["held", "recorded", "example"])
