@@ -14,7 +14,7 @@ class Traits:
     Args:
         simulated: the simulator accepts any value. If False, it accepts only the default.
         calibration: the steady CPU use of a node depends on the value, so each value has its own calibration. Fields whose values are
-            compared under the same CPU caps, such as the shipper or Consul's version, leave this False.
+            compared under the same CPU caps, such as Consul's version or Vault's storage, leave this False.
         needs_kind: the reason why an existing cluster accepts only the default, or None if it accepts any value.
     """
 

@@ -28,7 +28,7 @@ def test_a_field_without_traits_is_an_error() -> None:
         *((f"workload.{name}=3", False) for name in ("pods", "agents_per_pod", "gossip_slowdown", "requests_per_s", "lines_per_request")),
         ("workload.logging=false", False),
         ("workload.gossip_slowdown=1.0", True),
-        ("workload.shipper=rsyslog", True),
+        ("workload.shipper=rsyslog", False),
         ("consul.version=1.2.3", True),
         ("shape.cap_multiple=2", True),
     ],
