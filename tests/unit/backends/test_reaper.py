@@ -35,20 +35,20 @@ def test_a_cluster_that_is_there_or_is_to_stay_gets_no_remover(is_up: bool, keep
     assert lab._reaper is None
 
 
-def test_a_killed_session_is_heard_by_its_remover(tmp_path: Path) -> None:
-    """The real plugin and a real SIGKILL; in the remover's place a program that notes the end of its standard input."""
+def test_the_reaper_notices_a_killed_session(tmp_path: Path) -> None:
+    """The plugin and the SIGKILL are real. The reaper is replaced by a program that records the end of its standard input."""
     heard = tmp_path / "heard"
     (tmp_path / "python").write_text(f"#!/bin/sh\ncat > {heard}.draft; mv {heard}.draft {heard}\n")
     (tmp_path / "python").chmod(0o755)
     program = f"""
         import os, signal, sys
-        from lab import in_tests
+        from lab import testing
         from lab.clusters.kind import bring_up
         from lab.clusters.kind import engine
         bring_up.is_up = lambda: False
         engine.find = lambda: None
         sys.executable = {str(tmp_path / "python")!r}
-        lab = in_tests.Lab(keep=False, say=print)
+        lab = testing.Lab(keep=False, say=print)
         lab._prepare_cluster()
         lab.close() if sys.argv[1:] else os.kill(os.getpid(), signal.SIGKILL)
     """
