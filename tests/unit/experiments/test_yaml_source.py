@@ -100,7 +100,7 @@ def test_standard_input_and_a_pipe_hold_an_experiment(monkeypatch: pytest.Monkey
         ("  pods: 25", "\tpods: 25", "the line is indented with a tab", "expand -t 2"),
         ("pods: 25", "pods: {{ .PODS }}", "{{ .PODS }} is a template that was not filled in", "replace it by a value"),
         ("name: cascade", "name: 2024-01-15", "name is 2024-01-15; allowed: text that matches ^[a-z]", "lab experiments show"),
-        ("name: cascade", "name: kafka_outage", "small letters, digits and hyphens", "lab experiments show"),
+        ("name: cascade", "name: kafka_outage", "lower-case letters, digits and hyphens", "lab experiments show"),
         ("seed: 20190115", "seed: -1", "seed is -1; allowed: a whole number, at least 0", "lab experiments show"),
         ("seed: 20190115", f"seed: {'9' * 5000}", "seed is 99999", "lab experiments show"),
         ("\nsteady_s: 30", "\n  steady_s: 30", "the indentation does not match the lines above", "same indentation"),
