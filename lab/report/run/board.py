@@ -41,8 +41,10 @@ def board(history: History, state: RunState, links: Sequence[LinkResult]) -> dic
         Box(short_node(node), changes[-1][1], pods.get(node, []), state.values.get(("node_throttled_ratio", node)))
         for node, changes in sorted(state.nodes.items(), key=lambda item: (len(item[0]), item[0]))
     ]
-    hosts = {short_node(event["node"]) for event in history.of("pod") if event.get("node")}
-    app_nodes = [node for node in nodes if not hosts or node.name in hosts or node.ready != "True"]
+    hosts = {
+        short_node(node) for node in (*history.targets("log_backlog_bytes"), *(event.get("node") for event in history.of("pod"))) if node
+    }
+    app_nodes = [node for node in nodes if state.simulated or not hosts or node.name in hosts or node.ready != "True"]
     shown = app_nodes if len(app_nodes) <= NODES_MAX else sorted(app_nodes, key=lambda node: node.ready == "True")[:NODES_MAX]
     rows = [_link_row(result, history.origin_s) for result in links if result.status != "unmeasured"]
     planned_s = state.planned_s(state.phase)
