@@ -77,7 +77,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield from also(verdict)
     yield from chain(verdict, history.origin_s)
     for limit in verdict.limits:
-        why = f", {limit.reason}" if limit.status == "kept" else ""  # otherwise the reasons below have it
+        why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.
         yield f"  limit {limit.name}: {limit.status}{why}"
     yield f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {'as expected' if verdict.as_expected else 'NOT as expected'}"
     told = {f"link {link.link} ({link.title}) fired: {link.reason}" for link in verdict.links}

@@ -61,7 +61,7 @@ World = Annotated[
     see=("lab experiments", "lab watch", "lab why", "lab sweep", "lab heal"),
 )
 @with_context_options
-def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them from the signature
+def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     experiment: Named,
     out: Annotated[Path | None, path_option("folder of the run; default: runs/UTC-NAME")] = None,
     changes: Changes = None,
@@ -100,7 +100,7 @@ def run(  # noqa: PLR0913, PLR0917  # one parameter an option; Typer reads them 
         dispatch.print_plan(chosen, console, target)
         return
     if repeat > 1:
-        from lab.backends.simulator import run_seeds  # noqa: PLC0415  # it takes seconds to load
+        from lab.backends.simulator import run_seeds  # noqa: PLC0415  # The import takes seconds.
 
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
@@ -125,7 +125,7 @@ def judge(run: RunFolder) -> None:
     console, judged = terminal(), judging.judge(run)
     try:
         judging.write_verdict(judged)
-    except Refused as error:  # such as a folder of someone else's
+    except Refused as error:  # The folder may belong to another user.
         console.error(error)
     else:
         judging.print_summary(judged, console)

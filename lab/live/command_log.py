@@ -36,7 +36,7 @@ class _LazyFileHandler(RotatingFileHandler):
         file.write(self._preamble)
         return file
 
-    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802  # as the base has it
+    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802  # The base class names it.
         """Ignore errors: a log that cannot be written must not stop the command."""
 
 
@@ -74,7 +74,7 @@ def end(code: int) -> None:
         if code or (isinstance(handler, _LazyFileHandler) and handler.stream is not None):
             log.info("exit code %s", code)
         log.removeHandler(handler)
-        with suppress(OSError):  # a full disk
+        with suppress(OSError):  # The disk may be full.
             handler.close()
 
 

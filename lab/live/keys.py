@@ -103,7 +103,7 @@ def read_keys(keys: Keys, changed: Callable[[], None]) -> Iterator[None]:
     ended = threading.Event()
     reader = threading.Thread(target=_read, args=(descriptor, keys, changed, ended), name="keys", daemon=True)
     try:
-        tty.setcbreak(descriptor, termios.TCSANOW)  # keeps the signals of the keyboard, such as Ctrl-C
+        tty.setcbreak(descriptor, termios.TCSANOW)  # This mode keeps keyboard signals such as Ctrl-C.
         keys.listen()
         reader.start()
         yield
@@ -119,7 +119,7 @@ def _read(descriptor: int, keys: Keys, changed: Callable[[], None], ended: threa
         readable, _, _ = select([descriptor], [], [], POLL_INTERVAL_S)
         if not readable or ended.is_set():
             continue
-        if not _in_foreground():  # reading in the background would stop the run (SIGTTIN)
+        if not _in_foreground():  # Reading in the background would stop the run (SIGTTIN).
             ended.wait(POLL_INTERVAL_S)
             continue
         typed = os.read(descriptor, 64)

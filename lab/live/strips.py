@@ -72,7 +72,7 @@ def node_strip(changes: Sequence[tuple[float, str]], scale: Scale, glyphs: Glyph
     ends = [*(at_s for at_s, _ in changes[1:]), scale.now_s]
     spans = [(at_s, end_s, state) for (at_s, state), end_s in zip(changes, ends, strict=False)]
     pieces: list[Piece] = [(" ", "")] * scale.columns
-    for begin_s, end_s, state in sorted(spans, key=lambda span: _rank(span[2])):  # worse states overwrite better ones
+    for begin_s, end_s, state in sorted(spans, key=lambda span: _rank(span[2])):  # Worse states overwrite better ones.
         first, last = scale.column(begin_s), scale.column(max(end_s - EPSILON_S, begin_s))
         glyph, style = RANKS[_rank(state)]
         pieces[first : last + 1] = [(getattr(glyphs, glyph), style)] * (last + 1 - first)

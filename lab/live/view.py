@@ -51,7 +51,7 @@ class Screen:
         """Draw the view. This never raises, because Rich also calls it when the run prints a line."""
         try:
             return self._draw()
-        except Exception as error:  # noqa: BLE001  # see above
+        except Exception as error:  # noqa: BLE001  # An error must not reach the run.
             return Text(f"error: the live view cannot be drawn ({type(error).__name__}: {error}); the run continues")
 
     def _draw(self) -> RenderableType:
@@ -156,7 +156,7 @@ def draw(snapshot: RunState, console: Console, keys: str = "", help_lines: Seque
     """Draw the state in the current size of the terminal. The last column stays free, because some terminals wrap there."""
     glyphs = UNICODE if console.encoding.startswith("utf") else ASCII
     page = Canvas(console.size.width - 1, max(console.size.height - SPARE_LINES, 1), glyphs, keys, help_lines)
-    segments = []  # they fit already; to let Rich measure text would take most of the time
+    segments = []  # The lines already fit, and Rich would spend most of the time measuring them.
     for line in frame(snapshot, page):
         segments += [Segment.line(), *(Segment(printable(text), console.get_style(style) if style else None) for text, style in line)]
     return Segments(segments[1:])

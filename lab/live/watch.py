@@ -67,13 +67,14 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
     with display(model, console, Keys(leave=left.set)) as output:
         feeder = _Feeder(output, clock, CPU_SHARE)
         while True:
-            written = alive()  # ask before reading, so that the last events are not missed
+            written = alive()  # Ask before reading, so that the last events are not missed.
             events = tail.read()
             feeder.show(events)
             if model.state.ended:
                 return f"the run has ended: {run}"
             if not written and not events:
-                return f"the run was killed: its history ends at {model.state.at_s - model.state.origin_s:.0f} s; heal its faults with: lab heal"
+                end_s = model.state.at_s - model.state.origin_s
+                return f"the run was killed: its history ends at {end_s:.0f} s; heal its faults with: lab heal"
             if left.wait(TICK_S):
                 return f"stopped watching; the run continues. To watch again: lab watch {quote(str(run))}"
 

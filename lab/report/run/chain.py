@@ -99,7 +99,7 @@ def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: f
     periods = []
     opened: dict[str, float] = {}
     for event in history.of("fault"):
-        title = ACTS[event["fault"]].title if event["fault"] in ACTS else event["fault"]  # a fault of another version
+        title = ACTS[event["fault"]].title if event["fault"] in ACTS else event["fault"]  # Another version may have other faults.
         if event["change"] == "injected":
             opened[title] = event.at_s
         if event["change"] == "healed" and title in opened:

@@ -112,7 +112,7 @@ class RunSoFar:
 def render_live(run: RunSoFar, version: str) -> str:
     """Render the same page for a run in progress. The parts that need a verdict are left out."""
     charts = panels(run.history) if run.axis else []
-    header = run.history.first("run") or {}
+    header: Event | dict[str, Any] = run.history.first("run") or {}
     times = RunTimes.of(run.history)
     # A browser can update its page in place for as long as the layout stays the same.
     layout = repr((header.get("started_utc"), run.axis, [(panel.id, [line.label for line in panel.lines]) for panel in charts]))

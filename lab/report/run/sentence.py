@@ -55,7 +55,7 @@ def _happened(history: History, verdict: Verdict) -> str:
     first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in EFFECTS), default=times.end_s)
     opening, outcome = _opening(history, verdict, times, first_s), _outcome(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
-    room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - is_simulated(history)
+    room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
     return f"{opening} {listed(_fitting(happened, room)) or 'nothing else left its steady state'}{outcome}."
 
 
@@ -65,7 +65,7 @@ def _fitting(happened: Mapping[int, str], room: int) -> list[str]:
     chosen: list[int] = []
     for link in order:
         size = len(happened[link].split())
-        if size <= room and not (link == 2 and 3 in chosen):  # a lost node was starved
+        if size <= room and not (link == 2 and 3 in chosen):  # A lost node implies a starved one.
             chosen.append(link)
             room -= size
     return [happened[link] for link in sorted(chosen)]

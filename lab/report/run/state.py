@@ -184,7 +184,7 @@ class RunTracker:
         series, value = event["series"], event["value"]
         self.state.values[series, event["target"]] = value
         if value is None and not (event.get("reason") or "").startswith("not asked"):
-            value = TIMED_OUT_MS.get(series)  # no answer is the slowest one
+            value = TIMED_OUT_MS.get(series)  # No answer counts as the slowest answer.
         if value is None or series not in SERIES:
             return
         if series == "agent_read_ms":
@@ -212,4 +212,4 @@ class RunTracker:
         phases, _ = self.state.plan()
         if len(phases) < 2 or self._opened[name] >= len(named):
             return None
-        return phases[1][1] + float(named[self._opened[name]][1])  # its times count from the end of the steady phase
+        return phases[1][1] + float(named[self._opened[name]][1])  # A fault's times count from the end of the steady phase.

@@ -52,7 +52,7 @@ def path(history: History, event: Event) -> list[Event]:
     events = [event]
     while events[-1].cause is not None and not _is_step(events[-1]):
         earlier = _cause_via_backlog(history, events[-1]) or by_seq(history, events[-1].cause)
-        if earlier is None or earlier.seq >= events[-1].seq:  # a damaged history could have a loop
+        if earlier is None or earlier.seq >= events[-1].seq:  # A damaged history could have a loop.
             break
         events.append(earlier)
     return events

@@ -119,7 +119,7 @@ class RunIndex:
         _, tail, live_metrics = self._followed
         try:
             live_metrics.see(tail.read())
-        except Refused:  # deleted in the meantime
+        except Refused:  # The run was deleted in the meantime.
             return None
         return live_metrics
 
@@ -131,7 +131,7 @@ class RunIndex:
         now_s = self.clock.utc().timestamp()
         fresh = []
         for folder in self._runs():
-            with suppress(OSError, LabError):  # a compressed history is complete
+            with suppress(OSError, LabError):  # A compressed history is complete.
                 written_s = (folder / HISTORY_FILE).stat().st_mtime
                 if now_s - written_s <= FRESH_S and read_header(folder):
                     fresh.append((written_s, folder.name))
