@@ -11,7 +11,8 @@ Runs = Mapping[tuple[str, ...], Sequence[Verdict]]
 CAPTION = (
     "Runs whose verdict is unknown count in no column but their own. Held: runs in which the hypothesis held. As expected: runs with the "
     "result that the experiment expects; a remedy that works changes it. Each link: runs in which it fired, of those that can tell, and "
-    "when, in seconds on the run clock. Times and figures are medians over the runs that have them. The interval in brackets contains the "
+    "when, in seconds after the steady phase began. "
+    "Times and figures are medians over the runs that have them. The interval in brackets contains the "
     "true median with a probability of at least 90 % (order statistics, no assumed distribution); with fewer than five values it goes from "
     "the smallest to the largest, and it is omitted if all values are equal. `not seen`: the state outlasted the run. `>10 s`: there was "
     "no answer within the time-out, which is slower than any answer."

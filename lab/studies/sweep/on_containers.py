@@ -6,6 +6,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from lab.adapters.clock import SystemClock
+from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.stored import open_stored
 from lab.history.history import HISTORY_FILE
@@ -54,18 +55,32 @@ def sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsol
 
 
 def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
-    finished = {run: verdict for run in runs if (verdict := completed_verdict(study.folder / run.folder))}
     plotted: dict[tuple[str, ...], list[PlottedRun]] = {variant.values: [] for variant in study.experiments}
-    for run, verdict in finished.items():
-        plotted[run.variant.values].append(PlottedRun(f"round {run.round}", verdict, f"{quote(run.folder)}/report.html"))
-    verdicts = {values: [run.verdict for run in row] for values, row in plotted.items()}
-    caps = _describe_caps([study.folder / run.folder for run, verdict in finished.items() if verdict.verdict != "unknown"])
-    write_results(study, markdown(study.plan.columns, verdicts) + caps, as_csv(study.plan.columns, verdicts), plotted)
+    stored: dict[tuple[str, ...], list[Verdict]] = {values: [] for values in plotted}
+    caps = set()
+    for run in runs:
+        if verdict := completed_verdict(study.folder / run.folder):
+            cap_cores, steady_start_s = _read_preparation(study.folder / run.folder)
+            stored[run.variant.values].append(verdict)
+            href = f"{quote(run.folder)}/report.html"
+            plotted[run.variant.values].append(PlottedRun(f"round {run.round}", _shift_links(verdict, steady_start_s), href))
+            if cap_cores is not None and verdict.verdict != "unknown":
+                caps.add(cap_cores)
+    table = markdown(study.plan.columns, {values: [run.verdict for run in row] for values, row in plotted.items()})
+    write_results(study, table + _describe_caps(sorted(caps)), as_csv(study.plan.columns, stored), plotted)
 
 
-def _describe_caps(folders: Sequence[Path]) -> str:
-    """Return a sentence on the CPU caps of the app nodes, which can change between rounds. An existing cluster has none."""
-    caps = sorted({cores for cores in map(_app_cap_cores, folders) if cores is not None})
+def _shift_links(verdict: Verdict, origin_s: float) -> Verdict:
+    """Count the times of the links from `origin_s`. The run clock includes the preparation, whose length differs from run to run."""
+    links = []
+    for link in verdict.links:
+        times = {"fired_at_s": link.fired_at_s, "recovered_at_s": link.recovered_at_s}
+        links.append(link.model_copy(update={name: at_s - origin_s for name, at_s in times.items() if at_s is not None}))
+    return verdict.model_copy(update={"links": links})
+
+
+def _describe_caps(caps: Sequence[float]) -> str:
+    """Return a sentence on the sorted CPU caps of the app nodes, which can change between rounds. An existing cluster has none."""
     if not caps:
         return ""
     if len(caps) == 1:
@@ -73,12 +88,13 @@ def _describe_caps(folders: Sequence[Path]) -> str:
     return f"\nApp nodes had {caps[0]:g} to {caps[-1]:g} cores, depending on the run.\n"
 
 
-def _app_cap_cores(folder: Path) -> float | None:
-    """Read the CPU cap of the app nodes from a run's preparation phase, without reading the complete history."""
+def _read_preparation(folder: Path) -> tuple[float | None, float]:
+    """Return the CPU cap of a run's app nodes and the start of its steady phase, without reading the complete history."""
+    cap_cores = None
     with open_stored(folder / HISTORY_FILE) as lines:
         for event in map(json.loads, lines):
-            if event["kind"] == "sample":
-                break
             if event.get("phase") == "prepare" and (caps := event.get("settings", {}).get("caps")):
-                return float(caps["app_cap_cores"])
-    return None
+                cap_cores = caps["app_cap_cores"]
+            if event["kind"] == "phase" and event["phase"] == "steady":
+                return cap_cores, event["at_s"]
+    return cap_cores, 0.0

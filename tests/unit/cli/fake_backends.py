@@ -80,7 +80,8 @@ class FakeBackends:
         self.runs.append(SimpleNamespace(folder=folder.name, experiment=experiment, command=command, sizing=sizing))
         folder.mkdir(parents=True)
         prepared = {"kind": "phase", "phase": "prepare", "settings": {"caps": {"app_cap_cores": sizing / 10}} if sizing else {}}
-        (folder / "history.jsonl").write_text(json.dumps(prepared))
+        steady = {"kind": "phase", "phase": "steady", "state": "begin", "at_s": 10.0}
+        (folder / "history.jsonl").write_text(f"{json.dumps(prepared)}\n{json.dumps(steady)}\n")
         if len(self.runs) == self.fails_at:
             raise self.error
         (folder / "sizing").write_text(json.dumps(sizing))

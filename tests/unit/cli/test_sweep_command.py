@@ -13,6 +13,7 @@ from lab.core.paths import project
 from lab.experiments.load import EXPERIMENTS
 from lab.runner.interrupts import Interrupted
 from tests.command_line import Lab
+from tests.histories import with_link
 from tests.pools import pool
 from tests.unit.cli.fake_backends import HELD, LOST, STAGING, FakeBackends, unknown
 
@@ -87,6 +88,11 @@ def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backend
     assert lab(*VERSIONS).code == lab(*VERSIONS).code == 0
     assert [(run.folder[:2], run.sizing) for run in backends.runs] == [("01", 1), ("01", 1), ("02", 2), ("02", 2), ("01", 1)]
     assert Path(f"here/broken-1-{folders(backends)[1]}/history.jsonl").exists()
+
+
+def test_the_times_in_the_table_leave_out_the_preparation(backends: FakeBackends, lab: Lab) -> None:
+    backends.outcome = lambda *_: with_link(HELD, 3, status="fired", fired_at_s=70.0)
+    assert "| 1 of 1, 60 s |" in lab(*CASCADE).text.replace("\u00a0", " ")
 
 
 def test_a_run_with_a_truncated_verdict_is_repeated(backends: FakeBackends, lab: Lab) -> None:
