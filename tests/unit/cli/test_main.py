@@ -54,12 +54,12 @@ def test_help_leaves_no_log_and_only_the_newest_of_a_command_are_kept(lab, tmp_p
     folder = tmp_path / "logs"
     assert lab("judge", "--help").code == 0
     assert logs() == []
-    for number in range(command_log.KEPT + 5):
+    for number in range(command_log.FILES_KEPT + 5):
         (folder / f"judge-20200101T000000Z-{number + 100}.log").touch()
     (folder / "run-20200101T000000Z-1.log").touch()
     lab("judge", "none")
     kept = sorted(path.name for path in folder.glob("judge-*"))
-    assert len(kept) == command_log.KEPT
+    assert len(kept) == command_log.FILES_KEPT
     assert not kept[-1].startswith("judge-2020")
     assert (folder / "run-20200101T000000Z-1.log").exists()
 
