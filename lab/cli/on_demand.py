@@ -27,7 +27,7 @@ GROUPS: Mapping[str, Mapping[str, tuple[str, str]]] = {
         "judge": ("run_commands", "Judge a stored run again and write verdict.json."),
         "report": ("run_commands", "Write report.html of a stored run again."),
         "export": ("reading_commands", "Export a stored run to another format."),
-        "serve": ("reading_commands", "Show stored runs in the browser."),
+        "serve": ("reading_commands", "Show stored, live or replayed runs in the browser."),
         "experiments": ("experiment_commands", "List, show, create and check experiments."),
     },
     "Cluster": {

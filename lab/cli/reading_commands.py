@@ -113,7 +113,7 @@ def serve(
     speed: Annotated[float, typer.Option(min=SPEED_MIN, max=SPEED_MAX, help="speed of --replay, as a multiple of real time")] = SPEED,
     open_page: Open = False,
 ) -> None:
-    """Show runs in the browser: stored, in progress, or replayed.
+    """Show stored, live or replayed runs in the browser.
 
     Also serves metrics of the active run for Prometheus (/metrics), and a Grafana dashboard for them (/dashboard.json).
     The site is read-only, and only reachable on 127.0.0.1. Ctrl-C stops it.
