@@ -1,25 +1,20 @@
-// fluentd-collector is the log collector of one node: it takes what Docker's logging driver `fluentd` sends and writes it to Kafka.
+// fluentd-collector is the log collector of one node. It writes to Kafka what Docker's logging driver `fluentd` sends.
 //
-// It stands for fluentd as it was commonly set up in 2019: a buffer in memory, and `overflow_action block`. While Kafka is away the buffer fills, then
-// nothing is read any more, and whoever writes waits: that is dockerd.
+// It stands in for fluentd as it was commonly set up in 2019, with a buffer in memory and `overflow_action block`. While Kafka is away the
+// buffer fills, the collector stops reading, and dockerd blocks.
 //
-//	fluentd-collector SOCKET KAFKA TALLY_DIR
+//	fluentd-collector SOCKET KAFKA
 //
-// Lines of the lab's app go to the topic `logs`, with the node's name and the time; those of other containers to `containers`, as they are.
-// Each second it writes what it has done to TALLY_DIR/NODE.START, in the words of rsyslog's impstats, which the lab reads of every collector.
+// The app's lines go to the topic `logs`, with the node's name and the time. Those of other containers go to `containers` unchanged.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,7 +23,7 @@ import (
 )
 
 const (
-	// Lines that wait for Kafka. Chosen: an outage of hours fills any buffer at once; this one takes seconds, as the lab's outage lasts minutes.
+	// This many lines can wait for Kafka. An outage of hours fills any buffer; this one fills in seconds, as the lab's outage is short.
 	bufferLines = 500
 	appLine     = `{"pod": "`
 )
@@ -36,16 +31,13 @@ const (
 type collector struct {
 	kafka *kgo.Client
 	node  string
-	lock  sync.Mutex
-	taken map[string]int
-	acked int
 }
 
 func main() {
-	if len(os.Args) != 4 {
-		log.Fatal("usage: fluentd-collector SOCKET KAFKA TALLY_DIR")
+	if len(os.Args) != 3 {
+		log.Fatal("usage: fluentd-collector SOCKET KAFKA")
 	}
-	socket, broker, tally := os.Args[1], os.Args[2], os.Args[3]
+	socket, broker := os.Args[1], os.Args[2]
 	node, err := os.Hostname()
 	check(err)
 	kafka, err := kgo.NewClient(
@@ -57,17 +49,16 @@ func main() {
 		kgo.MaxBufferedRecords(bufferLines),
 		kgo.AllowAutoTopicCreation(),
 		kgo.UnknownTopicRetries(-1),
-		// Every run has a broker that knows nothing of the one before.
+		// Each run has a new broker, which does not know earlier producer ids.
 		kgo.DisableIdempotentWrite(),
-		// A client of 2019. Later ones know a topic by an id, and the next run's broker has another one.
+		// Clients after 2019 address a topic by its id, which changes with the next run's broker.
 		kgo.MaxVersions(kversion.V2_1_0()),
-		// As the other shippers: the lab counts the lines in the topic without unpacking it.
+		// Like fluentd by default, the collector does not compress.
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return time.Second }),
 	)
 	check(err)
-	one := &collector{kafka: kafka, node: node, taken: map[string]int{}}
-	go one.report(filepath.Join(tally, fmt.Sprintf("%s.%d", node, time.Now().Unix())))
+	one := &collector{kafka: kafka, node: node}
 
 	_ = os.Remove(socket)
 	listener, err := net.Listen("unix", socket)
@@ -96,7 +87,7 @@ func (c *collector) serve(connection net.Conn) {
 				line, err = logOf(messages)
 			}
 			if err != nil {
-				log.Printf("a message that is none: %v", err)
+				log.Printf("invalid message: %v", err)
 				return
 			}
 		}
@@ -124,7 +115,7 @@ func logOf(messages *msgpack.Decoder) (string, error) {
 	return line, err
 }
 
-// ship waits where the buffer is full.
+// ship blocks while the buffer is full.
 func (c *collector) ship(line string) {
 	rest, isApp := strings.CutPrefix(line, appLine)
 	pod, _, _ := strings.Cut(rest, `"`)
@@ -137,40 +128,9 @@ func (c *collector) ship(line string) {
 	c.kafka.Produce(context.Background(), record, func(_ *kgo.Record, err error) {
 		if err != nil {
 			log.Printf("lost a line: %v", err)
-		} else if isApp {
-			c.lock.Lock()
-			c.acked++
-			c.lock.Unlock()
 		}
 	})
-	if isApp {
-		c.lock.Lock()
-		c.taken[pod]++
-		c.lock.Unlock()
-	}
 }
-
-// report writes the counters. Where somebody has deleted the file, a new run begins, and so do the counters.
-func (c *collector) report(file string) {
-	for ; ; time.Sleep(time.Second) {
-		c.lock.Lock()
-		if _, err := os.Stat(file); err != nil {
-			c.taken, c.acked = map[string]int{}, 0
-		}
-		taken, _ := json.Marshal(c.taken)
-		acked := c.acked
-		c.lock.Unlock()
-		var used syscall.Rusage
-		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used)
-		text := fmt.Sprintf("{ \"name\": \"taken\", \"values\": %s }\n{ \"name\": \"omkafka\", \"acked\": %d }\n", taken, acked)
-		text += fmt.Sprintf("{ \"name\": \"resource-usage\", \"utime\": %d, \"stime\": %d }\n", micros(used.Utime), micros(used.Stime))
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-			log.Printf("the counters: %v", err)
-		}
-	}
-}
-
-func micros(spent syscall.Timeval) int64 { return spent.Sec*1e6 + spent.Usec }
 
 func check(err error) {
 	if err != nil {

@@ -12,6 +12,7 @@ from lab.core.files import write_whole
 from lab.history.history import History
 from lab.live.console import LabConsole
 from lab.report.folder import read
+from lab.report.run import shippers
 from lab.report.run.control import control_of
 from lab.report.run.page import render
 from lab.report.run.sentence import also, what_happened
@@ -75,6 +76,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the result of a run, without the pointers to other commands."""
     yield what_happened(history, verdict)
     yield from also(verdict)
+    yield from shippers.text_table(verdict.shippers)
     yield from chain(verdict, history.origin_s)
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.

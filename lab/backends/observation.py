@@ -37,7 +37,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
         deployer=_deployer(cluster),
         logging=workload.logging,
         consul_and_vault=workload.consul_and_vault,
-        topics=_topics_to_follow(experiment, cluster),
+        topics=topics_to_follow(experiment, cluster),
         storage=experiment.vault.storage,
         runtime=runtime_for(experiment.shape.runtime, workload.shipper),
         living=living,
@@ -46,7 +46,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
     )
 
 
-def _topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower | None:
+def topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower | None:
     """Return the follower that measures the shippers from outside, or None if a tally does the job without load on Kafka.
 
     The lab's own logger keeps a tally. A component may have replaced it with a program that does not.

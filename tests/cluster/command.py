@@ -1,7 +1,7 @@
 """Drives the command line as a user does, for the cluster tests."""
 
 import json
-import shlex
+import shutil
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -11,7 +11,6 @@ from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.core.paths import cache, project
 from lab.platform.sizing import CACHE_FILE
-from tests.unit.docs.pages import blocks
 
 CALIBRATION = cache() / CACHE_FILE
 """This file is deleted before a run whose verdict counts, because it may come from another engine or cgroup version."""
@@ -57,15 +56,10 @@ def verdict(run: Path):
     return dict(json.loads((run / "verdict.json").read_text(encoding="utf-8")))
 
 
-def build_the_tutorials_logger(folder):
-    """The files and the build of docs/your-image.md, word by word."""
-    page = list(blocks(project() / "docs" / "your-image.md"))
-    for block in page:
-        if "/" in block.title:
-            (folder / block.title).parent.mkdir(exist_ok=True)
-            (folder / block.title).write_text("\n".join(block.lines), encoding="utf-8")
-    (build,) = [line for block in page for line in block.commands if line.startswith("docker build")]
-    subprocess.run(shlex.split(build), check=True, cwd=folder)
+def build_plain_logger(folder):
+    """Copy a user's component with its own image into `folder`, and build the image."""
+    shutil.copytree(project() / "tests" / "plain-logger", folder / "plain-logger")
+    subprocess.run(["docker", "build", "--tag", "plain-logger:1", "plain-logger"], check=True, cwd=folder)
 
 
 def cascade_happens(tmp_path):

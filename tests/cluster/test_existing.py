@@ -19,7 +19,7 @@ from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl, resolve
 from lab.clusters.existing.manifests import FOLDER
 from lab.core import paths
-from tests.cluster.command import LAB, SMALL, build_the_tutorials_logger, docker, lab, verdict, wait_for
+from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, verdict, wait_for
 from tests.cluster.foreign import APPS, CONTEXT, CORE, REGISTRY, Foreign
 from tests.cluster.machine import machine
 
@@ -178,10 +178,10 @@ def test_nothing_happens_without_consent(foreign, admin):
 
 
 @pytest.mark.long
-def test_a_run_with_the_tutorials_logger_installs_runs_and_uninstalls(foreign, admin, tmp_path, monkeypatch):
+def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
-    build_the_tutorials_logger(tmp_path)
+    build_plain_logger(tmp_path)
     objects = foreign.objects()
     login = ["--pull-secret", str(foreign.login), "--yes"]
     answer = lab(

@@ -24,7 +24,7 @@ from lab.core.errors import LabError, Unavailable
 from lab.experiments.vault import ACTIVE, INSTANCES
 from lab.platform import overlays
 from lab.platform.gossip_key import FOLDER
-from tests.cluster.command import build_the_tutorials_logger, verdict
+from tests.cluster.command import build_plain_logger, verdict
 from tests.cluster.watched import WatchedRun, watched
 
 pytestmark = pytest.mark.cluster
@@ -166,13 +166,12 @@ def _alive() -> int:
         return 0
 
 
-def test_the_tutorial_brings_an_image_of_the_users_own_into_every_pod(
+def test_component_brings_the_users_image_into_every_pod(
     tmp_path: Path, up: Callable[[], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Follow docs/your-image.md word for word, with a shorter run."""
     up()
     monkeypatch.chdir(tmp_path)
-    build_the_tutorials_logger(tmp_path)
+    build_plain_logger(tmp_path)
     run = watched("baseline", tmp_path / "run", *SHORT, "components=[plain-logger]")
     logs = dict(verdict(run.folder)["logs"])
     assert run.code in {0, 3}, run.said.decode()  # 3: too short to judge every link

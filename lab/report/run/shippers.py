@@ -1,6 +1,6 @@
 """Builds the report's table of shippers, and the picture of their missing lines."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.checkers.shippers import ShipperResult
@@ -24,6 +24,13 @@ def cells(result: ShipperResult) -> list[str]:
         "-" if result.catch_up_s is None else f"{result.catch_up_s:.0f}{GAP}s",
         f"{result.restarts} ({result.oom_kills} OOM)" if result.oom_kills else str(result.restarts),
     ]
+
+
+def text_table(results: Sequence[ShipperResult]) -> Iterator[str]:
+    """Yield the lines of a table for the terminal, with the columns that fit into 100 characters."""
+    table = [("Shipper", *COLUMNS), *((result.shipper, *cells(result)) for result in results)] if results else []
+    for name, lost, duplicated, _, memory, _, _, _, catch_up, _ in table:
+        yield f"  {name:<34}{lost:>18}{duplicated:>12}{memory:>13}{catch_up:>18}"
 
 
 def rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[str, Any]]:

@@ -35,10 +35,9 @@ def test_message_has_the_line_and_the_host(programs, kafka):
     assert message["host"] == "node-1"
 
 
-def test_the_logger_of_the_tutorial_ships_the_lines_as_they_are(programs, kafka, monkeypatch):
-    page = (PROGRAMS.parents[1] / "docs" / "your-image.md").read_text(encoding="utf-8")
+def test_logger_built_on_the_labs_image_can_ship_lines_unchanged(programs, kafka, monkeypatch):
     monkeypatch.setattr(programs.logger, "main", lambda: None)
-    exec(page.partition('plain.py"\n')[2].partition("```")[0], {})
+    exec((PROGRAMS.parents[1] / "tests" / "plain-logger" / "plain.py").read_text(encoding="utf-8"), {})
     programs.app.LogFile().log(2, "a")
     ship_all(programs.logger.Shipper())
     assert kafka.taken == (programs.folder / "app.log").read_bytes().splitlines()

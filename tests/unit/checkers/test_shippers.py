@@ -1,0 +1,84 @@
+"""Tests the results of shippers, from a history to limits, report and exports."""
+
+import csv
+import io
+
+import pytest
+
+from lab.history.event_fields import COUNTS
+from lab.report.exports.stored import Stored
+from lab.report.exports.table import FORMATS
+from lab.report.run.page import render
+from lab.report.run.sentence import what_happened
+from tests.histories import END, FLOOD, OUTAGE, cascade, constant
+
+
+def row(name, dropped=0, backlog=0):
+    counts = {"written": 30_000, "delivered": 30_000 - dropped - backlog, "dropped": dropped, "backlog": backlog}
+    return {**dict.fromkeys(COUNTS["accounting"], 0), **counts, "shipper": name, "missing_periods": [[244, 234, 1.0]] if dropped else []}
+
+
+def run(*rows, limits=()):
+    """Return a run in which 100 lines are written per second, and the shippers need 20 s after Kafka's return unless they stall."""
+    story = cascade().drop_kind("accounting").asking(limits=list(limits))
+    story.add(END + 4, "accounting", shippers=list(rows), **{name: sum(one[name] for one in rows) for name in COUNTS["accounting"]})
+    story.series("log_written_lines", "lab", lambda at_s: 100 * at_s)
+    for one in rows:
+        left = 50 + one["dropped"] + one["backlog"]
+        story.series(
+            "shipper_undelivered_lines",
+            one["shipper"],
+            lambda at_s, left=left: 50 if at_s < OUTAGE else 4500 if at_s < FLOOD + 20 else left,
+        )
+        story.during("shipper_cpu_cores", one["shipper"], (FLOOD, FLOOD + 20), 0.15, 0.0)
+        story.series("shipper_memory_bytes", one["shipper"], constant(12e6))
+    return story.judged()
+
+
+def test_result_has_loss_costs_and_the_time_of_the_missing_lines():
+    (result,) = run(row("fluent-bit", dropped=1000))[1].shippers
+    assert (result.lost, result.memory_bytes_max, result.cpu_burst_cores, result.cpu_us_per_line) == (1000, 12e6, 0.15, 100)
+    assert (result.catch_up_s, result.missing_periods) == (pytest.approx(20, abs=2), [(OUTAGE, OUTAGE + 10, 1.0)])
+
+
+@pytest.mark.parametrize(
+    ("series", "most", "counts", "status"),
+    [
+        ("shipper_lost_lines", 0, {}, "kept"),
+        ("shipper_lost_lines", 0, {"dropped": 1}, "broken"),
+        ("shipper_lost_lines", 0, {"backlog": 900}, "unknown"),
+        ("shipper_catch_up_s", 30, {"dropped": 1000}, "kept"),
+        ("shipper_catch_up_s", 10, {}, "broken"),
+        ("shipper_catch_up_s", 30, {"backlog": 900}, "broken"),
+        ("shipper_memory_bytes", 10e6, {}, "broken"),
+    ],
+)
+def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
+    _, verdict = run(row("rsyslog"), row("own", **counts), limits=[{"name": "mine", "series": series, "max": most}])
+    assert (verdict.limits[0].status, verdict.as_expected) == (status, status == "kept")
+
+
+@pytest.mark.parametrize(
+    ("rows", "sentence"),
+    [
+        ([row("fluent-bit", 1000)], "The shipper fluent-bit lost 1,000 of 30,000 log lines. "),
+        ([row("own", backlog=7)], "Your shipper lost none of 30,000 log lines; 7 lines had not arrived yet. "),
+        ([row("own"), row("syslog-ng", 9)], "1 of 2 shippers lost lines, up to 9 of 30,000 log lines (syslog-ng); yours lost none. "),
+    ],
+)
+def test_first_sentence_states_the_lost_lines(rows, sentence):
+    assert what_happened(*run(*rows)).startswith(sentence)
+
+
+def test_report_and_exports_have_the_lost_lines():
+    history, verdict = run(row("rsyslog"), row("fluent-bit", 1234))
+    files = {
+        name: text.decode()
+        for form in ("junit", "csv", "openmetrics")
+        for name, text in FORMATS[form](Stored("run", history, verdict)).items()
+    }
+    assert '<property name="lost_lines.fluent-bit" value="1234" />' in files["junit.xml"]
+    assert [one["lost"] for one in csv.DictReader(io.StringIO(files["shippers.csv"]))] == ["0", "1234"]
+    assert any('fate="lost"' in line and "fluent-bit" in line and line.endswith(" 1234.0") for line in files["summary.txt"].splitlines())
+    page = render(history, verdict)
+    assert ("<b>1,234 (" in page, page.count('<i class="gap"')) == (True, 1)

@@ -1,0 +1,121 @@
+"""Tests counting the lines in Kafka's record batches, in the envelopes and compressions of real shippers."""
+
+import json
+import struct
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import cramjam
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.core.errors import LabError, Unavailable
+from lab.core.paths import project
+from lab.platform.shipped import Arrivals, TopicFollower
+from lab.shippers.table import SHIPPERS
+from tests.fakes import FakeClock
+from tests.topics import FakeTopics, batch, line
+
+RECORDED = sorted((Path(__file__).parents[2] / "recorded" / "batches").glob("*.bin"))
+
+
+def counted(*fetches):
+    arrivals = Arrivals()
+    for raw in fetches:
+        arrivals.add(raw, 0.0)
+    return arrivals
+
+
+def repacked(raw, payload, attributes):
+    return raw[:8] + struct.pack(">i", 49 + len(payload)) + raw[12:21] + struct.pack(">h", attributes) + raw[23:61] + payload
+
+
+@pytest.mark.parametrize("file", RECORDED, ids=lambda file: file.stem)
+def test_lines_of_real_shippers_are_counted_once_and_their_resends_as_duplicates(file):
+    once, twice = counted(file.read_bytes()), counted(file.read_bytes() * 2)
+    assert (once.seen, once.duplicates) == ({"app-7c9d8b6f5-x2vqz": b"\1" * 6}, 0)
+    assert (twice.seen, twice.duplicates) == (once.seen, 5)
+
+
+def test_recorded_batches_cover_every_compression():
+    assert {file.read_bytes()[22] & 7 for file in RECORDED} == {0, 1, 2, 3, 4}
+
+
+def test_snappy_blocks_of_java_clients_are_joined():
+    raw = batch([line("a", 1), line("a", 2)])
+    blocks = [bytes(cramjam.snappy.compress_raw(part)) for part in (raw[61:120], raw[120:])]
+    framed = b"\x82SNAPPY\x00" + struct.pack(">ii", 1, 1) + b"".join(len(block).to_bytes(4) + block for block in blocks)
+    assert counted(repacked(raw, framed, 2)).distinct == {"a": 2}
+
+
+def test_logger_that_keeps_only_the_start_of_each_line_is_counted():
+    assert counted(batch([json.dumps({"pod": "a", "seq": 7, "at": 1.5}).encode()])).highest("a") == 7
+
+
+def test_same_line_in_two_adjacent_records_is_a_duplicate():
+    assert counted(batch([line("a", 1), line("a", 1)])).duplicates == 1
+
+
+@pytest.mark.parametrize("cut", [1, 40, 200])
+def test_truncated_batch_is_left_for_the_next_fetch(cut):
+    arrivals = counted(batch([line("a", 1)]) + batch([line("a", 2)], base=1)[:-cut])
+    assert (arrivals.offset, arrivals.distinct) == (1, {"a": 1})
+
+
+def test_unreadable_records_are_sampled_but_transaction_markers_are_not():
+    marker = batch([b"commit"])
+    assert counted(repacked(marker, marker[61:], 0x20)).unreadable == b""
+    assert b"bGluZTph" in counted(batch([b"bGluZTph"])).unreadable
+
+
+@settings(derandomize=True, max_examples=150, deadline=None)
+@given(st.sampled_from(RECORDED), st.integers(0, 300), st.binary(min_size=1, max_size=4))
+def test_damaged_batches_raise_only_lab_errors(file, position, damage):
+    raw = file.read_bytes()
+    with suppress(LabError):
+        assert counted(raw[:position] + damage + raw[position + len(damage) :]).distinct.total() <= 10
+
+
+def test_follower_reads_each_record_once_and_resumes_after_an_error(monkeypatch):
+    clock = FakeClock()
+    reader = FakeTopics(clock)
+    follower = TopicFollower([SHIPPERS["rsyslog"]], reader, clock)
+    follower.poll(1.0)
+    for seq in (1, 2, 3):
+        reader.send("logs", [line("a", seq)])
+    with monkeypatch.context() as patched:
+        fetch = reader.fetch
+        patched.setattr(reader, "fetch", lambda *args: clock.sleep(2) or fetch(*args))
+        with pytest.raises(Unavailable, match="at offset 1"):
+            follower.poll(1.0)
+    follower.poll(1.0)
+    assert (follower.lines(), follower.arrivals["rsyslog"].duplicates) == (3, 0)
+
+
+BENCHMARK = """
+import resource, time
+from lab.platform.shipped import Arrivals
+from lab.workload.accounting import account
+from tests.topics import batch, line
+
+template = b"".join(batch([line("app-7c9d8b6f5-#####", seq) for seq in range(first, first + 100)]) for first in range(1, 8001, 100))
+arrivals, took_s = Arrivals(), 0.0
+for pod in range(1250):
+    raw = template.replace(b"#####", b"%05d" % pod)
+    begun_s = time.process_time()
+    arrivals.add(raw, 0.0)
+    took_s += time.process_time() - begun_s
+print(account({}, arrivals, (), acks=False, settled=True).delivered, took_s, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024)
+"""
+
+
+@pytest.mark.timing
+@pytest.mark.skipif(sys.platform != "linux", reason="ru_maxrss has another unit elsewhere")
+def test_ten_million_lines_are_counted_in_30_s_and_500_mb(record_property):
+    output = subprocess.run([sys.executable, "-c", BENCHMARK], cwd=project(), capture_output=True, text=True, check=True).stdout
+    lines, took_s, memory_mb = map(float, output.split())
+    record_property("lines, seconds, MB", output)
+    assert (lines, took_s <= 30, memory_mb <= 500) == (10_000_000, True, True), output

@@ -1,0 +1,101 @@
+"""Tests the way from a shipper's name or the user's config to Kubernetes objects and images."""
+
+import re
+
+import pytest
+
+from lab.core import paths
+from lab.core.errors import Refused
+from lab.experiments.load import load_experiment
+from lab.images import containers, pull, shippers
+from lab.platform import components, overlays
+from lab.platform.overlays import Overlay
+from lab.shippers.objects import read_config
+from lab.shippers.table import SHIPPERS
+from tests.fakes import FakeProgress
+
+needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
+
+
+def render(experiment, *settings):
+    objects = components.render(Overlay.of(load_experiment(experiment, settings)))
+    return {(item["kind"], item["metadata"]["name"]): item for item in objects}
+
+
+def variables(container):
+    return {variable["name"]: variable.get("value") for variable in container["env"]}
+
+
+@needs_kubectl
+def test_log_loss_gives_each_shipper_its_own_topic_state_and_config_and_has_no_consul():
+    objects = render("log-loss")
+    everything = list(components.all_containers([objects["Deployment", "app"], objects["DaemonSet", "collector"]]))
+    found = {variables(one)["LAB_SHIPPER"]: one for one in everything if "LAB_SHIPPER" in variables(one)}
+    assert len(found) == len({variables(one)["KAFKA_TOPIC"] for one in found.values()}) == 13
+    for name, container in found.items():
+        assert {"name": f"state-{name}", "mountPath": variables(container)["STATE_DIR"]} in container["volumeMounts"]
+        if config := SHIPPERS[name].config:
+            text = objects["ConfigMap", "shippers"]["data"][variables(container)["CONFIG_FILE"].rpartition("/")[2]]
+            assert text == read_config(config)
+            assert set(re.findall(r"[{:`]([A-Z_]{5,})[}`]", text)) <= set(variables(container))
+    assert "consul" not in [one["name"] for one in everything]
+    assert [objects["StatefulSet", name]["spec"]["replicas"] for name in ("consul", "vault", "kafka")] == [0, 0, 1]
+
+
+@needs_kubectl
+def test_own_image_keeps_its_entrypoint_and_gets_the_config_unchanged(tmp_path):
+    text = 'path = "${LOG_FILE}" # größe 🙂 $(X) \\n\t\n'
+    (tmp_path / "my config.TOML").write_text(text, encoding="utf-8-sig")
+    objects = render(
+        "cascade", "workload.shipper=own", "workload.shipper_image=vector", f"workload.shipper_config={tmp_path}/my config.TOML"
+    )
+    (logger,) = (one for one in components.all_containers([objects["Deployment", "app"]]) if one["name"] == "logger")
+    assert (logger["image"], logger.get("command"), variables(logger)["KAFKA_TOPIC"]) == ("vector:latest", None, "logs")
+    assert objects["ConfigMap", "shippers"]["data"] == {"own.toml": text}
+
+
+def test_edited_config_is_another_overlay(tmp_path):
+    fingerprints = set()
+    for text in ("a", "b"):
+        (tmp_path / "mine.yaml").write_text(text)
+        experiment = load_experiment("log-loss", ["workload.shipper=fluent-bit", f"workload.shipper_config={tmp_path}/mine.yaml"])
+        fingerprints.add(overlays.fingerprint(Overlay.of(experiment), paths.project() / "manifests"))
+    assert len(fingerprints) == 2
+    assert [shipper.name for shipper in experiment.workload.shippers[:2]] == ["own", "fluent-bit"]
+
+
+def test_nodes_are_sized_for_the_shipper_under_test():
+    experiment = load_experiment("cascade", ["workload.shipper=fluent-bit-daemonset"])
+    assert Overlay.of_workload(experiment.workload) == Overlay.of(experiment) != Overlay.of(load_experiment("cascade"))
+
+
+@pytest.mark.parametrize(
+    ("experiment", "setting", "message"),
+    [
+        ("log-loss", "workload.shipper_config=no-such.yaml", "no-such.yaml"),
+        ("log-loss", "workload.shipper=own", "needs workload.shipper_image"),
+        ("log-loss", "workload.compared_shippers=[fluentbit]", "fluent-bit"),
+        ("log-loss", "workload.through=balancer", "needs workload.consul_and_vault"),
+        ("log-loss", "limits=[{name: a, series: shipper_lost_lines, max: 0, during: outage}]", "one value per run"),
+        ("cascade", "workload.shipper_config=README.md", "the program that reads it"),
+        ("shared-runtime", "workload.compared_shippers=[rsyslog]", "part of the node"),
+    ],
+)
+def test_shipper_that_cannot_work_is_refused_before_the_run(experiment, setting, message):
+    with pytest.raises(Refused, match=message):
+        load_experiment(experiment, [setting])
+
+
+def test_missing_fluent_bit_image_is_left_out_of_a_comparison_but_refused_alone(monkeypatch):
+    monkeypatch.setattr(containers, "image_id", lambda _: None)
+    monkeypatch.setattr(pull, "pulled", frozenset)
+    experiment, lines = shippers.without_unavailable(FakeProgress(), load_experiment("log-loss"))
+    assert (len(experiment.workload.shippers), len(lines)) == (9, 1)
+    assert lines[0].endswith("docker pull fluent/fluent-bit:5.1.1")
+    with pytest.raises(Refused, match="does not have the image"):
+        shippers.provide(FakeProgress(), [SHIPPERS["fluent-bit"]])
+
+
+def test_lab_can_build_every_shipper_image_that_has_its_prefix():
+    tags = {shipper.image for shipper in SHIPPERS.values() if shipper.image.startswith("cascade-lab/")} - {"cascade-lab/workload:1"}
+    assert {image.tag for image in shippers.lab_images(SHIPPERS.values())} == tags

@@ -1,0 +1,97 @@
+"""Tests where each log line is counted, and how long the count waits for a shipper."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.experiments.experiment import Workload
+from lab.platform.shipped import TopicFollower
+from lab.platform.tally import parse
+from lab.workload import delivered
+from lab.workload.accounting import Accounting, account, missing_periods
+from tests.fakes import FakeClock
+from tests.topics import FakeTopics, arrived, line, tally_file
+
+CASES = {
+    "all delivered": (3, 3, [1, 2, 3], True, Accounting(3, 3)),
+    "waiting in a running pod": (5, 2, [1, 2], True, Accounting(5, 2, backlog=3)),
+    "deleted with its pod": (5, 0, [1, 3], False, Accounting(5, 2, gone_with_pod=3)),
+    "skipped by the shipper": (6, 0, [1, 4, 5], True, Accounting(6, 3, backlog=1, dropped=2)),
+    "sent again": (3, 3, [1, 2, 2, 3, 1], True, Accounting(3, 3, duplicates=2)),
+    "acknowledged but missing": (5, 4, [1, 3], True, Accounting(5, 2, backlog=1, unaccounted=2)),
+    "topic wiped": (4, 4, [], True, Accounting(4, unaccounted=4)),
+    "app killed before it counted": (3, 3, [1, 2, 3, 4], False, Accounting(4, 4)),
+}
+
+
+@pytest.mark.parametrize(("written", "acknowledged", "topic", "running", "expected"), CASES.values(), ids=CASES)
+def test_lines_of_one_pod(written, acknowledged, topic, running, expected):
+    tallies = {"a": parse(tally_file(written, acknowledged))}
+    assert account(tallies, arrived(a=topic), ["a"] if running else [], acks=True, settled=True) == expected
+
+
+def test_pods_add_up_and_a_pod_without_a_tally_counts():
+    tallies = dict.fromkeys("ab", parse(tally_file(4, 2)))
+    lines = account(tallies, arrived(a=[1, 2], b=[1, 2], c=[1, 1]), {"a"}, acks=True, settled=True)
+    assert lines == Accounting(written=9, delivered=5, backlog=2, gone_with_pod=2, duplicates=1)
+
+
+@settings(derandomize=True, deadline=None)
+@given(st.integers(0, 40), st.integers(0, 45), st.lists(st.integers(1, 42), max_size=60), st.booleans())
+def test_counts_equal_those_of_plain_sets(written, acknowledged, topic, settled):
+    lines = account({"a": parse(tally_file(written, acknowledged))}, arrived(a=topic), ["a"], acks=True, settled=settled)
+    missing = set(range(1, max([written, *topic]) + 1)) - set(topic)
+    unaccounted = {seq for seq in missing if seq <= acknowledged}
+    dropped = {seq for seq in missing - unaccounted if settled and seq < max(topic, default=0)}
+    assert (lines.delivered, lines.duplicates) == (len(set(topic)), len(topic) - len(set(topic)))
+    assert (lines.unaccounted, lines.dropped, lines.backlog) == (len(unaccounted), len(dropped), len(missing - unaccounted - dropped))
+
+
+def test_missing_lines_are_placed_at_the_time_of_writing():
+    checkpoints = [(at_s, {"a": 10 * at_s}) for at_s in range(6)]
+    assert missing_periods(arrived(a=[*range(1, 11), *range(36, 51)]), checkpoints, 10) == [[9, 7, 1.0], [7, 6, 0.5]]
+
+
+def count(how, sends, written=4, **workload):
+    """Count a pod's lines while batches arrive at the given times. Return the result and the time that the count took."""
+    clock = FakeClock(0.0)
+    reader = FakeTopics(clock)
+    for topic, after_s, numbers in sends:
+        reader.send(topic, [line("a", seq) for seq in numbers], after_s)
+    follower = TopicFollower(Workload(**workload).shippers, reader, clock)
+    return how(follower, {"a": parse(tally_file(written))}, ["a"], clock), clock.now_s()
+
+
+@pytest.mark.parametrize(
+    ("sends", "dropped", "backlog", "took_s"),
+    [
+        ([(0, [1, 2, 3, 4])], 0, 0, 0),
+        ([(0, [1, 4]), (45, [2]), (90, [3])], 0, 0, 90),
+        ([(0, [1, 4])], 2, 0, 60),
+        ([(0, [1, 2])], 0, 2, 60),
+        ([(0, [1, 3])], 1, 1, 60),
+    ],
+    ids=["complete", "late retries", "dropped", "stalled", "dropped and stalled"],
+)
+def test_count_waits_until_a_shipper_has_caught_up_or_stalled(sends, dropped, backlog, took_s):
+    lines, waited_s = count(delivered.count_arrived, [("logs", *send) for send in sends], shipper="syslog-ng")
+    assert (lines["dropped"], lines["backlog"], waited_s) == (dropped, backlog, took_s)
+
+
+def test_gaps_of_a_shipper_that_is_still_filling_them_at_the_time_limit_are_not_lost():
+    sends = [("logs", 0, [100]), *(("logs", 10 * seq, [seq]) for seq in range(1, 99))]
+    lines, waited_s = count(delivered.count_arrived, sends, 100, shipper="syslog-ng")
+    assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, delivered.CATCH_UP_ALLOWED_S)
+
+
+def test_compared_shippers_are_counted_separately():
+    sends = [("logs", 0, [1, 2, 3, 4, 4]), ("logs-fluent-bit", 0, [1, 4])]
+    lines, _ = count(delivered.count_arrived, sends, shipper="syslog-ng", compared_shippers=["fluent-bit"])
+    assert [(row["shipper"], row["dropped"], row["duplicates"]) for row in lines["shippers"]] == [("syslog-ng", 0, 1), ("fluent-bit", 2, 0)]
+    assert (lines["written"], lines["delivered"]) == (8, 6)
+
+
+@pytest.mark.parametrize(("written", "late_s", "backlog", "took_s"), [(2, 1, 0, 1), (2, 99, 1, 5), (5000, 1, 4999, 0)])
+def test_logger_with_a_tally_gets_time_for_lines_in_flight_but_not_for_a_flood(written, late_s, backlog, took_s):
+    lines, waited_s = count(delivered.count_acknowledged, [("logs", 0, [1]), ("logs", late_s, [2])], written)
+    assert (lines["backlog"], waited_s) == (backlog, took_s)
