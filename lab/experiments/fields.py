@@ -152,7 +152,7 @@ def resolved(part: Schema) -> Schema:
 
 def _example_times(schema: Schema) -> str:
     """Return up to two times with units that are within the bounds of the field."""
-    times_s = {"90s": 90, "5m": 300, "30s": 30, "500ms": 0.5}
+    times_s = {"90s": 90, "5m": 300, "30s": 30, "5s": 5, "500ms": 0.5}
     fitting = [text for text, time_s in times_s.items() if schema.get("minimum", 0) <= time_s <= schema.get("maximum", time_s)]
     return _or(fitting[:2])
 
@@ -171,4 +171,4 @@ def _or(words: Sequence[str]) -> str:
 
 def _yaml(value: object) -> str:
     """Return the value as written after `--set field=`: JSON, but plain words without quotes."""
-    return value if isinstance(value, str) else json.dumps(value)
+    return value if isinstance(value, str) and value else json.dumps(value)
