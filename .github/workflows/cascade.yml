@@ -1,4 +1,4 @@
-# The whole story on a hosted runner, as a user meets it: Ubuntu, cgroup v2, a container registry in reach, the runner's own Docker.
+# This workflow runs `cascade` as a user would: on Ubuntu with cgroup v2, a container registry and the runner's own Docker.
 name: cascade
 
 on:
@@ -35,10 +35,10 @@ jobs:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
-      - name: What this machine has
+      - name: Check the machine
         run: sudo --preserve-env=CASCADE_LAB_CACHE make doctor
-      - name: Bring the lab up and run the cascade
-        run: sudo --preserve-env=CASCADE_LAB_CACHE make run EXPERIMENT=ordered-flood
+      - name: Start the lab, and require the collapse
+        run: sudo --preserve-env=CASCADE_LAB_CACHE make cascade
         timeout-minutes: 75
       - name: Collect the run and the logs
         if: always()
