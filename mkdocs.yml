@@ -1,13 +1,13 @@
-# The documentation's site: `make docs` writes it to site/. Nothing in it needs a network.
+# `make docs` builds this site into site/. It needs no network.
 site_name: Cascade Lab
 site_description: Target's infrastructure cascade of January 2019 on real containers, measured link by link
 docs_dir: docs
 site_dir: site
 strict: true
-use_directory_urls: false  # pages open from a folder, without a server
+use_directory_urls: false  # The pages must open from a folder, without a server.
 theme:
   name: material
-  font: false  # the reader's own; the theme would fetch one
+  font: false  # The theme would download a font.
   icon:
     logo: material/pulse
   features: [navigation.sections, navigation.footer, navigation.top, content.code.copy, search.highlight]
@@ -26,7 +26,7 @@ extra_css: [assets/site.css]
 extra_javascript: [assets/access.js]
 extra:
   generator: false
-  polyfills: [assets/iframe-worker.js]  # the search of a site without a server; the theme would take it from the network
+  polyfills: [assets/iframe-worker.js]  # The offline search needs this file, which the theme would download.
 markdown_extensions:
   - attr_list
   - tables
@@ -47,8 +47,10 @@ nav:
       - report.md
       - trouble.md
   - Use:
+      - your-platform.md
       - experiments.md
       - remedies.md
+      - shippers.md
       - your-image.md
       - Your own cluster: your-cluster.md
       - compare.md

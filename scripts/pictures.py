@@ -31,7 +31,7 @@ CHARTS = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """Each picture of an experiment shows these charts of the report."""
-PAGES = {"edge.html": ("edge", "main"), "sweep.html": ("remedies", "main > section")}
+PAGES = {"sweep.html": ("remedies", "main > section")}
 """Each page of a study gives one picture, which ends with the named part."""
 KEEP = """(names) => {
   const section = document.querySelector("section.zooms");

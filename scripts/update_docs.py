@@ -1,6 +1,6 @@
-"""Write the generated parts of README and docs/ again: `.venv/bin/python scripts/update_docs.py`.
+"""Update the generated parts of the manual: `.venv/bin/python scripts/update_docs.py`.
 
-A part stands between `<!-- lab:NAME -->` and `<!-- end -->`, so that it also shows on a code host. A test says when one is out of date.
+Each part is stored between `<!-- lab:NAME -->` and `<!-- end -->`, so that code hosts show it too. A test fails if one is out of date.
 """
 
 import re
@@ -20,9 +20,9 @@ from lab.core.paths import project
 from lab.core.series import HELP, REQUESTS
 from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
-from lab.experiments.load import load_experiment
+from lab.experiments.load import EXPERIMENTS
 from lab.faults.table import FAULTS, REMEDIES
-from lab.platform import caps, fidelity
+from lab.platform import fidelity
 
 PART = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 HELP_COLUMNS = 80
@@ -78,6 +78,12 @@ def source(path: str) -> str:
     return f'```{Path(path).suffix.lstrip(".").replace("py", "python")} title="{path}"\n{text}\n```'
 
 
+def experiment(name: str) -> str:
+    """Return a built-in experiment without its comments."""
+    lines = (re.sub(r"(^| +)#.*", "", line) for line in EXPERIMENTS[name].read_text(encoding="utf-8").splitlines())
+    return "\n".join(["```yaml", *filter(None, lines), "```"])
+
+
 def output(command: str) -> str:
     """Return what a command prints about the recorded run of `lab example`."""
     with TemporaryDirectory() as folder:
@@ -105,16 +111,15 @@ def _table(described: Iterable[FieldDoc]) -> str:
     return _markdown(("field", "allowed", "default", "description"), rows)
 
 
-def _fidelity() -> str:
-    return "\n".join(f"- {line}" for line in fidelity.on_kind(load_experiment("cascade")))
+def _verdict() -> str:
+    """Return the summary and the verdict of the recorded run, as a quotation that wraps on a narrow screen."""
+    _, summary, *rest = output("lab judge runs/example").splitlines()
+    verdict = next(line for line in rest if line.startswith("verdict "))
+    return f"> {summary}\n>\n> `{verdict}`"
 
 
 def _timers() -> str:
     return _markdown(("timer", "lab (default)"), list(fidelity.SCALED_TIMERS.items()))
-
-
-def _shares() -> str:
-    return _markdown(("slice or service", "CPU weight"), [(f"`{group}`", f"{weight:,}") for group, weight in caps.CPU_WEIGHTS.items()])
 
 
 def _markdown(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
@@ -122,13 +127,12 @@ def _markdown(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(cell.replace('|', '&#124;') for cell in line)} |" for line in lines)
 
 
-WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {"source": source, "output": output}
+WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {"source": source, "experiment": experiment, "output": output}
 PARTS: Mapping[str, Callable[[], str]] = {
     "commands": command_pages,
     "fields": field_tables,
-    "fidelity": _fidelity,
     "timers": _timers,
-    "shares": _shares,
+    "verdict": _verdict,
 }
 
 

@@ -1,4 +1,4 @@
-"""The built documentation (`make docs`): whole, and silent: it opens from a folder and asks nobody for anything."""
+"""Checks that the site built by `make docs` opens from a folder, without any network request."""
 
 import shutil
 from collections.abc import Iterator
@@ -25,19 +25,21 @@ def browser() -> Iterator:
         opened.close()
 
 
-@pytest.mark.parametrize("name", ["index.html", "chain.html", "report.html", "results.html", "reference/commands.html"])
+@pytest.mark.parametrize(
+    "name", ["index.html", "chain.html", "report.html", "results.html", "your-platform.html", "reference/commands.html"]
+)
 @pytest.mark.parametrize("width", [1280, 390])
-def test_in_a_browser_it_asks_nobody_is_no_wider_than_the_window_and_shuts_nobody_out(browser, name: str, width: int) -> None:
+def test_a_page_works_offline_fits_the_window_and_is_accessible(browser, name: str, width: int) -> None:
     page = browser.new_page(viewport={"width": width, "height": 800})
-    asked: list[str] = []
-    said: list[str] = []
-    page.on("request", lambda request: asked.append(request.url))
-    page.on("requestfailed", lambda request: said.append(request.url))
-    page.on("pageerror", lambda error: said.append(str(error)))
+    requested: list[str] = []
+    errors: list[str] = []
+    page.on("request", lambda request: requested.append(request.url))
+    page.on("requestfailed", lambda request: errors.append(request.url))
+    page.on("pageerror", lambda error: errors.append(str(error)))
     page.goto((SITE / name).as_uri())
     page.wait_for_load_state("networkidle")
-    assert [url for url in asked if not url.startswith(("file:", "data:", "blob:"))] == []
-    assert said == []
+    assert [url for url in requested if not url.startswith(("file:", "data:", "blob:"))] == []
+    assert errors == []
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert serious(page) == []
     page.close()

@@ -1,4 +1,4 @@
-"""The commands that README and documentation show: where they stand, and what is said about who runs them."""
+"""Extracts code blocks and inline commands from the pages of the manual."""
 
 import re
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ STEP = re.compile(r"^ *- run: (?:sudo )?(?:\.venv/bin/)?(.*)$", re.MULTILINE)
 
 @dataclass(frozen=True)
 class Block:
-    """One fenced block; its place is `file:line`."""
+    """Holds one fenced block. Its place is `file:line`."""
 
     place: str
     language: str
@@ -21,7 +21,7 @@ class Block:
 
     @property
     def commands(self) -> list[str]:
-        """Without comments and blank lines; of a workflow for a build server, its steps."""
+        """Return the shell commands without comments, or the steps of a CI workflow."""
         if self.language not in SHELLS:
             return STEP.findall("\n".join(self.lines))
         commands = (re.sub("(^| )#.*", "", line).strip().removeprefix(".venv/bin/") for line in self.lines)
@@ -38,5 +38,5 @@ def blocks(file: Path) -> list[Block]:
 
 
 def spans(file: Path) -> list[str]:
-    """Commands within sentences and tables."""
+    """Return the commands that are quoted in sentences and tables."""
     return SPAN.findall(FENCED.sub("", file.read_text(encoding="utf-8")))

@@ -1,6 +1,6 @@
-"""Every command in README and documentation is understood, and is run here if it needs neither a cluster nor minutes.
+"""Parses every command in the manual, and runs those that are fast and need no cluster.
 
-A run on the cluster becomes a dry run, and a sweep ends before its first run, so that their experiments and fields are checked.
+Runs, sweeps and edge searches become dry runs, which check their experiments and fields.
 """
 
 import io
@@ -24,27 +24,26 @@ from lab.experiments.load import EXPERIMENTS
 from scripts.update_docs import commands, pages
 from tests import histories
 
-HARMLESS = {"example", "experiments", "judge", "report", "why", "diff", "export", "sweep", "edge"}
-"""Commands that only write files below the current folder. The last two do so before their first run, and are stopped there."""
-OTHERS = {"git", "cd", "export", "docker", "kubectl", "chown"}
-"""Programs that are not the lab's."""
+FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
+"""These commands only write files below the current folder."""
+OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "chown", "uv"}
 BASELINE = "20260101T120000Z-baseline"
-"""A run of the reader's own, next to the recorded one of `lab example`."""
+"""The manual uses this name for a run of the reader."""
 ALL: dict[str, Any] = dict(commands())
 TARGETS = set(re.findall(r"^## ([\w-]+): ", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE))
 PAGES = {str(file.relative_to(project())): file for file in pages()}
 
 
 def command_of(words: list[str]) -> Any:
-    """The command that `words` call, and the words that are left for it."""
+    """Return the command that `words` call, and its arguments."""
     command, rest = ALL["lab"], list(words)
     while rest and rest[0] in getattr(command, "commands", {}):
         command = command.commands[rest.pop(0)]
     return command, rest
 
 
-def understood(line: str) -> None:
-    """Does the command exist, with these options? Raises if not."""
+def assert_valid(line: str) -> None:
+    """Raise an error unless the command exists and accepts these options."""
     words = shlex.split(re.split(r" [|>] ", line)[0])
     if words[0] == "make":
         assert {word for word in words[1:] if "=" not in word} <= TARGETS, line
@@ -53,25 +52,25 @@ def understood(line: str) -> None:
         if rest not in (["--help"], ["--install-completion"]):
             command.make_context(command.name, rest)
     else:
-        assert words[0] in OTHERS, line
+        assert words[0] in OTHER_PROGRAMS, line
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_every_command_in_a_block_is_understood(page: str) -> None:
+def test_every_command_in_a_block_is_valid(page: str) -> None:
     for block in blocks(PAGES[page]):
         assert block.language, block.place
         assert block.commands or block.language not in SHELLS, block.place
         for line in block.commands:
-            understood(line)
+            assert_valid(line)
 
 
-def test_the_files_on_the_map_of_the_code_exist() -> None:
+def test_the_paths_in_the_code_guide_exist() -> None:
     named = re.findall(r"`((?:lab|tests|images|manifests|loadtests)/[a-z_./-]*)`", PAGES["docs/code.md"].read_text(encoding="utf-8"))
     assert [path for path in named if not (project() / path).exists()] == []
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_what_a_sentence_names_exists(page: str) -> None:
+def test_inline_commands_and_their_options_exist(page: str) -> None:
     for span in spans(PAGES[page]):
         words = span.replace("[", " ").replace("]", " ").split()
         if words[0].startswith("scripts/"):
@@ -87,54 +86,54 @@ def test_what_a_sentence_names_exists(page: str) -> None:
 
 
 @pytest.fixture
-def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder as a checkout, with its manifests, the recorded run, and a hand-written baseline."""
+def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Change to a folder that has the manifests, the recorded run and a small baseline."""
     (tmp_path / "manifests").symlink_to(project() / "manifests")
     shutil.copytree(RECORDED, tmp_path / "runs" / "example")
     histories.store(histories.baseline().history(), tmp_path / "runs" / BASELINE)
-    monkeypatch.setattr("lab.platform.sizing.CACHE_FILE", "of-no-machine.json")  # what fits one machine is refused on another
-    for command in ("sweep", "edge"):
-        monkeypatch.setattr(f"lab.cli.{command}_commands.keep", lambda *_: sys.exit(0))
+    monkeypatch.setattr("lab.platform.sizing.CACHE_FILE", "of-no-machine.json")  # This machine's calibration could refuse an example.
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
-def rehearsed(line: str) -> str:
-    """What is run here for this line; "" if that needs a cluster, minutes, or a program that is not the lab's."""
+def runnable(line: str) -> str | None:
+    """Return the command to run for this line, or None if it needs a cluster, minutes or another program."""
     words = shlex.split(line)
     if words[0] != "lab" or "sim" in words or "--context" in words:
-        return ""
-    if words[1] == "run":
-        return line if "--dry-run" in words else re.sub("^lab run", "lab run --dry-run", line)
-    return line if words[1] in HARMLESS or "--at" in words else ""
+        return None
+    if "--open" in words:
+        return line.replace(" --open", "") if words[1] == "example" else None
+    if words[1] in {"run", "sweep", "edge"}:
+        return line if "--dry-run" in words else line.replace(words[1], f"{words[1]} --dry-run", 1)
+    return line if words[1] in FILE_COMMANDS or "--second" in words else None
 
 
 def run(line: str, monkeypatch: pytest.MonkeyPatch) -> int:
-    """One line as a shell would run it: `lab` in this process, maybe through one more program. Its exit code."""
+    """Run `lab` in this process, with an optional pipe into another program, and return the exit code."""
     left, _, right = line.partition(" | ")
     monkeypatch.setattr(sys, "argv", shlex.split(left))
-    said = io.StringIO()
-    with redirect_stdout(said), pytest.raises(SystemExit) as ended:
+    output = io.StringIO()
+    with redirect_stdout(output), pytest.raises(SystemExit) as ended:
         main()
     if right:
-        through = subprocess.run(shlex.split(right), input=said.getvalue(), text=True, check=False, stdout=subprocess.DEVNULL)
+        through = subprocess.run(shlex.split(right), input=output.getvalue(), text=True, check=False, stdout=subprocess.DEVNULL)
         return through.returncode
     return int(ended.value.code or 0)
 
 
 @pytest.mark.parametrize("page", [name for name, file in PAGES.items() if blocks(file) or spans(file)])
-def test_commands_work_in_the_order_of_the_page(page: str, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_work_in_the_order_of_the_page(page: str, checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for block in blocks(PAGES[page]):
         if block.language in SHELLS:
-            for line in filter(None, map(rehearsed, block.commands)):
+            for line in filter(None, map(runnable, block.commands)):
                 if line == "lab example":
-                    shutil.rmtree(place / "runs" / "example")
+                    shutil.rmtree(checkout / "runs" / "example")
                 assert run(line, monkeypatch) == 0, f"{block.place}: {line}"
-        elif block.title and not (place / block.title).exists():
-            (place / block.title).parent.mkdir(parents=True, exist_ok=True)
-            (place / block.title).write_text("\n".join(block.lines), encoding="utf-8")
+        elif block.title and not (checkout / block.title).exists():
+            (checkout / block.title).parent.mkdir(parents=True, exist_ok=True)
+            (checkout / block.title).write_text("\n".join(block.lines), encoding="utf-8")
     for span in spans(PAGES[page]):
-        if span.split()[1:2] == ["run"] and span.split()[2:3] and span.split()[2] in EXPERIMENTS and (line := rehearsed(span)):
+        if span.split()[1:2] == ["run"] and span.split()[2:3] and span.split()[2] in EXPERIMENTS and (line := runnable(span)):
             assert run(line, monkeypatch) == 0, f"{page}: {line}"
 
 
@@ -142,5 +141,5 @@ PYTHON = [block for file in PAGES.values() for block in blocks(file) if block.la
 
 
 @pytest.mark.parametrize("block", PYTHON, ids=lambda block: block.place)
-def test_a_python_example_runs(block: Block, place: Path) -> None:
+def test_a_python_example_runs(block: Block, checkout: Path) -> None:
     exec(compile("\n".join(block.lines), block.place, "exec"), {})

@@ -1,4 +1,4 @@
-"""The generated parts of README and documentation are those that the code has now."""
+"""Checks that the generated parts of the manual match the code."""
 
 from pathlib import Path
 
