@@ -31,7 +31,11 @@ class FakeDocker:
         return [SimpleNamespace(name=name, id=f"id-{name}", state=self.states.get(name, "running"), image="") for name in there]
 
     def inspect(self, name):
-        return {"State": {"StartedAt": self.started}, "Config": {"Image": self.image}, "HostConfig": {"CpusetCpus": self.cpus.get(name, "")}}
+        return {
+            "State": {"StartedAt": self.started},
+            "Config": {"Image": self.image},
+            "HostConfig": {"CpusetCpus": self.cpus.get(name, "")},
+        }
 
     def foreign_nodes(self, cluster=CLUSTER):
         return []

@@ -10,7 +10,7 @@ from pathlib import Path
 from pydantic import Field, SecretStr, ValidationError
 
 from lab.core.errors import Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.strict import Strict
 
 
@@ -30,7 +30,7 @@ class VaultKeys(Strict):
 
     def save(self, path: Path) -> None:
         """Write the keys atomically to a file that only its owner can read."""
-        write_whole(path, json.dumps(self.model_dump(), default=SecretStr.get_secret_value), mode=0o600)
+        write_atomically(path, json.dumps(self.model_dump(), default=SecretStr.get_secret_value), mode=0o600)
 
     @classmethod
     def load(cls, path: Path) -> "VaultKeys | None":

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from lab.backends.gc_control import gc_disabled
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.history.history import History
 from lab.live.console import LabConsole
 from lab.report.folder import read
@@ -98,7 +98,7 @@ def chain(verdict: Verdict, origin_s: float) -> Iterator[str]:
 def _write(path: Path, text: str, run: Judged) -> None:
     """Write one of the run's files."""
     try:
-        write_whole(path, text)
+        write_atomically(path, text)
     except OSError as error:
         next_step = f"free disk space, or copy the run to a folder that you can write to: cp -r {quote(str(run.folder))} /tmp"
         refused = Refused(f"write {path}", error.strerror or str(error), next_step)

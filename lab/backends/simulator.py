@@ -25,7 +25,7 @@ from lab.checkers.verdict import Verdict
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.progress import Step
 from lab.core.requests import REQUESTS_FILES, requests_for_history
 from lab.core.stored import find_stored, open_stored
@@ -191,7 +191,7 @@ def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None 
     outcome = simulate(job.experiment, job.costs, job.header, on_progress)  # An error here leaves no folder.
     make_folder(folder)
     write_experiment(folder, job.experiment)
-    write_whole(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")
+    write_atomically(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")
     if (requests := requests_for_history(folder)) is not None:
         outcome.events.insert(-1, replace(outcome.events[-1], kind="requests", fields={"rows": requests}))  # The end event stays last.
     writer, causes = HistoryWriter(folder / HISTORY_FILE, SystemClock()), Causes()

@@ -12,9 +12,9 @@ from lab.checkers.requests import samples, span
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import asked, between, has_enough_samples, percentile, values, waits
+from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
-from lab.core.words import number
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
 

@@ -15,7 +15,7 @@ from lab.cli.help import command
 from lab.cli.output import path_option
 from lab.cli.run_commands import NOT_EXPECTED, UNKNOWN, Arms, World
 from lab.cli.sweep_commands import container_runner
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.experiments.load import read
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
@@ -78,9 +78,9 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     console = terminal(on_stderr=as_json)
 
     def publish(searches: Sequence[Search]) -> None:
-        write_whole(study.folder / "edge.html", render_page(name, plan.changes, searches))
-        write_whole(study.folder / "edge.json", json.dumps(answer.as_json(name, where, searches), indent=1, ensure_ascii=False) + "\n")
-        write_whole(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
+        write_atomically(study.folder / "edge.html", render_page(name, plan.changes, searches))
+        write_atomically(study.folder / "edge.json", json.dumps(answer.as_json(name, where, searches), indent=1, ensure_ascii=False) + "\n")
+        write_atomically(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
 
     runner = container_runner(study, spec.source, console, target)
     study.open(console, dry_run=dry_run)

@@ -6,7 +6,7 @@ from typing import Any
 import typer
 
 from lab.core.errors import Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.paths import given
 
 
@@ -23,6 +23,6 @@ def write_output(path: Path, content: str | bytes) -> None:
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        write_whole(path, content)
+        write_atomically(path, content)
     except OSError as error:
         raise Refused(f"write {path}", error.strerror or str(error), "free disk space, or choose a folder that you can write to") from error

@@ -14,7 +14,7 @@ from lab.cli.help import command
 from lab.cli.output import path_option
 from lab.cli.run_commands import UNKNOWN, Arms, World
 from lab.core.errors import Refused
-from lab.core.words import counted
+from lab.core.formatting import counted
 from lab.experiments.load import Written, load_experiment, location, read
 from lab.live.console import LabConsole, terminal
 from lab.studies.study import Study

@@ -5,7 +5,7 @@ from pathlib import Path
 from uuid import uuid4
 
 
-def write_whole(path: Path, content: str | bytes, *, mode: int = 0o666) -> None:
+def write_atomically(path: Path, content: str | bytes, *, mode: int = 0o666) -> None:
     """Write or replace a file atomically: readers see the old or the new content, never a part of it.
 
     After a failure the old file is unchanged and no temporary file remains. Pipes and devices such as `/dev/stdout` are written directly.

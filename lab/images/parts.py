@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.paths import cache
 from lab.core.progress import Step
 
@@ -94,7 +94,7 @@ def write_stamp(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mappi
     """Write the stamp, which image_labels the part as built."""
     path = stamp_path(part.stamp or part.name)
     path.parent.mkdir(parents=True, exist_ok=True)
-    write_whole(path, json.dumps({"key": key(part, made), "made": result}, indent=1))
+    write_atomically(path, json.dumps({"key": key(part, made), "made": result}, indent=1))
 
 
 def stamp_path(name: str) -> Path:

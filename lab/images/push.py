@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 from lab.adapters import shell
 from lab.adapters.registry import wants_login
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.image_names import name_in_registry
 from lab.core.paths import cache
 from lab.core.progress import Progress
@@ -63,7 +63,7 @@ def push(progress: Progress, registry: str, tags: Sequence[str]) -> None:
         records = read_json(cache() / RECORD_FILE)
         pushed = PushedImage(containers.image_id(tag) or "", digest[1], target.architecture())
         records[registry] = {**records.pop(registry, {}), tag: asdict(pushed)}
-        write_whole(cache() / RECORD_FILE, json.dumps(records, indent=1))
+        write_atomically(cache() / RECORD_FILE, json.dumps(records, indent=1))
 
 
 def _docker_push(tag: str, name: str) -> shell.Exited:

@@ -13,7 +13,7 @@ from typing import Any
 from lab.adapters import packages, shell
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import target
@@ -148,4 +148,4 @@ def _note_time(name: str, took_s: float, ended_utc: str) -> None:
     path = cache() / "logs" / "timings.json"
     times = read_json(path)
     times[name] = {"took_s": round(took_s, 1), "ended_utc": ended_utc}
-    write_whole(path, json.dumps(times, indent=1))
+    write_atomically(path, json.dumps(times, indent=1))

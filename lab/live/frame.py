@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
-from lab.core.words import GAP, number, short_node
+from lab.core.formatting import GAP, number, short_node
 from lab.live.strips import Glyphs, Measure, Piece, Scale, joined, node_strip, ruler, sparkline
 from lab.report.run.state import LinkStatus, OpenFault, RunState
 from lab.runner.injector import OVERDUE_S

@@ -15,7 +15,7 @@ from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.nodes import CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
 from lab.core.paths import STATE, VAULT_KEYS, cache
 from lab.core.progress import Progress
@@ -173,7 +173,7 @@ class PlatformCluster(Cluster):
 
     def mark_pristine(self, pods: int) -> None:
         """Record that no run has used the cluster, with its number of pods."""
-        write_whole(self.state / PRISTINE, str(pods))
+        write_atomically(self.state / PRISTINE, str(pods))
 
     def mark_dirty(self) -> None:
         """Record that a run uses the cluster."""

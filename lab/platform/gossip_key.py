@@ -11,7 +11,7 @@ from pydantic import SecretStr
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 
 FOLDER = paths.STATE / "secrets"
 KEY_BYTES = 16
@@ -28,7 +28,7 @@ def gossip_key(number: int) -> SecretStr:
     try:
         if not file.exists():
             FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
-            write_whole(file, base64.b64encode(secrets.token_bytes(KEY_BYTES)), mode=0o600)
+            write_atomically(file, base64.b64encode(secrets.token_bytes(KEY_BYTES)), mode=0o600)
         text = file.read_text(encoding="ascii")
         valid = len(base64.b64decode(text, validate=True)) == KEY_BYTES
     except (OSError, ValueError) as error:

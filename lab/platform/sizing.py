@@ -12,7 +12,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
 from lab.core import paths
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.stored import open_stored
 from lab.experiments.experiment import Experiment
 from lab.experiments.traits import calibration_key
@@ -82,7 +82,7 @@ def cache(experiment: Experiment, sizing: Sizing | None) -> None:
     sizings = {**_read_cache(), _key(experiment): sizing}
     file = paths.cache() / CACHE_FILE
     file.parent.mkdir(parents=True, exist_ok=True)
-    write_whole(file, json.dumps({key: value.model_dump(mode="json") for key, value in sizings.items() if value}, indent=1))
+    write_atomically(file, json.dumps({key: value.model_dump(mode="json") for key, value in sizings.items() if value}, indent=1))
 
 
 def _key(experiment: Experiment) -> str:

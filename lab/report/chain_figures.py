@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from lab.checkers.verdict import Verdict
-from lab.core.words import number
+from lab.core.formatting import number
 from lab.report.sweep.order_statistics import Median
 
 
@@ -18,7 +18,7 @@ class Figure:
     Args:
         title: shown in reports.
         name: column name in files.
-        unit: for `lab.core.words.number`.
+        unit: for `lab.core.formatting.number`.
         of: reads it from a verdict; None if unknown, infinity if it had not ended with the run.
     """
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from lab.core.words import number, short_node
+from lab.core.formatting import number, short_node
 from lab.history.history import Event
 
 _UNITS = (("_ms", "ms"), ("_bytes", "B"), ("_bytes_max", "B"), ("_per_s", "per s"), ("_s", "s"), ("_cores", "cores"), ("_ratio", "share"))

@@ -7,9 +7,9 @@ from lab.checkers.judge import judge
 from lab.checkers.requests import samples
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
+from lab.core.formatting import counted
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, folders_with
-from lab.core.words import counted
 from lab.history.history import HISTORY_FILE, History
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}

@@ -12,8 +12,8 @@ from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, services_shares
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, asked, by_target, censored, peak, read, steady_range, waits
+from lab.core.formatting import number, short_node, spread
 from lab.core.series import TIMED_OUT_MS
-from lab.core.words import number, short_node, spread
 from lab.history.history import History, Sample
 from lab.report.thin import Column, column, thin
 

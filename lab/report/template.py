@@ -7,7 +7,7 @@ from typing import Any
 
 import jinja2
 
-from lab.core import words
+from lab.core import formatting
 
 FOLDER = Path(__file__).parent / "templates"
 STYLES = ("vendor/uplot.min.css", "page.css", "parts.css", "small.css", "board.css")
@@ -30,7 +30,7 @@ def fill(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
         chart_data=json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c"),
         css=_styles(),
         scripts=[] if chart_data is None else list(map(_text, SCRIPTS)),
-        **{word: getattr(words, word) for word in ("number", "seconds", "counted")},
+        **{name: getattr(formatting, name) for name in ("number", "seconds", "counted")},
         **context,
     )
 

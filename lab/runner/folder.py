@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lab.core.clock import Clock
 from lab.core.errors import Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 
 FREE_MB_MIN = 200
@@ -116,4 +116,4 @@ def write_experiment(folder: Path, experiment: Experiment) -> None:
         place.touch(exist_ok=False)
     except FileExistsError as error:
         raise Refused(f"store the run in {folder}", "another run has started there", "choose a new folder with --out") from error
-    write_whole(place, experiment.model_dump_json(indent=2) + "\n")
+    write_atomically(place, experiment.model_dump_json(indent=2) + "\n")

@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.studies.inputs import input_digests
@@ -75,7 +75,7 @@ class Study:
             text = json.dumps(current | {"inputs": stored.get("inputs", {}) | current["inputs"]}, indent=1) + "\n"
             if not dry_run and not (file.is_file() and file.read_bytes() == text.encode()):
                 self.folder.mkdir(parents=True, exist_ok=True)
-                write_whole(file, text)
+                write_atomically(file, text)
         except OSError as error:
             raise Refused(action, str(error), "choose a folder that you can write to with --out") from error
         except (ValueError, TypeError, LookupError, AttributeError) as error:

@@ -13,8 +13,8 @@ from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt
 from lab.clusters.existing.pull_secret import read_pull_secret
 from lab.clusters.kind import engine
 from lab.core.errors import Refused
+from lab.core.formatting import counted
 from lab.core.image_names import parse_registry
-from lab.core.words import counted
 from lab.experiments.experiment import Experiment
 from lab.images import push, target
 from lab.live.console import LabConsole

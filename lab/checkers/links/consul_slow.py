@@ -21,9 +21,9 @@ from lab.checkers.series import (
     waits,
     windows,
 )
+from lab.core.formatting import number
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import TIMED_OUT_MS
-from lab.core.words import number
 from lab.history.history import History, Sample
 
 WINDOW_S = 20

@@ -24,7 +24,7 @@ from lab.checkers.series import (
     stretches,
     values,
 )
-from lab.core.words import counted, number
+from lab.core.formatting import counted, number
 from lab.history.history import History, Sample
 
 LEASE_S = 8.0

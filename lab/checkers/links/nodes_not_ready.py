@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.core.words import counted
+from lab.core.formatting import counted
 from lab.history.history import History
 
 NAMED_MAX = 10

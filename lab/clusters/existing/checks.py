@@ -19,7 +19,7 @@ from lab.clusters.existing import manifests
 from lab.clusters.existing.capacity import UNITS, Resources, first_unschedulable, free_resources, total_requests
 from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Unavailable
-from lab.core.words import counted
+from lab.core.formatting import counted
 from lab.platform.components import pod_template
 from lab.platform.reset import is_ready
 

@@ -18,7 +18,7 @@ from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.endpoints import HOST
 from lab.core.errors import Aborted, LabError
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.progress import Progress
 from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
@@ -86,7 +86,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         with _prioritized(cluster.docker, _first_pod_node(progress, cluster, kube)):
             await_steady(cluster, kube, progress, first.pods, first.overlay)
         overlays.note(kube, first.overlay.annotation)
-    write_whole(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
+    write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
     cluster.mark_pristine(first.pods)
     return True
 

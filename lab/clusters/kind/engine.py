@@ -21,7 +21,7 @@ from lab.clusters.kind import firewall
 from lab.clusters.kind.obstacles import obstacle
 from lab.core.clock import Clock
 from lab.core.errors import Refused, Unavailable
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.core.paths import cache, project
 from lab.core.progress import Progress
 
@@ -140,7 +140,7 @@ def _start(progress: Progress, clock: Clock) -> Engine:
     RUN.mkdir(mode=0o700, parents=True, exist_ok=True)
     (RUN / "dockerd.pid").unlink(missing_ok=True)  # dockerd does not start if another program has this pid now
     if not (RUN / "before.json").exists():  # After a killed engine, keep the state from before its start.
-        write_whole(RUN / "before.json", json.dumps(firewall.state()))
+        write_atomically(RUN / "before.json", json.dumps(firewall.state()))
     with progress.step("Starting the lab's own container engine", READY_S_MAX) as step:
         step.say(f"log {log}")
         pid = shell.spawn(_command(), log=log)

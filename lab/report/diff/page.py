@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
-from lab.core.words import number
+from lab.core.formatting import number
 from lab.history.event_fields import COUNTS
 from lab.report.chain_figures import CLAIMS_IN_FULL
 from lab.report.diff.sides import Side, common_axis, overlaid

@@ -8,7 +8,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.words import short_node
+from lab.core.formatting import short_node
 from lab.history.history import History, Sample
 from lab.report.panels import Line, Panel, legend, panels
 from lab.report.run.chain import TimeAxis

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.result import LinkResult
-from lab.core.words import GAP, number, short_node
+from lab.core.formatting import GAP, number, short_node
 from lab.faults.table import ACTS
 from lab.history.history import History
 from lab.report.run.state import OpenFault, RunState

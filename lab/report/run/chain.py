@@ -9,7 +9,7 @@ from lab.checkers.links.log_flood import flood_at_s
 from lab.checkers.links.nodes_not_ready import stretches
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.core.words import number, short_node
+from lab.core.formatting import number, short_node
 from lab.faults.table import ACTS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded, tone_of

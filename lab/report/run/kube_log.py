@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from lab.core.words import short_node
+from lab.core.formatting import short_node
 from lab.history.history import History
 from lab.report.run.chain import TimeAxis
 

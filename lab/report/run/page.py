@@ -11,7 +11,7 @@ from lab.checkers.neighbour import neighbour_history
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
-from lab.core import words
+from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
@@ -173,14 +173,16 @@ def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
     if claims is None:
         return []
     ratio = claims.agent_read_p99_ratio
-    slower = "-" if ratio is None else f"{ratio:,.{0 if ratio >= 10 else 1}f}{words.GAP}x"
-    before, after = (words.number(p99, "answer ms") for p99 in (claims.agent_read_ms_p99_steady, claims.agent_read_ms_p99_after_release))
+    slower = "-" if ratio is None else f"{ratio:,.{0 if ratio >= 10 else 1}f}{formatting.GAP}x"
+    before, after = (
+        formatting.number(p99, "answer ms") for p99 in (claims.agent_read_ms_p99_steady, claims.agent_read_ms_p99_after_release)
+    )
     since = " after Kafka's return" if verdict.link(0).status == "fired" else ""
     return [
         (str(claims.nodes_not_ready_after_release), f"nodes NotReady{since}", "2"),
-        (words.number(claims.pods_evicted_share, "share"), "of the pods evicted", "25 %"),
+        (formatting.number(claims.pods_evicted_share, "share"), "of the pods evicted", "25 %"),
         (slower, f"read p99 at a pod's agent ({before} before, {after} after)", "10 x"),
-        (words.number(claims.members_gone_share, "share"), "of the gossip pool's size failed or left, replacements included", "25 %"),
+        (formatting.number(claims.members_gone_share, "share"), "of the gossip pool's size failed or left, replacements included", "25 %"),
     ]
 
 
@@ -229,7 +231,7 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:
 
 def _row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event], time: chain.TimeAxis) -> dict[str, Any]:
     def when(at_s: float | None) -> str:
-        return words.seconds(None if at_s is None else at_s - time.origin_s)
+        return formatting.seconds(None if at_s is None else at_s - time.origin_s)
 
     unit = result.unit
     steady = result.steady
@@ -245,9 +247,9 @@ def _row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event],
         "status": result.status,
         "fired": when(result.fired_at_s),
         "lag": lag,
-        "steady": words.spread(steady.low, steady.high, unit) if steady else "-",
+        "steady": formatting.spread(steady.low, steady.high, unit) if steady else "-",
         "n": f"n {steady.n}" if steady else "",
-        "peak": words.number(result.peak, unit),
+        "peak": formatting.number(result.peak, unit),
         "back": back,
         "reason": result.reason.replace("cascade-lab-", ""),
         "path": [(event.seq, when(event.at_s), describe(event)) for event in path],

@@ -9,7 +9,7 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.verdict import Verdict
-from lab.core.words import counted, listed, number
+from lab.core.formatting import counted, listed, number
 from lab.faults.table import ACTS
 from lab.history.history import History
 from lab.shippers.table import OWN

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.checkers.shippers import ShipperResult
-from lab.core.words import GAP, number
+from lab.core.formatting import GAP, number
 from lab.report.run.chain import TimeAxis
 
 COLUMNS = ("Lost", "Duplicated", "Still waiting", "Peak memory", "Peak disk", "CPU per line", "CPU burst", "Time to catch up", "Restarts")

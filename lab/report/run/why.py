@@ -15,7 +15,7 @@ from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.words import seconds, short_node
+from lab.core.formatting import seconds, short_node
 from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.run.chain import lag_reference

@@ -11,7 +11,7 @@ from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import read, values
 from lab.checkers.verdict import Verdict
-from lab.core.words import number
+from lab.core.formatting import number
 from lab.history.history import History
 from lab.report.chain_figures import CLAIMS_IN_FULL
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from statistics import fmean
 from typing import Any
 
-from lab.core.words import number
+from lab.core.formatting import number
 from lab.report.simulator.worlds import Comparison, Curve, format_row, over_runs
 from lab.report.template import fill
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.verdict import Verdict
-from lab.core.words import counted, number
+from lab.core.formatting import counted, number
 from lab.report.chain_figures import FIGURES, Figure, formatted, formatted_median
 from lab.report.sweep.link_table import count_broken, count_fired, format_count, format_held, limit_names, link_titles
 from lab.report.sweep.order_statistics import median

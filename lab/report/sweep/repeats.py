@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from statistics import median
 
 from lab.checkers.verdict import Verdict
-from lab.core.words import number
+from lab.core.formatting import number
 from lab.report.chain_figures import CLAIMS
 from lab.report.sweep.link_table import conclusive
 

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from lab.core.words import GAP, counted, listed
+from lab.core.formatting import GAP, counted, listed
 from lab.report.exports.junit import Case, Outcome, document
 from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, two_digits
 

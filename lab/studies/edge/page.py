@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from lab.core.words import counted, number
+from lab.core.formatting import counted, number
 from lab.report.template import fill
 from lab.studies.edge.answer import answer, describe_hint
 from lab.studies.edge.estimate import Axis

@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import Refused
-from lab.core.words import counted
+from lab.core.formatting import counted
 from lab.experiments.load import location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE

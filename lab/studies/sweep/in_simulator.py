@@ -13,7 +13,7 @@ from lab.backends import parallel
 from lab.backends.simulator import ensure_compiled, jobs, simulate_for_sweep
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.report.sweep.page import PlottedRun
@@ -109,7 +109,7 @@ def _as_finished(
 
 def _store(folder: Path, run: PlannedRun, result: SimulatedRun) -> None:
     """Write the run's file atomically, because its existence means that the run is finished."""
-    write_whole(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
+    write_atomically(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
 
 
 def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRun]:

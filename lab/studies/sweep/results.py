@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from lab.core.files import write_whole
+from lab.core.files import write_atomically
 from lab.report.sweep.page import PlottedRun, render_page
 from lab.studies.study import Study
 
@@ -13,9 +13,11 @@ TABLE_FILE, CSV_FILE, PAGE_FILE = "table.md", "runs.csv", "sweep.html"
 def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, ...], Sequence[PlottedRun]]) -> None:
     """Write the table and the CSV text as given, and render the page from the runs of each variant."""
     plan = study.plan
-    write_whole(study.folder / TABLE_FILE, table)
-    write_whole(study.folder / CSV_FILE, csv)
-    write_whole(study.folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.columns, runs, simulated=plan.world == "sim"))
+    write_atomically(study.folder / TABLE_FILE, table)
+    write_atomically(study.folder / CSV_FILE, csv)
+    write_atomically(
+        study.folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.columns, runs, simulated=plan.world == "sim")
+    )
 
 
 def summary(folder: Path) -> str:

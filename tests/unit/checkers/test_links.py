@@ -5,7 +5,7 @@ import pytest
 from lab.checkers.links.nodes_not_ready import named
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import SteadyRange
-from lab.core.words import GAP
+from lab.core.formatting import GAP
 from lab.experiments.links import FILES
 from lab.report.run.sentence import also
 from tests import histories

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 
 from lab.adapters import local_processes
-from lab.backends.kind import world
 from lab.backends.kind import prepare
 from lab.clusters.kind import bring_up, host, leftovers
 from lab.clusters.kind import cluster as kind

@@ -50,7 +50,10 @@ def test_probes_depend_on_the_settings(cluster):
 
 def test_probes_have_no_values_before_their_watches_start(cluster):
     collected = probes(cluster, topics=follower("rsyslog-daemonset"))
-    for probe in (probes(cluster)["tallies"], *(collected[name] for name in ("pods", "nodes", "gossip", "backlog", "shippers", "stuck_pods"))):
+    for probe in (
+        probes(cluster)["tallies"],
+        *(collected[name] for name in ("pods", "nodes", "gossip", "backlog", "shippers", "stuck_pods")),
+    ):
         assert set(sampled(probe).values()) == {"not read yet"}
 
 

@@ -10,8 +10,8 @@ from lab.checkers.judge import judge
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak
 from lab.checkers.verdict import Verdict
-from lab.core import words
-from lab.core.words import GAP
+from lab.core import formatting
+from lab.core.formatting import GAP
 from lab.history.history import History, Sample
 from lab.report.panels import embedded, figures, panels
 from lab.report.run import chain, kube_log
@@ -182,7 +182,7 @@ def test_stacked_areas_add_up() -> None:
     ],
 )
 def test_numbers_are_short_and_keep_their_unit(value: float | None, unit: str, text: str) -> None:
-    assert words.number(value, unit).replace(words.GAP, " ") == text
+    assert formatting.number(value, unit).replace(formatting.GAP, " ") == text
 
 
 def test_the_log_of_kubernetes_names_the_node_of_a_pod() -> None:

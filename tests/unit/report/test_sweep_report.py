@@ -10,7 +10,7 @@ from lab.checkers.judge import judge
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
 from lab.checkers.verdict import Verdict
-from lab.core.words import GAP
+from lab.core.formatting import GAP
 from lab.report.sweep.page import PlottedRun, all_figures, plot, render_page
 from lab.report.sweep.repeats import summary
 from lab.report.sweep.tables import SimulatedRun, as_csv, markdown, simulated_csv, simulated_markdown

@@ -8,7 +8,7 @@ from lab.checkers.judge import judge
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.words import GAP
+from lab.core.formatting import GAP
 from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.folder import read

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from lab.core.words import GAP
+from lab.core.formatting import GAP
 from lab.studies.edge.answer import answer, as_json, check_result
 from lab.studies.edge.estimate import Axis
 from lab.studies.edge.result import Search, Trial
