@@ -71,7 +71,7 @@ class Lab:
     def close(self) -> None:
         """Remove the cluster if this session created it."""
         if self._reaper is not None:
-            self._reaper.release(within_s=None)
+            self._reaper.close_stdin_and_wait(within_s=None)
             if self._reaper.code:
                 warnings.warn("the cluster of this session could not be removed; try: lab down", stacklevel=2)
             self._reaper = None

@@ -23,7 +23,7 @@ class FakeDocker:
         self.network = True
         self.agent = True
 
-    def about(self):
+    def info(self):
         return {"NCPU": 2, "MemTotal": 2**34, "KernelVersion": "6.1", "Architecture": "x86_64", "CgroupVersion": "2"}
 
     def nodes(self, cluster=CLUSTER):

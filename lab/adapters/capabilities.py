@@ -20,7 +20,7 @@ def cores() -> int:
     return os.cpu_count() or 1
 
 
-def withheld() -> list[int]:
+def missing_capabilities() -> list[int]:
     """Return the capabilities that `docker run --privileged` needs and this host lacks. Outside Linux, containers run in a VM and lack
     none.
     """

@@ -67,7 +67,7 @@ class ChildProcess:
         with self._sending, contextlib.suppress(OSError, ValueError):
             os.write(self._stdin.fileno(), message)
 
-    def release(self, within_s: float | None) -> None:
+    def close_stdin_and_wait(self, within_s: float | None) -> None:
         """Close the program's standard input and wait for it to exit. After `within_s`, the program is left running."""
         self._stdin.close()
         with contextlib.suppress(subprocess.TimeoutExpired):

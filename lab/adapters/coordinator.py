@@ -51,7 +51,7 @@ class Coordinator:
         self._lock = threading.Lock()
         self._session: tuple[ChildProcess, RpcClient] | None = None
 
-    def ask(self, commands: Mapping[str, Mapping[str, Any]], within_s: float) -> list[Any]:
+    def send_all(self, commands: Mapping[str, Mapping[str, Any]], within_s: float) -> list[Any]:
         """Send each node its command in parallel, and return the results in the same sequence.
 
         Raises:
@@ -68,7 +68,7 @@ class Coordinator:
         """End the session, which makes the agents undo all open faults."""
         with self._lock:
             if self._session:
-                self._session[0].release(HEARTBEAT_INTERVAL_S)
+                self._session[0].close_stdin_and_wait(HEARTBEAT_INTERVAL_S)
                 self._session[0].end(HEARTBEAT_INTERVAL_S)
             self._session = None
 

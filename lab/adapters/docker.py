@@ -40,11 +40,11 @@ _PART_OF: Final = "app.kubernetes.io/part-of=cascade-lab"
 """Everything that the lab creates in the engine has this label, and nothing else is used or removed. kind's nodes cannot have it, but
 their network does."""
 
-_ANSWER_S: Final = 30.0
+_REQUEST_TIMEOUT_S: Final = 30.0
 """This limits one request. Starting a container takes seconds on a busy host."""
-USUAL_SHARES: Final = 1024
+DEFAULT_CPU_SHARES: Final = 1024
 """This is the engine's default CPU weight for a container."""
-AGENT_SHARES: Final = 16 * USUAL_SHARES
+AGENT_CPU_SHARES: Final = 16 * DEFAULT_CPU_SHARES
 """The agent outweighs seven nodes together."""
 _CAUSE_CHARS_MAX: Final = 300
 
@@ -82,7 +82,7 @@ class Docker:
         Refused: no engine answers.
     """
 
-    def __init__(self, base_url: str | None = None, *, timeout_s: float = _ANSWER_S) -> None:
+    def __init__(self, base_url: str | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> None:
         try:
             self._api = APIClient(base_url or address().plain, version="auto", timeout=timeout_s)  # type: ignore[arg-type]
         except DockerException as error:
@@ -95,7 +95,7 @@ class Docker:
         with _translate_errors("ask the engine its version"):
             return str(self._api.version()["Version"])
 
-    def about(self) -> dict[str, Any]:
+    def info(self) -> dict[str, Any]:
         """Return the output of `docker info`, with the `Components` of `docker version`."""
         with _translate_errors("ask the engine about itself"):
             return {**self._api.info(), "Components": self._api.version().get("Components")}
@@ -142,7 +142,7 @@ class Docker:
         with _translate_errors(f"set the cores of {container}"):
             self._api.update_container(container, cpuset_cpus=",".join(map(str, cpus)))
 
-    def weigh(self, container: str, shares: int) -> None:
+    def set_cpu_weight(self, container: str, shares: int) -> None:
         """Set the container's CPU weight."""
         with _translate_errors(f"set the CPU weight of {container} to {shares}"):
             self._api.update_container(container, cpu_shares=shares)
@@ -165,14 +165,14 @@ class Docker:
                     return AGENT
                 self._api.remove_container(there["Id"], force=True)
             labels = dict([_PART_OF.split("=")])
-            if _foreign(self._api.create_volume(AGENT_VOLUME, labels=labels)):  # The engine returns an existing volume.
+            if _is_foreign(self._api.create_volume(AGENT_VOLUME, labels=labels)):  # The engine returns an existing volume.
                 raise Refused(f"make the volume {AGENT_VOLUME}", "somebody else has one with this name", f"docker volume rm {AGENT_VOLUME}")
             settings = self._api.create_host_config(
                 privileged=True,
                 pid_mode="host",
                 network_mode="host",
                 userns_mode="host",  # An engine with userns-remap refuses privileged containers without this.
-                cpu_shares=AGENT_SHARES,
+                cpu_shares=AGENT_CPU_SHARES,
                 binds=[f"{AGENT_VOLUME}:{UNDO}", f"{self._api.info()['DockerRootDir']}/containers:{CONTAINERS}:ro", CGROUPS],
                 init=True,
             )
@@ -212,15 +212,15 @@ class Docker:
             containers = self._api.containers(all=True, filters={"name": f"^/{AGENT}$"})
             networks = self._api.networks(names=[NETWORK])
             volumes = self._api.volumes(filters={"name": AGENT_VOLUME}).get("Volumes") or []
-        agents = [_name(entry) for entry in containers if _foreign(entry)]
+        agents = [_name(entry) for entry in containers if _is_foreign(entry)]
         nodes = [node.name for node in self.foreign_nodes()]
         return [
             *(f"container {name}" for name in (*agents, *nodes)),
-            *(f"network {NETWORK}" for entry in networks if entry["Name"] == NETWORK and _foreign(entry)),
-            *(f"volume {AGENT_VOLUME}" for entry in volumes if entry["Name"] == AGENT_VOLUME and _foreign(entry)),
+            *(f"network {NETWORK}" for entry in networks if entry["Name"] == NETWORK and _is_foreign(entry)),
+            *(f"volume {AGENT_VOLUME}" for entry in volumes if entry["Name"] == AGENT_VOLUME and _is_foreign(entry)),
         ]
 
-    def converse(self, container: str, argv: Sequence[str]) -> tuple[Any, str]:
+    def exec_attached(self, container: str, argv: Sequence[str]) -> tuple[Any, str]:
         """Start a program in a container, and return a socket for its input and output, and its exec id. Closing the socket closes the
         program's input.
         """
@@ -233,7 +233,7 @@ class Docker:
             opened.close()
             return ours, started
 
-    def converses(self, program: str) -> bool:
+    def exec_is_running(self, program: str) -> bool:
         """Return whether the program with this exec id is still running. The engine can keep its socket open after the container is
         killed.
         """
@@ -308,7 +308,7 @@ def _nodes(containers: Iterable[dict[str, Any]]) -> list[NodeContainer]:
     return sorted((_node(container) for container in containers), key=lambda node: node.name)
 
 
-def _foreign(raw: dict[str, Any]) -> bool:
+def _is_foreign(raw: dict[str, Any]) -> bool:
     """Return whether a container, network or volume lacks the lab's label."""
     label, _, text = _PART_OF.partition("=")
     return (raw.get("Labels") or {}).get(label) != text

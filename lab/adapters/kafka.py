@@ -45,7 +45,7 @@ class Broker:
         Raises:
             Unavailable: no answer within `timeout_s`.
         """
-        self._ask(_METADATA(topics=[], allow_auto_topic_creation=False), timeout_s)
+        self._request(_METADATA(topics=[], allow_auto_topic_creation=False), timeout_s)
 
     def answers(self, timeout_s: float) -> bool:
         """Return whether the broker answers a metadata request within `timeout_s`."""
@@ -64,7 +64,7 @@ class Broker:
         topic_type = _LIST_OFFSETS.ListOffsetsTopic
         part = topic_type.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
         request = _LIST_OFFSETS(replica_id=-1, isolation_level=0, topics=[topic_type(name=topic, partitions=[part])])
-        answer = self._ask(request, timeout_s).topics[0].partitions[0]
+        answer = self._request(request, timeout_s).topics[0].partitions[0]
         if answer.error_code:
             raise Unavailable(f"read the end offset of {topic}", f"Kafka error code {answer.error_code}")
         return int(answer.offset)
@@ -75,7 +75,7 @@ class Broker:
             self._socket.close()
             self._socket = None
 
-    def _ask(self, request: Any, timeout_s: float) -> Any:
+    def _request(self, request: Any, timeout_s: float) -> Any:
         deadline_s = self._clock.now_s() + timeout_s
         try:
             connection = self._connection(timeout_s)

@@ -93,7 +93,7 @@ class TopicReader(Broker):
         named = _FETCH.FetchTopic
         part = named.FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
         request = _FETCH(max_wait_ms=0, min_bytes=0, max_bytes=FETCH_BYTES, topics=[named(topic=topic, partitions=[part])])
-        answer = self._ask(request, FETCH_TIMEOUT_S).responses[0].partitions[0]
+        answer = self._request(request, FETCH_TIMEOUT_S).responses[0].partitions[0]
         if answer.error_code == _UNKNOWN_TOPIC and not offset:
             return b"", 0
         if answer.error_code:

@@ -51,12 +51,12 @@ _THROTTLED_S_MAX: Final = 30.0
 """A request that gets status 429 is repeated for this long. kubectl makes ten attempts, usually one second apart."""
 
 
-def labelled(name: str) -> str:
+def label_selector(name: str) -> str:
     """Return the label selector for one component of the lab."""
     return f"{NAME_LABEL}={name}"
 
 
-def answers(server: str, timeout_s: float = 1.0) -> bool:
+def api_server_answers(server: str, timeout_s: float = 1.0) -> bool:
     """Return whether an API server answers at this URL. The check sends no credentials and does not verify the certificate."""
     with urllib3.PoolManager(cert_reqs="CERT_NONE", retries=False, timeout=timeout_s) as pool, warnings.catch_warnings():
         warnings.simplefilter("ignore", urllib3.exceptions.InsecureRequestWarning)
@@ -285,7 +285,7 @@ class Kube:
 
     def pods_source(self) -> KubeCollection:
         """Return the collection of the workload's pods."""
-        return KubeCollection(self, PODS, {"labelSelector": labelled("app")})
+        return KubeCollection(self, PODS, {"labelSelector": label_selector("app")})
 
     def nodes_source(self) -> KubeCollection:
         """Return the collection of all nodes."""

@@ -59,7 +59,7 @@ def kubectl() -> str:
         Refused: kubectl is not installed.
     """
     own = paths.cache() / "bin" / "kubectl"
-    if found := own if own.is_file() else shell.found("kubectl"):
+    if found := own if own.is_file() else shell.which("kubectl"):
         return str(found)
     raise Refused("find kubectl", "it is not installed", "install it, or let the lab get one: lab images ensure")
 
@@ -106,7 +106,7 @@ def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
     if not (server := clusters.get(contexts[name].get("cluster", ""), {}).get("server")):
         raise Refused(f"use the context {name}", "its cluster has no server", "kubectl config view")
     plugin = users.get(contexts[name].get("user", ""), {}).get("exec") or {}
-    if plugin and os.sep not in plugin["command"] and not shell.found(plugin["command"]):
+    if plugin and os.sep not in plugin["command"] and not shell.which(plugin["command"]):
         raise Refused(
             f"log in to {server}", f"the login plugin {plugin['command']} is not installed", plugin.get("installHint", "install it")
         )

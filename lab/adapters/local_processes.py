@@ -13,7 +13,7 @@ _GONE_OR_HIDDEN = (psutil.Error, OSError)
 """These errors mean that a process has exited or belongs to another user."""
 
 
-def family(pid: int) -> dict[int, tuple[str, float]]:
+def process_tree(pid: int) -> dict[int, tuple[str, float]]:
     """Return the command line and CPU seconds of a process and all its descendants, by pid."""
     if sys.platform == "linux":  # psutil would read every process of the machine, including those of all nodes.
         return {member: (argv, processes.used_s(member)) for member, argv in processes.process_tree(pid).items() if argv}

@@ -80,7 +80,7 @@ class NodeAgent:
 
 class _Session:
     def __init__(self, docker: Docker) -> None:
-        self._socket, self._program = docker.converse(docker.ensure_agent(), COMMAND)
+        self._socket, self._program = docker.exec_attached(docker.ensure_agent(), COMMAND)
         self._docker = docker
         self._socket.sendall(program())
         self._write_lock = threading.Lock()
@@ -109,7 +109,7 @@ class _Session:
 
     def _check_alive(self) -> None:
         with contextlib.suppress(Unavailable):
-            self.client.closed = self.client.closed or not self._docker.converses(self._program)
+            self.client.closed = self.client.closed or not self._docker.exec_is_running(self._program)
 
     def _listen(self) -> None:
         stderr = b""

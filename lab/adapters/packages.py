@@ -72,7 +72,7 @@ def distribution(release: Mapping[str, str]) -> Distribution:
     return ARCH if "arch" in names else UNKNOWN
 
 
-def here() -> Distribution:
+def host_distribution() -> Distribution:
     """Return the distribution of this host."""
     try:
         return distribution(platform.freedesktop_os_release())
@@ -82,17 +82,17 @@ def here() -> Distribution:
 
 def missing_tools(programs: Iterable[str] = (*ENGINE_TOOLS, *BUILD_TOOLS)) -> list[str]:
     """Return the needed programs that are not installed on this host."""
-    return [name for name in programs if not shell.found(name)]
+    return [name for name in programs if not shell.which(name)]
 
 
 def install_command(programs: Iterable[str], on: Distribution) -> str:
     """Return the command that installs these programs, without sudo; on an unknown distribution, a sentence that names them."""
     if not on.install:
         return f"install these programs with your distribution's package manager: {' '.join(programs)}"
-    return f"{on.install} {' '.join(of_programs(programs, on))}"
+    return f"{on.install} {' '.join(packages_for(programs, on))}"
 
 
-def of_programs(programs: Iterable[str], on: Distribution) -> list[str]:
+def packages_for(programs: Iterable[str], on: Distribution) -> list[str]:
     """Return the packages of these programs, without duplicates."""
     return sorted({package for name in programs for package in on.packages.get(name, name).split()})
 
@@ -106,12 +106,12 @@ def ensure(programs: Iterable[str], progress: Progress) -> list[str]:
     missing = missing_tools(programs)
     if not missing:
         return []
-    system = here()
+    system = host_distribution()
     command = install_command(missing, system)
     if os.geteuid() != 0 or not system.has_apt:
         why = "root is required" if system.has_apt else "the lab can only install packages on Debian and Ubuntu"
         raise Refused(f"install {', '.join(missing)}", why, f"sudo {command}" if system.install else command)
-    wanted = of_programs(missing, system)
+    wanted = packages_for(missing, system)
     quiet = {"DEBIAN_FRONTEND": "noninteractive"}
     with progress.step(f"Installing {', '.join(wanted)} with apt-get", INSTALL_S_MAX) as step:
         step.say("reading the package lists")

@@ -14,14 +14,16 @@ _MESSAGE_CHARS_MAX: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class HttpResponse:
     """Holds an HTTP response. The repr omits the body, which may contain a secret."""
 
     status: int
     body: bytes = field(repr=False)
 
 
-def request(method: str, port: int, path: str, *, timeout_s: float, body: bytes = b"", headers: Mapping[str, str] | None = None) -> Answer:
+def request(
+    method: str, port: int, path: str, *, timeout_s: float, body: bytes = b"", headers: Mapping[str, str] | None = None
+) -> HttpResponse:
     """Send a request on a new connection and return the response, whatever its status.
 
     Args:
@@ -38,7 +40,7 @@ def request(method: str, port: int, path: str, *, timeout_s: float, body: bytes 
     connection = http.client.HTTPConnection(HOST, port, timeout=timeout_s)
     with as_unavailable(f"{method} {path} at {HOST}:{port}", timeout_s), closing(connection):
         response, received = exchange(connection, method, path, body, {"Connection": "close", **(headers or {})}, timeout_s=timeout_s)
-        return Answer(response.status, received)
+        return HttpResponse(response.status, received)
 
 
 @contextmanager

@@ -14,7 +14,7 @@ _LOGIN = re.compile("toomanyrequests|unauthorized|authentication required|no bas
 also uses it for a missing image."""
 
 
-def refusal(image: str, timeout_s: float) -> str | None:
+def lookup_error(image: str, timeout_s: float) -> str | None:
     """Return the engine's error message if it cannot find this image in its registry in time, or None if it can.
 
     Args:
@@ -29,6 +29,6 @@ def refusal(image: str, timeout_s: float) -> str | None:
     return None
 
 
-def wants_login(refusal: str) -> bool:
+def needs_login(refusal: str) -> bool:
     """Return whether `docker login` would fix this error."""
     return bool(_LOGIN.search(refusal))

@@ -124,7 +124,7 @@ def spawn(argv: Sequence[str], *, log: Path) -> int:
     return child.pid
 
 
-def found(program: str) -> Path | None:
+def which(program: str) -> Path | None:
     """Return the path of a program, or None. The search includes the sbin folders, which a user's PATH may lack."""
     path = os.environ.get("PATH", os.defpath) + ":/usr/local/sbin:/usr/sbin:/sbin"
     place = shutil.which(program, path=path)

@@ -108,7 +108,7 @@ class Vault:
         except ValueError:
             raise Unavailable(f"{method} {path} at {self.name}", f"{answer.status} without JSON") from None
 
-    def _request(self, method: str, path: str, body: Body | None = None, token: SecretStr | None = None) -> plain_http.Answer:
+    def _request(self, method: str, path: str, body: Body | None = None, token: SecretStr | None = None) -> plain_http.HttpResponse:
         sent = b"" if body is None else json.dumps(body, default=_reveal).encode()
         headers = {} if token is None else {"X-Vault-Token": token.get_secret_value()}
         return plain_http.request(method, self._port, f"/v1/{path}", timeout_s=self._timeout_s, body=sent, headers=headers)

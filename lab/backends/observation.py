@@ -4,7 +4,7 @@ from dataclasses import asdict
 from typing import Any
 
 from lab.adapters.kafka_topic import TopicReader
-from lab.adapters.kube import Kube, labelled
+from lab.adapters.kube import Kube, label_selector
 from lab.adapters.secrets import Deployer, VaultKeys
 from lab.core import paths
 from lab.core.series import OF_SHIPPERS, TOTALS, statistic_of
@@ -78,7 +78,7 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
 
 def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None) -> dict[str, Any]:
     """Implement `World.accounting`. `topics` is the follower that the probes have used, if any."""
-    running = {pod["metadata"]["name"] for pod in kube.pods(labelled("app"))}
+    running = {pod["metadata"]["name"] for pod in kube.pods(label_selector("app"))}
     counted = tallies(cluster.nodes.counters())
     if not experiment.workload.logging:
         return asdict(account(counted, Arrivals(), running, acks=True, settled=False))

@@ -92,12 +92,12 @@ def _ask_s_max() -> float:
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
     """Return the engine's error message for a request to the registry, or None if the registry answers."""
     name = str(by_part("python").pulled_from)
-    return registries.refusal(f"{registry}/{name}" if registry else name, timeout_s or _ask_s_max())
+    return registries.lookup_error(f"{registry}/{name}" if registry else name, timeout_s or _ask_s_max())
 
 
 def login_advice(refusal: str | None, registry: str = "") -> str | None:
     """Return the advice for a registry that requires a login, or None if it does not."""
-    if refusal is None or not registries.wants_login(refusal):
+    if refusal is None or not registries.needs_login(refusal):
         return None
     return f"docker login{registry and f' {registry}'}, then run it again; or build the images: lab images build"
 

@@ -49,7 +49,7 @@ def kubectl() -> Part:
         program = golang.binary("kubectl")
         program.parent.mkdir(parents=True, exist_ok=True)
         if not target.runs_here():
-            if (own := shell.found("kubectl")) is None:
+            if (own := shell.which("kubectl")) is None:
                 raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
             program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
             shutil.copy(own, program)

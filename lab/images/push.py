@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
 from lab.adapters import shell
-from lab.adapters.registry import wants_login
+from lab.adapters.registry import needs_login
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.files import write_atomically
 from lab.core.image_names import name_in_registry
@@ -77,7 +77,7 @@ def _docker_push(tag: str, name: str) -> shell.Exited:
 def _push_error(cause: str, remaining: Sequence[str]) -> LabError:
     """Return the error for a failed push of the first of the `remaining` images."""
     tried, host = f"push {remaining[0]}", remaining[0].partition("/")[0]
-    if wants_login(cause) or "denied" in cause:
+    if needs_login(cause) or "denied" in cause:
         return Refused(tried, cause, f"docker login {host}, then run it again")
     if not NO_REPOSITORY.search(cause):
         return Unavailable(tried, cause, f"check that this machine reaches {host}, then run it again")

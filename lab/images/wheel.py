@@ -24,7 +24,7 @@ def install(requirement: str, venv: Path) -> None:
     python = str(venv / "bin" / "python")
     if find_spec("pip"):
         installer = [sys.executable, "-m", "pip", "--python", python, "install", "--disable-pip-version-check"]
-    elif uv := shell.found("uv") or next((cache() / "tools" / "bin").glob("uv"), None):
+    elif uv := shell.which("uv") or next((cache() / "tools" / "bin").glob("uv"), None):
         installer = [str(uv), "pip", "install", "--python", python]
     else:
         raise Unavailable(f"install {requirement}", "this Python has no pip, and there is no uv", f"{sys.executable} -m ensurepip")

@@ -70,7 +70,7 @@ class Monitor:
     def close(self) -> None:
         """End the process. If it has followed a run, it first gets the time to hand the report to its viewers."""
         if self._reader:
-            self._child.release(END_WITHIN_S)
+            self._child.close_stdin_and_wait(END_WITHIN_S)
         self._child.end(END_WITHIN_S)
         if self._reader:
             self._reader.join(END_WITHIN_S)

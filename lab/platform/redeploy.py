@@ -12,7 +12,7 @@ import signal
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
-from lab.adapters.kube import DEPLOYMENTS, PODS, Kube, Object, labelled
+from lab.adapters.kube import DEPLOYMENTS, PODS, Kube, Object, label_selector
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
 from lab.platform import overlays
@@ -80,14 +80,14 @@ class RollingRedeployment:
         """
         with contextlib.closing(self._open_kube()) as kube:
             mark = _annotations(kube.get(APP)["spec"]["template"]).get(MARK)
-            pods = kube.pods(labelled("app")) if mark else []
+            pods = kube.pods(label_selector("app")) if mark else []
         return sum(_annotations(pod).get(MARK) == mark and "deletionTimestamp" not in pod["metadata"] for pod in pods)
 
     def _distribute_key(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
         """Put the key into the Secret, and wait until the servers' files have it."""
         text = gossip_file(gossip_key(1 if encryption == "same-key-everywhere" else 2), verify=verify)
         kube.apply_secret(overlays.SECRET, {overlays.SECRET_FILE: text})
-        servers = kube.pods(labelled("consul"))
+        servers = kube.pods(label_selector("consul"))
         wanted = hashlib.sha256(text.get_secret_value().encode()).hexdigest()
         files = [
             f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.SECRET}/{overlays.SECRET_FILE}"

@@ -11,7 +11,7 @@ from functools import partial
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
-from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, labelled
+from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, label_selector
 from lab.core.agents import member, pod_of
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.progress import Progress
@@ -81,7 +81,7 @@ def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pod
 def clear(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
     """Remove all workload pods and wait until they are gone. Idempotent."""
     discard(cluster, kube)
-    until(progress, cluster.clock, "the old pods to end", lambda: _remaining(kube.pods(labelled("app"))), SETTLE_ALLOWED_S)
+    until(progress, cluster.clock, "the old pods to end", lambda: _remaining(kube.pods(label_selector("app"))), SETTLE_ALLOWED_S)
 
 
 def discard(cluster: PlatformCluster, kube: Kube) -> None:
@@ -205,7 +205,7 @@ def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overl
     clear(cluster, kube, progress)
     cluster.delete_tallies()
     wanted = _core_services(cluster, overlay)
-    old = {uid_of(pod) for name in wanted for pod in kube.pods(labelled(name))}
+    old = {uid_of(pod) for name in wanted for pod in kube.pods(label_selector(name))}
     if change:
         _apply_overlay(cluster, kube, progress, overlay)
     else:
@@ -239,7 +239,7 @@ def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]
 @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
 def _delete(kube: Kube, name: str) -> None:
     """Delete the pods of a service, with retries for a busy API server."""
-    kube.delete_pods(labelled(name))
+    kube.delete_pods(label_selector(name))
 
 
 def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay) -> None:
@@ -250,7 +250,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
     """
 
     def left() -> str:
-        pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(labelled(name))])
+        pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(label_selector(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods())
 
     overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
@@ -267,7 +267,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
 def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
     missing = []
     for name, number in wanted.items():
-        new = [pod for pod in kube.pods(labelled(name)) if uid_of(pod) not in old]
+        new = [pod for pod in kube.pods(label_selector(name)) if uid_of(pod) not in old]
         refuse_crashing_shipper(new)
         if (ready := sum(map(pod_ready, new))) != number:
             missing.append(f"{ready} of {number} {name} ready{held_up(new)}")
@@ -282,7 +282,7 @@ def held_up(pods: Sequence[Object]) -> str:
 
 
 def _missing_pods(kube: Kube, pods: int) -> str:
-    existing = kube.pods(labelled("app"))
+    existing = kube.pods(label_selector("app"))
     refuse_crashing_shipper(existing)
     ready = sum(pod_ready(pod) for pod in existing)
     return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{held_up(existing)}"

@@ -38,9 +38,9 @@ class KafkaProbe:
 
     def sample(self) -> Sequence[Reading]:
         """Return `kafka_answer_ms`, `kafka_end_offset` and `shipped_lines_per_s`."""
-        return self._poller.poll(self._ask, self.name)
+        return self._poller.poll(self._measure, self.name)
 
-    def _ask(self) -> Sequence[Reading]:
+    def _measure(self) -> Sequence[Reading]:
         begun_s = self.clock.now_s()
         answer = timed(self.clock, "kafka_answer_ms", "broker", lambda: self.broker.check(self.timeout_s))
         left_s = self.timeout_s - (self.clock.now_s() - begun_s)

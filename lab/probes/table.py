@@ -9,7 +9,7 @@ from lab.adapters import balancer
 from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import PODS, Kube, KubeCollection
-from lab.adapters.local_processes import family
+from lab.adapters.local_processes import process_tree
 from lab.adapters.secrets import Deployer
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock
@@ -97,7 +97,7 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
         runtime_latency(context.app_nodes, partial(_runtime_s, context)),
         *_runtime_probes(context),
         *_log_probes(context),
-        LabCpu(lambda: {**family(os.getpid()), **nodes.agent_family()}, clock),
+        LabCpu(lambda: {**process_tree(os.getpid()), **nodes.agent_family()}, clock),
         StolenProbe(nodes.machine_cpu),
     ]
 

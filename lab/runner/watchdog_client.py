@@ -80,4 +80,4 @@ class Watchdog:
         if process is not None:
             process.send(b"e")
             process.output.close()
-            process.release(END_WITHIN_S)
+            process.close_stdin_and_wait(END_WITHIN_S)

@@ -95,8 +95,8 @@ class LoadInPods:
 
 def _end(programs: list[ChildProcess]) -> None:
     for program in programs:
-        program.release(0)
+        program.close_stdin_and_wait(0)
     while programs:
         program = programs.pop()
-        program.release(GRACE_S)
+        program.close_stdin_and_wait(GRACE_S)
         program.end(GRACE_S)

@@ -69,7 +69,7 @@ def container_with_socket(engine_pid):
         installed = [project(), sys.base_prefix, go_root, *(cache() / name for name in ("stamps", "bin", "jars"))]
         folders = [str(folder) for folder in installed if folder != "/usr"]  # the image has Debian's Python
         shell.pipe(["tar", "--create", "--ignore-failed-read", *folders], ["docker", "cp", "-", f"{box}:/"], timeout_s=600)
-        docker("cp", "--follow-link", str(shell.found("docker")), f"{box}:/usr/bin/docker")
+        docker("cp", "--follow-link", str(shell.which("docker")), f"{box}:/usr/bin/docker")
         yield ["docker", "exec", box]
     finally:
         docker("rm", "--force", box)

@@ -13,7 +13,7 @@ import pytest
 from lab.adapters.clock import SystemClock
 from lab.adapters.consul import Consul
 from lab.adapters.docker import Docker
-from lab.adapters.kube import NAMESPACE, Kube, Object, labelled
+from lab.adapters.kube import NAMESPACE, Kube, Object, label_selector
 from lab.adapters.secrets import VaultKeys
 from lab.adapters.vault import Vault
 from lab.clusters.kind.cluster import open_main
@@ -81,7 +81,7 @@ def test_all_members_join_the_encrypted_pool(guarded: WatchedRun) -> None:
 
 def test_every_pod_has_what_the_user_s_component_adds(guarded: WatchedRun) -> None:
     kube = Kube()
-    pods = [pod for pod in kube.pods(labelled("app")) if "deletionTimestamp" not in pod["metadata"]]
+    pods = [pod for pod in kube.pods(label_selector("app")) if "deletionTimestamp" not in pod["metadata"]]
     kube.close()
     assert [pod["metadata"]["annotations"]["remedy"] for pod in pods] == ["mine"] * 2
 
@@ -146,7 +146,7 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
     new = (FOLDER / "gossip-2.key").read_bytes()
     assert new != key()
     kube = Kube()
-    living = [pod for name in ("app", "consul") for pod in kube.pods(labelled(name)) if "deletionTimestamp" not in pod["metadata"]]
+    living = [pod for name in ("app", "consul") for pod in kube.pods(label_selector(name)) if "deletionTimestamp" not in pod["metadata"]]
     kube.close()
     held = [_key_file(cluster, pod) for pod in living]
     assert len(held) == 2 + 3

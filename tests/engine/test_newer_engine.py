@@ -9,7 +9,7 @@ import pytest
 from docker.utils.socket import frames_iter
 
 from lab.adapters import shell
-from lab.adapters.capabilities import withheld
+from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.core.paths import project
@@ -42,14 +42,16 @@ def running(argv, log, answers):
 @pytest.fixture(scope="module")
 def newer(tmp_path_factory):
     """Runs a program with the newer engine's own client and address."""
-    if os.geteuid() != 0 or not shell.found("apt-get"):
+    if os.geteuid() != 0 or not shell.which("apt-get"):
         pytest.skip("starting an engine takes root, and Debian's packages")
     shell.run([NEWER, "true"], timeout_s=600)  # fetches it
     place = tmp_path_factory.mktemp("newer")
     line = f"unix://{place}/s"
     argv = [NEWER, "dockerd", "--host", line, "--data-root", f"{place}/data", "--exec-root", f"{place}/exec", "--pidfile", f"{place}/pid"]
     argv += ["--bridge", "none", "--iptables=false", "--ip-forward=false"]
-    argv += ["--add-runtime", f"boundcaps={project()}/scripts/boundcaps", "--default-runtime", "boundcaps"] if withheld() else []
+    argv += (
+        ["--add-runtime", f"boundcaps={project()}/scripts/boundcaps", "--default-runtime", "boundcaps"] if missing_capabilities() else []
+    )
 
     def docker(*words, stdin=None):
         return shell.run([NEWER, "docker", "--host", line, *words], timeout_s=60, stdin=stdin).strip()
@@ -84,7 +86,7 @@ def test_a_privileged_container_runs_is_capped_and_becomes_an_image(newer, image
     docker("run", "--detach", "--privileged", "--network", "none", "--name", "box", "newer:1")
     try:
         client = Docker(line)
-        with client.converse("box", ["/bin/busybox", "cat"])[0] as program:
+        with client.exec_attached("box", ["/bin/busybox", "cat"])[0] as program:
             program.sendall(b"in it\n")
             assert next(frames_iter(program, tty=False)) == (1, b"in it\n")
         client.cap("box", 0.5)

@@ -80,7 +80,7 @@ def serving(progress: Progress, port: int = 0) -> Iterator[str]:
 
 def install_registry(progress: Progress) -> None:
     """Fetch Debian's registry program, unless it is already there."""
-    if not shell.found("docker-registry"):
+    if not shell.which("docker-registry"):
         with progress.step("Installing docker-registry with apt-get"):
             quiet = {"DEBIAN_FRONTEND": "noninteractive"}
             shell.run(["apt-get", "install", "--yes", "--no-install-recommends", "docker-registry"], timeout_s=300, env=quiet)

@@ -7,7 +7,7 @@ import json
 
 from pydantic import SecretStr
 
-from lab.adapters.plain_http import Answer
+from lab.adapters.plain_http import HttpResponse
 from lab.adapters.secrets import Deployer, VaultKeys
 from lab.checkers.judge import judge
 from lab.core.errors import Unavailable
@@ -102,7 +102,7 @@ def test_no_repr_of_what_holds_a_secret_shows_it() -> None:
         DEPLOYER,
         TOKEN,
         IssuedToken(platform, TOKEN),
-        Answer(200, f"{MARK}".encode()),
+        HttpResponse(200, f"{MARK}".encode()),
         gossip,
         {"gossip.json": gossip},
         *probes(platform),

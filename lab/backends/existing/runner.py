@@ -13,7 +13,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.coordinator import start_with_heartbeat
-from lab.adapters.kube import labelled
+from lab.adapters.kube import label_selector
 from lab.backends import judging, observation, provenance
 from lab.backends.kind import runner
 from lab.clusters.existing.cluster import ExistingCluster
@@ -132,7 +132,7 @@ class ExistingWorld:
                 reset.discard(self.cluster, self._kube)
 
     def _load_pods(self) -> Mapping[str, str]:
-        return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(labelled("load")) if reset.pod_ready(pod)}
+        return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(label_selector("load")) if reset.pod_ready(pod)}
 
     def _orphaned_pods(self) -> str:
         orphans = self.cluster.nodes.pods(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))

@@ -140,7 +140,7 @@ class KindWorld:
         }
         ahead = self.cluster.clock.utc() - SystemClock().utc()
         return {
-            "host": {**_host_facts(self.cluster.docker.about()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
+            "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
             "versions": program_versions.of_run(experiment, runtime.words),
             "settings": settings,
             "fidelity": fidelity.on_kind(experiment),

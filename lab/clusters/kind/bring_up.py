@@ -11,8 +11,8 @@ from pathlib import Path
 
 from lab.adapters import kube as api
 from lab.adapters import shell
-from lab.adapters.docker import USUAL_SHARES, Docker
-from lab.adapters.kube import Kube, labelled
+from lab.adapters.docker import DEFAULT_CPU_SHARES, Docker
+from lab.adapters.kube import Kube, label_selector
 from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -31,7 +31,7 @@ READY_ALLOWED_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
 API_POLL_S = 1.0
 """The API server answers about 20 s after kind starts, and is polled at this interval until then."""
-PRIORITY_SHARES = 8 * USUAL_SHARES
+PRIORITY_SHARES = 8 * DEFAULT_CPU_SHARES
 """The nodes whose pods `lab up` waits for get this CPU weight."""
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 ENDPOINTS = {
@@ -182,18 +182,18 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, firs
 def _prioritized(docker: Docker, *nodes: str) -> Iterator[None]:
     """Give these nodes a higher CPU weight, and restore it on exit."""
     for node in nodes:
-        docker.weigh(node, PRIORITY_SHARES)
+        docker.set_cpu_weight(node, PRIORITY_SHARES)
     try:
         yield
     finally:
         for node in nodes:
-            docker.weigh(node, USUAL_SHARES)
+            docker.set_cpu_weight(node, DEFAULT_CPU_SHARES)
 
 
 def _apply_early(cluster: KindCluster, first: FirstWorkload) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; return False if the API is not up yet."""
     place = cluster.config.api
-    if not api.answers(place):
+    if not api.api_server_answers(place):
         return False
     own = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
     EARLY_KUBECONFIG.touch(mode=0o600)
@@ -216,7 +216,7 @@ def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str
     nodes: set[str] = set()
 
     def look() -> str:
-        nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(labelled("app")) if "nodeName" in pod["spec"])
+        nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(label_selector("app")) if "nodeName" in pod["spec"])
         return "" if nodes else "none yet"
 
     until(progress, cluster.clock, "a node for the first workload pod", look, READY_ALLOWED_S)

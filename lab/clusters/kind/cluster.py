@@ -56,7 +56,7 @@ class KindCluster(ManagedCluster):
     @property
     def cores(self) -> int:
         """Return the number of cores of the nodes' machine."""
-        return int(self.docker.about()["NCPU"])
+        return int(self.docker.info()["NCPU"])
 
     @property
     def runtime(self) -> NodeRuntime:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from lab.adapters import packages, shell
-from lab.adapters.capabilities import NAMES, cores, withheld
+from lab.adapters.capabilities import NAMES, cores, missing_capabilities
 from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_free
 from lab.adapters.packages import Distribution
@@ -101,12 +101,12 @@ def read_host(
     """
     return Host(
         root=os.geteuid() == 0,
-        distribution=packages.here(),
+        distribution=packages.host_distribution(),
         cores=engine_info.get("NCPU") or cores(),
         memory=_memory_bytes(engine_info),
         disk_free=shutil.disk_usage(_existing(paths.cache())).free,
         cgroup=f"v{engine_info['CgroupVersion']}" if engine_info.get("CgroupVersion") else "",
-        capabilities_withheld=() if is_elsewhere(engine_info) else tuple(withheld()),
+        capabilities_withheld=() if is_elsewhere(engine_info) else tuple(missing_capabilities()),
         open_files=_hard_open_files(),
         engine=str(engine_info.get("ServerVersion") or ("" if "dockerd" in tools_missing else "installed")),
         engine_address=address().description,
@@ -169,7 +169,7 @@ def _memory_bytes(engine_info: Mapping[str, Any]) -> int:
 def _kubectl_missing(engine_info: Mapping[str, Any]) -> bool:
     """The lab copies kubectl from the node image; if that one cannot run on this machine, the user must have their own."""
     same_platform = sys.platform == "linux" and engine_info.get("Architecture", platform.machine()) == platform.machine()
-    return not (same_platform or shell.found("kubectl") or (paths.cache() / "bin" / "kubectl").exists())
+    return not (same_platform or shell.which("kubectl") or (paths.cache() / "bin" / "kubectl").exists())
 
 
 def _kubectl(host: Host) -> list[Finding]:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.adapters import packages, shell
-from lab.adapters.capabilities import withheld
+from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.adapters.engine_address import DEFAULT, SOCKET, address, ping
@@ -114,7 +114,7 @@ def info(running: Engine | None) -> dict[str, Any]:
     if running is None:
         return {}
     with contextlib.closing(Docker()) as docker:
-        return docker.about()
+        return docker.info()
 
 
 def names_taken() -> list[str]:
@@ -159,7 +159,7 @@ def _command() -> list[str]:
     argv = ["dockerd", "--host", f"unix://{SOCKET}", "--data-root", str(cache() / "engine"), "--exec-root", str(RUN / "exec")]
     argv += ["--pidfile", str(RUN / "dockerd.pid"), "--bip", BRIDGE_ADDRESS, "--default-address-pool", NETWORK_POOL]
     argv += ["--log-opt", "max-size=16m", "--log-opt", "max-file=2"]
-    return argv + (["--add-runtime", f"boundcaps={_shim()}", "--default-runtime", "boundcaps"] if withheld() else [])
+    return argv + (["--add-runtime", f"boundcaps={_shim()}", "--default-runtime", "boundcaps"] if missing_capabilities() else [])
 
 
 def _shim() -> Path:

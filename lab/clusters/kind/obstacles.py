@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.adapters import shell
-from lab.adapters.capabilities import withheld
+from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.engine_address import Address, address, ping
 
 DOCKERD_PID = Path("/var/run/docker.pid")
@@ -41,11 +41,11 @@ def obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
         info: what the running engine says about itself (`lab.clusters.kind.engine.info`); empty if none answers.
         ours: did the lab start it?
     """
-    if _is_podman(shell.found("docker")):
+    if _is_podman(shell.which("docker")):
         return PODMAN
     if not info:
         return _why_unreachable(address())
-    return None if ours else unsupported(info, () if is_elsewhere(info) else withheld())
+    return None if ours else unsupported(info, () if is_elsewhere(info) else missing_capabilities())
 
 
 def unsupported(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:

@@ -76,7 +76,7 @@ def test_the_same_cap_in_a_longer_period_is_a_larger_quota(engine, docker):
 
 def test_the_cpu_weight_is_passed_on_unchanged(engine, docker):
     engine.routes[f"POST {API}/containers/n1/update"] = (200, {})
-    docker.weigh("n1", 8192)
+    docker.set_cpu_weight("n1", 8192)
     assert json.loads(engine.bodies[-1]) == {"CpuShares": 8192}
 
 
@@ -98,8 +98,8 @@ def test_an_exec_runs_until_its_input_is_closed(engine, docker):
 
     engine.routes |= {f"POST {API}/containers/n1/exec": (201, {"Id": "e1"}), f"POST {API}/exec/e1/start": converse}
     engine.routes[f"GET {API}/exec/e1/json"] = (200, {"Running": True})
-    line, program = docker.converse("n1", ["cat"])
-    assert docker.converses(program)
+    line, program = docker.exec_attached("n1", ["cat"])
+    assert docker.exec_is_running(program)
     gc.collect()  # the client must not close the connection with the response that it came from
     line.sendall(b"one\n")
     assert next(frames_iter(line, tty=False)) == (1, b"heard one\n")

@@ -8,7 +8,7 @@ import pytest
 from adapter_fakes import silent
 from pydantic import SecretStr
 
-from lab.adapters.kube import EVENTS, NODES, PODS, Kube, VersionTooOld, answers
+from lab.adapters.kube import EVENTS, NODES, PODS, Kube, VersionTooOld, api_server_answers
 from lab.core.errors import Refused, Unavailable
 
 APPS = "/apis/apps/v1/namespaces/lab"
@@ -216,5 +216,5 @@ def test_the_client_key_is_written_to_the_folder_of_the_kubeconfig(tmp_path):
 @pytest.mark.parametrize(("status", "ready"), [(200, True), (401, True), (503, False)])
 def test_any_status_below_500_counts_as_an_answer(server, closed_port, status, ready):
     server.routes["GET /readyz"] = (status, {})
-    assert answers(f"http://127.0.0.1:{server.port}", 30) is ready
-    assert not answers(f"http://127.0.0.1:{closed_port}")
+    assert api_server_answers(f"http://127.0.0.1:{server.port}", 30) is ready
+    assert not api_server_answers(f"http://127.0.0.1:{closed_port}")

@@ -26,13 +26,13 @@ class Engine:
     def ensure_agent(self):
         return "agent"
 
-    def converse(self, container, argv):
+    def exec_attached(self, container, argv):
         self.sessions += 1
         ours, its = socket.socketpair()
         threading.Thread(target=self._serve, args=(its,), daemon=True).start()
         return ours, "a program"
 
-    def converses(self, program):
+    def exec_is_running(self, program):
         return not self.killed
 
     def _serve(self, line):

@@ -74,7 +74,7 @@ def test_a_new_process_is_checked_again_for_a_while(tmp_path):
 def test_the_process_tree_has_the_children_and_their_command_lines():
     with subprocess.Popen([sys.executable, "-c", "print(); input()", "a-child"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         child.stdout.readline()  # Until then, the child may have this process's command line.
-        found, elsewhere = process_tree(os.getpid()), local_processes.family(os.getpid())
+        found, elsewhere = process_tree(os.getpid()), local_processes.process_tree(os.getpid())
         child.communicate(b"\n")
     assert found[child.pid].endswith("a-child")
     assert elsewhere[child.pid][0] == found[child.pid]

@@ -157,5 +157,5 @@ def test_kubectl_is_required_only_where_that_of_the_nodes_cannot_run(monkeypatch
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     monkeypatch.setattr(doctor.sys, "platform", system)
     monkeypatch.setattr(doctor.platform, "machine", lambda: "x86_64")
-    monkeypatch.setattr(doctor.shell, "found", lambda name: tmp_path / name if installed else None)
+    monkeypatch.setattr(doctor.shell, "which", lambda name: tmp_path / name if installed else None)
     assert doctor._kubectl_missing({"Architecture": engine}) == missing

@@ -57,7 +57,9 @@ def test_an_invalid_pid_file_means_that_the_engine_is_not_running(run, text):
 
 def test_a_user_without_root_is_shown_the_install_command(monkeypatch):
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    monkeypatch.setattr(packages, "here", lambda: packages.Distribution("apt-get install", {"no-such-program": "no-such-package"}))
+    monkeypatch.setattr(
+        packages, "host_distribution", lambda: packages.Distribution("apt-get install", {"no-such-program": "no-such-package"})
+    )
     with pytest.raises(Refused, match="sudo apt-get install no-such-package"):
         packages.ensure(["no-such-program"], FakeProgress())
 

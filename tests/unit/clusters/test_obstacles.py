@@ -17,7 +17,7 @@ from tests.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
 @pytest.fixture(autouse=True)
 def _bare(monkeypatch, tmp_path):
     """Fake a machine with neither a docker command nor a dockerd."""
-    monkeypatch.setattr(obstacles.shell, "found", lambda _: None)
+    monkeypatch.setattr(obstacles.shell, "which", lambda _: None)
     monkeypatch.setattr(obstacles, "DOCKERD_PID", tmp_path / "docker.pid")
     monkeypatch.setattr(engine, "RUN", tmp_path / "run")
     monkeypatch.setattr(engine.packages, "ensure", lambda *_: [])
@@ -119,7 +119,7 @@ def test_no_engine_is_started_if_another_is_slow_or_starting(docker_socket, tmp_
 def test_a_docker_command_that_is_podman_is_refused(text, tmp_path, monkeypatch):
     (tmp_path / "podman").write_text("\x7fELF")
     (tmp_path / "docker").write_text(text) if text else (tmp_path / "docker").symlink_to(tmp_path / "podman")
-    monkeypatch.setattr(obstacles.shell, "found", lambda _: tmp_path / "docker")
+    monkeypatch.setattr(obstacles.shell, "which", lambda _: tmp_path / "docker")
     assert obstacle(INFO, ours=True) == obstacles.PODMAN
 
 

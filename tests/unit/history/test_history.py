@@ -29,7 +29,7 @@ def test_events_carry_number_run_clock_kind_and_cause(path: Path) -> None:
     ]
 
 
-def test_many_threads_write_whole_lines_with_numbers_in_file_order(path: Path) -> None:
+def test_many_threads_write_complete_lines_with_numbers_in_file_order(path: Path) -> None:
     writer = HistoryWriter(path, FakeClock())
     threads = [threading.Thread(target=lambda: [writer.append("sample", text="x" * 500) for _ in range(100)]) for _ in range(4)]
     for thread in threads:

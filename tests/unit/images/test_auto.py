@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.adapters import shell
-from lab.adapters.registry import refusal
+from lab.adapters.registry import lookup_error
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.images import auto, build, containers, golang, nodes, parts, pull, state
 from lab.images.parts import Part
@@ -83,7 +83,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     engine = MockEngine()
     engine.registry_delay_s = 0.2
     monkeypatch.setattr(auto, "ASK_S_MAX", 0.05)
-    monkeypatch.setattr(auto.registries, "refusal", refusal)
+    monkeypatch.setattr(auto.registries, "refusal", lookup_error)
     monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
     monkeypatch.setattr(auto.target, "runs_here", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:

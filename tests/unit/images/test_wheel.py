@@ -12,7 +12,7 @@ from lab.images import wheel
 def test_a_package_is_installed_by_pip_or_uv_into_the_new_environment(pip, uv, program, tmp_path, monkeypatch):
     said = []
     monkeypatch.setattr(wheel, "find_spec", lambda _: pip or None)
-    monkeypatch.setattr(wheel.shell, "found", lambda _: uv)
+    monkeypatch.setattr(wheel.shell, "which", lambda _: uv)
     monkeypatch.setattr(wheel.shell, "run", lambda argv, **_: said.append(argv))
     if program is None:
         with pytest.raises(Unavailable, match="ensurepip"):
