@@ -20,7 +20,7 @@ from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
-from lab.core.paths import add_packages, given
+from lab.core.paths import add_packages, expand_user
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read
 from lab.history.history import History
@@ -117,7 +117,7 @@ def open_run(folder: str | Path) -> Run:
     Raises:
         Refused: its history is missing or damaged.
     """
-    return Run(*judging.judge(given(folder)))
+    return Run(*judging.judge(expand_user(folder)))
 
 
 def judge(folder: str | Path) -> Run:
@@ -126,7 +126,7 @@ def judge(folder: str | Path) -> Run:
     Raises:
         Refused: as for `open_run`, or the folder cannot be written.
     """
-    return Run(*judging.judge_and_report(given(folder)))
+    return Run(*judging.judge_and_report(expand_user(folder)))
 
 
 def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
@@ -186,8 +186,8 @@ def remote_target(
     from lab.adapters.kubeconfig import resolve  # noqa: PLC0415  # a simulated run needs no clients
     from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415
 
-    resolved = resolve(context, given(kubeconfig) if kubeconfig else None)
-    return RemoteTarget(resolved, images_from or "", given(pull_secret) if pull_secret else None)
+    resolved = resolve(context, expand_user(kubeconfig) if kubeconfig else None)
+    return RemoteTarget(resolved, images_from or "", expand_user(pull_secret) if pull_secret else None)
 
 
 def check(
@@ -213,7 +213,7 @@ def check(
 
 def start(request: RunRequest, out: str | Path | None = None) -> Run:
     """Run and judge a request that `check` has accepted. The errors are those of `run`."""
-    folder = None if out is None else given(out)
+    folder = None if out is None else expand_user(out)
     console = terminal(on_stderr=True)
     try:
         judged = dispatch.run(request.experiment, request.world, folder, request.command, console, request.target)

@@ -74,7 +74,7 @@ def resolve(name: str | None, kubeconfig: Path | None) -> Context:
     Raises:
         Refused: no name is given, the context does not exist, or its login plugin is not installed.
     """
-    files = str(paths.given(kubeconfig).absolute()) if kubeconfig else _default_files()
+    files = str(paths.expand_user(kubeconfig).absolute()) if kubeconfig else _default_files()
     return _read_context(name, files)[0]
 
 
@@ -115,7 +115,7 @@ def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
 
 def _default_files() -> str:
     named = filter(None, (os.environ.get("KUBECONFIG") or "~/.kube/config").split(os.pathsep))
-    return os.pathsep.join(str(paths.given(file).absolute()) for file in named)
+    return os.pathsep.join(str(paths.expand_user(file).absolute()) for file in named)
 
 
 def _by_name(config: dict[str, Any], part: str) -> dict[str, dict[str, Any]]:

@@ -15,7 +15,7 @@ from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_no
 from lab.checkers.pool import Pool, measure
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.experiments.neighbour import PREFIX, Found, is_neighbour, mark
+from lab.experiments.neighbour import PREFIX, Found, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
 _WORST: Sequence[Found] = ("poisoned", "unknown", "calm")
@@ -59,7 +59,7 @@ def _judge(history: History, times: RunTimes, pool: Literal["shared", "own"], nu
 
 def neighbour_history(history: History, number: int = 1) -> History:
     """Return a neighbour's part of the history, with the prefix removed from the names of its samples and events."""
-    return History([own for event in history.events if (own := _neighbour_event(event, mark(number))) is not None])
+    return History([own for event in history.events if (own := _neighbour_event(event, series_prefix(number))) is not None])
 
 
 def _neighbour_event(event: Event, prefix: str) -> Event | None:

@@ -12,7 +12,7 @@ from rich.table import Table
 from lab.cli import completion
 from lab.cli.help import LOADED, examples
 from lab.core.errors import Refused
-from lab.experiments.dump import draft, resolved, write_new
+from lab.experiments.dump import copy_with_overrides, resolved, write_new
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields, schema_text
 from lab.experiments.limits import Limit
@@ -130,7 +130,7 @@ def new(
         raise Refused(
             f"write the experiment {file}", "the name does not end in .yaml", f"lab experiments new {shlex.quote(f'{file}.yaml')}"
         )
-    write_new(file, draft(file, base, changes or []))
+    write_new(file, copy_with_overrides(file, base, changes or []))
     terminal().line(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
 
 

@@ -7,12 +7,12 @@ import typer
 
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
-from lab.core.paths import given
+from lab.core.paths import expand_user
 
 
 def path_option(meaning: str) -> Any:
     """Declare an option that takes a path, in which `~` is the home folder."""
-    return typer.Option(parser=given, metavar="PATH", help=meaning)
+    return typer.Option(parser=expand_user, metavar="PATH", help=meaning)
 
 
 def write_output(path: Path, content: str | bytes) -> None:

@@ -15,7 +15,7 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import UNKNOWN, Arms, World
 from lab.core.errors import Refused
 from lab.core.formatting import counted
-from lab.experiments.load import Written, load_experiment, location, read
+from lab.experiments.load import ExperimentSource, load_experiment, location, read
 from lab.live.console import LabConsole, terminal
 from lab.studies.study import Study
 from lab.studies.sweep.plan import ATTEMPTS_MAX, Plan, parse_variants
@@ -104,7 +104,9 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         raise typer.Exit(UNKNOWN)
 
 
-def container_runner(study: Study, source: Written, console: LabConsole, target: "RemoteTarget | None") -> "ContainerRunner | None":
+def container_runner(
+    study: Study, source: ExperimentSource, console: LabConsole, target: "RemoteTarget | None"
+) -> "ContainerRunner | None":
     """Return the runner for a study on containers, or None for a simulated study."""
     if study.plan.world == "sim":
         return None

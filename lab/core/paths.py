@@ -27,7 +27,7 @@ is incomplete, restarted or outdated."""
 def cache() -> Path:
     """Return the cache folder: `CASCADE_LAB_CACHE`, or else `~/.cache/cascade-lab` (XDG)."""
     chosen = os.environ.get("CASCADE_LAB_CACHE")
-    return given(chosen) if chosen else given(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "cascade-lab"
+    return expand_user(chosen) if chosen else expand_user(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "cascade-lab"
 
 
 def contexts() -> Path:
@@ -39,7 +39,7 @@ INSTALLED = Path(__file__).resolve().parents[1] / "project"
 """This folder exists only in an installed package (pyproject.toml)."""
 
 
-def given(path: str | Path) -> Path:
+def expand_user(path: str | Path) -> Path:
     """Expand `~` in a path from the user; shells do not do it in `--out=~/x`, nor CI files in variables."""
     return Path(path).expanduser() if Path(path).parts[:1] == ("~",) else Path(path)
 

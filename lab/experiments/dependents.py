@@ -23,7 +23,7 @@ _TIMES: tuple[tuple[str, str, float | None], ...] = (
 """These times move with the end of a phase if they fall exactly on it. Each entry has the list, the field and its default."""
 
 
-def dependents(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[Location, float]:
+def dependent_changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[Location, float]:
     """Return the new value of each field that follows the change from `before` to `after`.
 
     A time that is exactly at the end of a phase stays at the end of that phase. `pods_high` of `churn-pods` follows `workload.pods`.

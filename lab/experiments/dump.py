@@ -23,7 +23,7 @@ MARK = "# yaml-language-server: $schema="
 WIDTH = 120
 
 
-def draft(target: Path, base: str, overrides: Sequence[str]) -> str:
+def copy_with_overrides(target: Path, base: str, overrides: Sequence[str]) -> str:
     """Return the text of a new experiment at `target`: a copy of `base` with the new name and the overrides. A changed line loses its
     comment, which explains the old value.
 

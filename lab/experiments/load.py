@@ -14,9 +14,9 @@ from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
 from lab.core.errors import Refused
-from lab.core.paths import given
+from lab.core.paths import expand_user
 from lab.experiments.coerce import coerce
-from lab.experiments.dependents import dependents
+from lab.experiments.dependents import dependent_changes
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain
 from lab.experiments.fields import Location, allowed_at, is_text
@@ -36,7 +36,7 @@ EXTENSIONS = (".yaml", ".yml", ".json")
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class ExperimentSource:
     """Holds the text of an experiment. It is read only once, because a pipe cannot be read again and a file may be edited in the meantime.
 
     Args:
@@ -56,7 +56,7 @@ class Written:
         return parse(self.text, f"read the experiment {self.name}")
 
 
-def load_experiment(source: str | Written, overrides: Sequence[str] = ()) -> Experiment:
+def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = ()) -> Experiment:
     """Load an experiment by name or path and apply each `a.b=value` of `overrides`.
 
     Raises:
@@ -117,7 +117,7 @@ def validate(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> 
         ) from error
 
 
-def read(name_or_path: str) -> Written:
+def read(name_or_path: str) -> ExperimentSource:
     """Read the text of an experiment, by name, from a file, or from standard input for `-`.
 
     Raises:
@@ -126,18 +126,18 @@ def read(name_or_path: str) -> Written:
     if is_builtin(name_or_path):
         name = ALIASES.get(name_or_path, name_or_path)
         text = EXPERIMENTS[name].read_text(encoding="utf-8")
-        return Written(name_or_path, text.replace(f"\nname: {name}\n", f"\nname: {name_or_path}\n", 1))
+        return ExperimentSource(name_or_path, text.replace(f"\nname: {name}\n", f"\nname: {name_or_path}\n", 1))
     if name_or_path == "-":
         name, what = "from standard input", "read the experiment from standard input"
-        return Written(name, decode(sys.stdin.buffer.read(), what))
+        return ExperimentSource(name, decode(sys.stdin.buffer.read(), what))
     if not name_or_path.strip():
         raise Refused("find the experiment", "its name is empty", "lab experiments list")
-    path, what = given(name_or_path), f"read the experiment {name_or_path}"
+    path, what = expand_user(name_or_path), f"read the experiment {name_or_path}"
     try:
         if path.is_dir():
             files = [str(path / name) for name in _experiment_files(path)]
             raise Refused(what, "it is a folder", f"choose a file: {_first_few(files) or 'lab experiments new mine.yaml writes one'}")
-        return Written(name_or_path, decode(path.read_bytes(), what))
+        return ExperimentSource(name_or_path, decode(path.read_bytes(), what))
     except FileNotFoundError as error:
         raise _unknown(name_or_path, path) from error
     except (OSError, ValueError) as error:
@@ -183,7 +183,7 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
     before = coerce(plain(tree))
     for override in overrides:
         keys = _apply_override(tree, override)
-        for (group, index, name), value in dependents(before, coerce(plain(tree))).items():
+        for (group, index, name), value in dependent_changes(before, coerce(plain(tree))).items():
             if (group, index, name) not in named or keys in named:
                 tree[group][index][name] = f"{value:.12g}"
                 changed[group, index, name] = override

@@ -47,6 +47,6 @@ def is_neighbour(member: str) -> bool:
     return member.startswith(f"{PREFIX}-")
 
 
-def mark(number: int) -> str:
+def series_prefix(number: int) -> str:
     """Return the prefix of the series and events of the neighbour with this number, counted from 1."""
     return f"{PREFIX}{number if number > 1 else ''}_"

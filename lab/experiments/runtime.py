@@ -15,7 +15,7 @@ class NodeRuntime:
 
     Args:
         name: name in experiments.
-        words: name in reports.
+        display_name: name in reports.
         image: repository of the node image; the tag is in kind-config.yaml.
         part: the part that builds this image.
         socket: path of its CRI socket in the node, without a leading slash.
@@ -26,7 +26,7 @@ class NodeRuntime:
     """
 
     name: Runtime
-    words: str
+    display_name: str
     image: str
     part: str
     socket: str
@@ -61,7 +61,7 @@ time."""
 
 DOCKERD_FLUENTD: Final = replace(
     DOCKERD,
-    words=f"{DOCKERD.words}, logging driver fluentd",
+    display_name=f"{DOCKERD.display_name}, logging driver fluentd",
     image="cascade-lab/node-dockerd-fluentd",
     part="node-dockerd-fluentd",
     logs_to_files=False,

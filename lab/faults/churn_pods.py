@@ -8,7 +8,7 @@ from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
 from lab.faults.fault import Fault, Period
 
-CHURNING = "lab-churn-pods"
+CHURN_LOOP = "lab-churn-pods"
 KUBECTL = "kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace lab"
 """This command works in the control-plane node."""
 
@@ -37,14 +37,14 @@ class ChurnPods(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         halves = [f"{_scale(pods)}; sleep {self.half_period_s:g}" for pods in (self.pods_low, self.pods_high)]
-        cluster.nodes.start(BackgroundScript(CHURNING, [cluster.control], f"while :; do {'; '.join(halves)}; done"))
+        cluster.nodes.start(BackgroundScript(CHURN_LOOP, [cluster.control], f"while :; do {'; '.join(halves)}; done"))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.end(CHURNING)
+        cluster.nodes.end(CHURN_LOOP)
         cluster.nodes.shell(cluster.control, _scale(self.pods_high))
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(CHURNING) or _replicas(cluster) != self.pods_high
+        return cluster.nodes.runs(CHURN_LOOP) or _replicas(cluster) != self.pods_high
 
     def has_effect(self, cluster: Cluster) -> bool:
         return _replicas(cluster) < self.pods_high

@@ -10,7 +10,7 @@ from lab.core.nodes import BackgroundScript
 from lab.faults.fault import Fault, Period
 from lab.faults.pause_broker import BROKER, WITNESS_TIMEOUT_S
 
-FLAPPING = "lab-flap-broker"
+FLAP_LOOP = "lab-flap-broker"
 
 
 class FlapBroker(Fault):
@@ -30,14 +30,14 @@ class FlapBroker(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         script = f"while :; do pkill -STOP -x {BROKER}; sleep {self.away_s:g}; pkill -CONT -x {BROKER}; sleep {self.back_s:g}; done"
-        cluster.nodes.start(BackgroundScript(FLAPPING, [cluster.core], script))
+        cluster.nodes.start(BackgroundScript(FLAP_LOOP, [cluster.core], script))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.end(FLAPPING)
+        cluster.nodes.end(FLAP_LOOP)
         cluster.nodes.signal([cluster.core], BROKER, SIGCONT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(FLAPPING) or cluster.nodes.stopped([cluster.core], BROKER)
+        return cluster.nodes.runs(FLAP_LOOP) or cluster.nodes.stopped([cluster.core], BROKER)
 
     def has_effect(self, cluster: Cluster) -> bool:
         return not cluster.broker_answers(WITNESS_TIMEOUT_S)

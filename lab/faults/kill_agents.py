@@ -8,7 +8,7 @@ from lab.core.cluster import Cluster
 from lab.faults import waves
 from lab.faults.fault import Fault, Period
 
-KILLING = "lab-kill-agents"
+KILL_LOOP = "lab-kill-agents"
 
 
 class KillAgents(Fault):
@@ -26,14 +26,14 @@ class KillAgents(Fault):
         return f"{self.share:.0%} of the workload's Consul agents in each wave, and what is known of their pods' health"
 
     def inject(self, cluster: Cluster) -> None:
-        waves.start(cluster, KILLING, self.share, "KILL", f"sleep {self.every_s:g}")
+        waves.start(cluster, KILL_LOOP, self.share, "KILL", f"sleep {self.every_s:g}")
 
     def heal(self, cluster: Cluster) -> None:
         """Kubelets restart the killed agents after their back-off."""
-        cluster.nodes.end(KILLING)
+        cluster.nodes.end(KILL_LOOP)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(KILLING)
+        return cluster.nodes.runs(KILL_LOOP)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return waves.signals_sent(cluster, KILLING) > 0
+        return waves.signals_sent(cluster, KILL_LOOP) > 0

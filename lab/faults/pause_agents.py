@@ -13,7 +13,7 @@ from lab.core.cluster import Cluster
 from lab.faults import waves
 from lab.faults.fault import Fault, Period
 
-PAUSING = "lab-pause-agents"
+PAUSE_LOOP = "lab-pause-agents"
 
 
 class PauseAgents(Fault):
@@ -36,14 +36,14 @@ class PauseAgents(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         between = f"sleep {self.away_s:g}; pkill -CONT -x {waves.AGENT}; sleep {self.back_s:g}"
-        waves.start(cluster, PAUSING, self.share, "STOP", between)
+        waves.start(cluster, PAUSE_LOOP, self.share, "STOP", between)
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.end(PAUSING)
+        cluster.nodes.end(PAUSE_LOOP)
         cluster.nodes.signal(cluster.app_nodes, waves.AGENT, SIGCONT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(PAUSING) or cluster.nodes.stopped(cluster.app_nodes, waves.AGENT)
+        return cluster.nodes.runs(PAUSE_LOOP) or cluster.nodes.stopped(cluster.app_nodes, waves.AGENT)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return waves.signals_sent(cluster, PAUSING) > 0
+        return waves.signals_sent(cluster, PAUSE_LOOP) > 0

@@ -8,7 +8,7 @@ from lab.core.cluster import Cluster
 from lab.core.nodes import PODS, BackgroundScript
 from lab.faults.fault import Fault
 
-BURNING = "lab-stress-node"
+STRESS_LOOP = "lab-stress-node"
 EFFECT_CPU_S = 0.2
 """This much CPU time proves the effect. A node with 0.1 core uses it in two seconds, and starting the script takes a tenth of it."""
 
@@ -28,13 +28,13 @@ class StressNode(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         script = " ".join([*["sh -c 'while :; do :; done' &"] * self.workers, "wait"])
-        cluster.nodes.start(BackgroundScript(BURNING, cluster.app_nodes[: self.nodes], script, PODS))
+        cluster.nodes.start(BackgroundScript(STRESS_LOOP, cluster.app_nodes[: self.nodes], script, PODS))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.end(BURNING)
+        cluster.nodes.end(STRESS_LOOP)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(BURNING)
+        return cluster.nodes.runs(STRESS_LOOP)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return cluster.nodes.used_s(BURNING) > EFFECT_CPU_S
+        return cluster.nodes.used_s(STRESS_LOOP) > EFFECT_CPU_S

@@ -24,4 +24,4 @@ def _by_name(union: Any, field: str) -> dict[str, Any]:
 
 FAULTS: dict[str, type[Fault]] = _by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _by_name(AnyRemedy, "remedy")
-ACTS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
+ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}

@@ -88,7 +88,7 @@ def on_kind(experiment: Experiment) -> list[str]:
         "which": _CONSULS[consul],
         "shipper": workload.shipper,
         "vault": _VAULTS[storage],
-        "runtime": "containerd" if runtime == CONTAINERD else f"{runtime.words} on the app nodes",
+        "runtime": "containerd" if runtime == CONTAINERD else f"{runtime.display_name} on the app nodes",
         "not_theirs": "containerd instead of dockerd, " if runtime == CONTAINERD else "",
         "pods_weight": pods_weight,
         "cores_v2": pods_weight / WEIGHT_PER_CORE_V2,

@@ -12,7 +12,7 @@ from lab.adapters.consul import Consul
 from lab.adapters.kube import Kube
 from lab.core.cluster import Cluster
 from lab.core.protocols import Emit, Probe, Reading, Watch
-from lab.experiments.neighbour import Neighbour, is_neighbour, mark
+from lab.experiments.neighbour import Neighbour, is_neighbour, series_prefix
 from lab.probes import consul
 from lab.probes.gossip import MemberWatch, member_counts
 from lab.probes.gossip_views import agent_views
@@ -60,7 +60,7 @@ class NeighbourContext:
     """
 
     def __init__(self, number: int, cluster: Cluster, kube: Kube, agents_port: int, running_agents: RunningAgents) -> None:
-        self.prefix = mark(number)
+        self.prefix = series_prefix(number)
         self.cluster = cluster
         self.agents_port = agents_port
         # The watch keeps asking the same agent of the neighbour, as the programs on that agent's node do.

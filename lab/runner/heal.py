@@ -6,7 +6,7 @@ from lab.core.cluster import Cluster
 from lab.core.errors import LabError, NotHealed
 from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
-from lab.faults.table import ACTS
+from lab.faults.table import ACTIONS
 
 HEAL_TIMEOUT_S = 30.0
 """Resuming the broker takes milliseconds, but a starved Docker daemon needs seconds to answer."""
@@ -24,10 +24,10 @@ class Failure:
 
 def heal_entry(entry: Entry, cluster: Cluster) -> str | None:
     """Heal a fault repeatedly until the cluster confirms that it is gone. Return None on success, and otherwise the reason."""
-    if entry.fault not in ACTS:
+    if entry.fault not in ACTIONS:
         return f"unknown fault {entry.fault!r}"
     # The record is not validated, because another version of the lab may have written it. Unknown fields are ignored.
-    fault = ACTS[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
+    fault = ACTIONS[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
 
     def attempt() -> str | None:
         try:

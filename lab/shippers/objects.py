@@ -33,7 +33,7 @@ def read_config(path: str) -> str:
     Raises:
         Refused: the file cannot be read, is not UTF-8, or is too large.
     """
-    file = paths.given(path) if path.startswith(("/", "~")) else paths.project() / path
+    file = paths.expand_user(path) if path.startswith(("/", "~")) else paths.project() / path
     tried = f"read the shipper's config {path}"
     try:
         with file.open("rb") as opened:

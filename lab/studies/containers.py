@@ -16,7 +16,7 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import Written, load_experiment, location
+from lab.experiments.load import ExperimentSource, load_experiment, location
 from lab.images import containers
 from lab.images.table import IMAGES, by_part
 from lab.live.console import LabConsole
@@ -43,7 +43,7 @@ class ContainerRunner:
         Refused: the study varies the nodes of an existing cluster.
     """
 
-    def __init__(self, study: Study, source: Written, console: LabConsole, target: remote.RemoteTarget | None) -> None:
+    def __init__(self, study: Study, source: ExperimentSource, console: LabConsole, target: remote.RemoteTarget | None) -> None:
         self._study, self._source, self._console, self._target = study, source, console, target
         self._cleanup = ExitStack()
         self._experiments: Sequence[Experiment] = ()

@@ -10,7 +10,7 @@ from lab.clusters.kind.cluster import open_main
 from lab.core.ledger import Ledger
 from lab.core.paths import LEDGER
 from lab.faults.fault import Action
-from lab.faults.table import ACTS, REMEDIES
+from lab.faults.table import ACTIONS, REMEDIES
 from lab.history.history import HistoryWriter
 from lab.history.recorder import Recorder
 from lab.runner.injector import FaultInjector
@@ -22,7 +22,7 @@ LONG_S = 600.0
 
 def action_of(name: str, settings: dict[str, object]) -> Action:
     """A fault or a remedy, as in an experiment file."""
-    return ACTS[name].model_validate({"remedy" if name in REMEDIES else "fault": name, **settings})
+    return ACTIONS[name].model_validate({"remedy" if name in REMEDIES else "fault": name, **settings})
 
 
 def main() -> None:

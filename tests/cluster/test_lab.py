@@ -29,7 +29,7 @@ from lab.core.errors import Aborted
 from lab.core.ledger import Ledger
 from lab.experiments.load import load_experiment
 from lab.experiments.neighbour import is_neighbour
-from lab.faults.table import ACTS
+from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.images import nodes
 from lab.platform import overlays
@@ -126,7 +126,7 @@ def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> 
     assert {len(init.cpu_affinity()) for init in inits} == {cluster.cores}
 
 
-@pytest.mark.parametrize("name", ACTS)  # the remedy is the last: it leaves the pods half replaced
+@pytest.mark.parametrize("name", ACTIONS)  # the remedy is the last: it leaves the pods half replaced
 def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str, tmp_path: Path) -> None:
     """The test uses the pods that baseline has left, once all have recovered from the previous fault."""
     settings = SETTINGS.get(name, {})

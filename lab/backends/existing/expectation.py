@@ -5,13 +5,13 @@ from typing import Any
 
 from lab.checkers.links.nodes_not_ready import LINK as NODES_NOT_READY
 from lab.experiments.coerce import coerce
-from lab.experiments.load import EXPERIMENTS, Written, read
+from lab.experiments.load import EXPERIMENTS, ExperimentSource, read
 from lab.experiments.yaml_source import plain
 
 EXPECT_HELD = ("expected.verdict=held", "expected.links=[]")
 
 
-def changes_for_existing_cluster(source: Written, changes: Sequence[str]) -> list[str]:
+def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str]) -> list[str]:
     """Return the `--set` changes with which an experiment runs on an existing cluster.
 
     The built-in experiments expect lost nodes only because the lab starves its own nodes of CPU. An existing cluster is expected to hold
@@ -27,5 +27,5 @@ def changes_for_existing_cluster(source: Written, changes: Sequence[str]) -> lis
     return list(changes)
 
 
-def _expected(source: Written) -> Any:
+def _expected(source: ExperimentSource) -> Any:
     return coerce(plain(source.tree())).get("expected")

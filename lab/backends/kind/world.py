@@ -141,7 +141,7 @@ class KindWorld:
         ahead = self.cluster.clock.utc() - SystemClock().utc()
         return {
             "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
-            "versions": program_versions.of_run(experiment, runtime.words),
+            "versions": program_versions.of_run(experiment, runtime.display_name),
             "settings": settings,
             "fidelity": fidelity.on_kind(experiment),
         }

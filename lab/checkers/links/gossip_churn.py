@@ -21,10 +21,10 @@ from lab.checkers.series import (
     steady_range,
     values,
 )
-from lab.faults.table import ACTS
+from lab.faults.table import ACTIONS
 from lab.history.history import History, Sample
 
-AGENT_LOSS_FAULTS = {name for name, act in ACTS.items() if act.agents_lost}
+AGENT_LOSS_FAULTS = {name for name, act in ACTIONS.items() if act.agents_lost}
 """These faults remove agents from the pool until they are healed."""
 
 WINDOW_S = 20

@@ -117,7 +117,7 @@ def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
     """Return how the app nodes' container runtime differs from the wanted one, or "" if it does not."""
     if wanted is None or not cluster.exists() or (here := cluster.runtime) == wanted:
         return ""
-    return f"its app nodes have {here.words} instead of {wanted.words}"
+    return f"its app nodes have {here.display_name} instead of {wanted.display_name}"
 
 
 def recreate(

@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.checkers.result import LinkResult
 from lab.core.formatting import GAP, number, short_node
-from lab.faults.table import ACTS
+from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.state import OpenFault, RunState
 
@@ -101,7 +101,7 @@ def _progress(state: RunState) -> list[dict[str, Any]]:
 
 def _fault(fault: OpenFault, at_s: float) -> tuple[str, str | None]:
     """Return the title of a fault and the time until it is healed."""
-    title = ACTS[fault.name].title if fault.name in ACTS else fault.name
+    title = ACTIONS[fault.name].title if fault.name in ACTIONS else fault.name
     return title, None if fault.heal_at_s is None else minutes(fault.heal_at_s - at_s)
 
 

@@ -10,7 +10,7 @@ from lab.checkers.links.nodes_not_ready import stretches
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, short_node
-from lab.faults.table import ACTS
+from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded, tone_of
 
@@ -99,7 +99,7 @@ def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: f
     periods = []
     opened: dict[str, float] = {}
     for event in history.of("fault"):
-        title = ACTS[event["fault"]].title if event["fault"] in ACTS else event["fault"]  # Another version may have other faults.
+        title = ACTIONS[event["fault"]].title if event["fault"] in ACTIONS else event["fault"]  # Another version may have other faults.
         if event["change"] == "injected":
             opened[title] = event.at_s
         if event["change"] == "healed" and title in opened:

@@ -10,7 +10,7 @@ from lab.checkers.pool import Pool
 from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import counted, listed, number
-from lab.faults.table import ACTS
+from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.shippers.table import OWN
 
@@ -147,7 +147,7 @@ def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float
     if extra:
         return f"With {extra},"
     faults = [event["fault"] for event in history.of("fault")]
-    if lost := [ACTS[fault].agents_lost for fault in faults if fault in AGENT_LOSS_FAULTS]:
+    if lost := [ACTIONS[fault].agents_lost for fault in faults if fault in AGENT_LOSS_FAULTS]:
         return f"{lost[0]}, and"
     return f"With the fault {faults[0]}," if faults else "Without any fault,"
 

@@ -7,7 +7,7 @@ from typing import Any
 from lab.core.durations import seconds
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import Written, load_experiment, location
+from lab.experiments.load import ExperimentSource, load_experiment, location
 from lab.studies.edge.estimate import Axis
 from lab.studies.sweep.plan import Plan, PlannedRun, Variant, parse_variants
 
@@ -25,13 +25,13 @@ class SearchSpec:
     """
 
     plan: Plan
-    source: Written
+    source: ExperimentSource
     axis: Axis
     is_integer: bool = False
     at_least: float | None = None
 
     @classmethod
-    def parse(cls, plan: Plan, source: Written, at_least: str | None) -> "SearchSpec":
+    def parse(cls, plan: Plan, source: ExperimentSource, at_least: str | None) -> "SearchSpec":
         """Parse the `FIELD=FROM..TO` in `plan.varied`, and check the experiment at both ends of the range.
 
         Raises:

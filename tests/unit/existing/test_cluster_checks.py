@@ -11,7 +11,7 @@ from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.clusters.existing import checks
 from lab.clusters.existing.capacity import pod_requests
 from lab.core.errors import Refused
-from lab.experiments.load import Written, load_experiment, read
+from lab.experiments.load import ExperimentSource, load_experiment, read
 
 LAB_TAINT = {"key": "lab.role", "effect": "NoSchedule"}
 
@@ -111,8 +111,8 @@ def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, to
     ("source", "changes", "expected"),
     [
         (read("cascade"), [], ("held", [])),
-        (Written("copy.yaml", read("cascade").text.replace("name: cascade", "name: mine")), [], ("held", [])),
-        (Written("own.yaml", read("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")), [], ("deviated", [0, 1, 2, 3])),
+        (ExperimentSource("copy.yaml", read("cascade").text.replace("name: cascade", "name: mine")), [], ("held", [])),
+        (ExperimentSource("own.yaml", read("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")), [], ("deviated", [0, 1, 2, 3])),
         (read("cascade"), ["expected.verdict=deviated", "expected.links=[3]"], ("deviated", [3])),
         (read("gossip-poison"), [], ("deviated", [5])),
         (read("flood-only"), [], ("deviated", [1])),

@@ -9,14 +9,14 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.core.paths import project
-from lab.experiments.dump import MARK, draft, schema_for, write_new
+from lab.experiments.dump import MARK, copy_with_overrides, schema_for, write_new
 from lab.experiments.load import EXPERIMENTS, SCHEMA, load_experiment
 
 
 @pytest.mark.parametrize("base", sorted(EXPERIMENTS))
 def test_a_draft_copies_its_base_with_comments_and_matches_the_schema(tmp_path: Path, base: str) -> None:
     mine = tmp_path / "mine.yaml"
-    write_new(mine, draft(mine, base, []))
+    write_new(mine, copy_with_overrides(mine, base, []))
     found, known = load_experiment(str(mine)), load_experiment(base)
     assert (found.name, known.name) == ("mine", base)
     assert mine.read_text().startswith(f"{MARK}{SCHEMA}\n")
@@ -33,8 +33,8 @@ def test_the_schema_path_is_relative_within_the_checkout() -> None:
 
 
 def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: Path) -> None:
-    lines = draft(tmp_path / "mine.yaml", "cascade", ["workload.pods=7", "seed=3", "faults=[]"]).splitlines()
+    lines = copy_with_overrides(tmp_path / "mine.yaml", "cascade", ["workload.pods=7", "seed=3", "faults=[]"]).splitlines()
     assert "  pods: 7" in lines
-    assert not re.search("#.*7,000", draft(tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]))
+    assert not re.search("#.*7,000", copy_with_overrides(tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]))
     assert lines[lines.index("seed: 3") + 2].endswith("lab run baseline")  # the comment on the next line stays
     assert any(line.startswith("  watches: 700  ") and "# These" in line for line in lines)

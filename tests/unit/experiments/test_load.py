@@ -3,14 +3,14 @@
 import pytest
 
 from lab.core.errors import Refused
-from lab.experiments.load import EXPERIMENTS, Written, load_experiment
+from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
 
 CASCADE = EXPERIMENTS["log-burst"].read_text()
 
 
 def refusal(text: str, *changes: str) -> str:
     with pytest.raises(Refused) as caught:
-        load_experiment(Written("mine", text), changes)
+        load_experiment(ExperimentSource("mine", text), changes)
     return caught.value.cause
 
 
