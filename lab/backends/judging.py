@@ -15,7 +15,7 @@ from lab.report.folder import read
 from lab.report.run import shippers
 from lab.report.run.control import control_of
 from lab.report.run.page import render
-from lab.report.run.sentence import also, what_happened
+from lab.report.run.sentence import extra_sentences, summarize_run
 
 
 class Judged(NamedTuple):
@@ -74,8 +74,8 @@ def summary(run: Judged) -> Iterator[str]:
 
 def lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the result of a run, without the pointers to other commands."""
-    yield what_happened(history, verdict)
-    yield from also(verdict)
+    yield summarize_run(history, verdict)
+    yield from extra_sentences(verdict)
     yield from shippers.text_table(verdict.shippers)
     yield from chain(verdict, history.origin_s)
     for limit in verdict.limits:

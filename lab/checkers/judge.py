@@ -37,8 +37,8 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     times = RunTimes.of(history)
     links = check_all(history, times)
     limited = limits.check_limits(history, times, requests)
-    doubts = [*trust.doubts(history, times, requests), *limits.doubts(limited)]
-    broken = limits.broken(limited)
+    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited)]
+    broken = limits.broken_reasons(limited)
     wrong_order = out_of_order(links)
     answer = merge(hypothesis_links(links, header["experiment"]), doubts, conclusive=not trust.why_inconclusive(history))
     cost = trust.lab_cost(history)

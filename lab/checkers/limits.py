@@ -11,7 +11,7 @@ from lab.checkers import shippers
 from lab.checkers.requests import samples, span
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import asked, between, has_enough_samples, percentile, values, waits
+from lab.checkers.series import attempted_samples, between, has_enough_samples, percentile, values, waits
 from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
@@ -41,12 +41,12 @@ def check_limits(history: History, times: RunTimes | None, requests: Sequence[Lo
     return [_check(Limit.model_validate(limit), history, times, requests or ()) for limit in history.header["experiment"].get("limits", ())]
 
 
-def doubts(results: Sequence[LimitResult]) -> list[str]:
+def unknown_reasons(results: Sequence[LimitResult]) -> list[str]:
     """Return one sentence for each unknown limit."""
     return [f"the limit {result.name} is unknown: {result.reason}" for result in results if result.status == "unknown"]
 
 
-def broken(results: Sequence[LimitResult]) -> list[str]:
+def broken_reasons(results: Sequence[LimitResult]) -> list[str]:
     """Return one sentence for each broken limit."""
     return [f"the limit {result.name} was broken: {result.reason}" for result in results if result.status == "broken"]
 
@@ -102,7 +102,7 @@ def _points(series: str, history: History, requests: Sequence[LoadRequest]) -> l
     """Return the samples of all targets in order of time, without skipped requests."""
     if series in REQUESTS:
         return [Sample(event.at_s, event["value"]) for event in samples(requests) if event["series"] == series]
-    return waits(history, series) if series in TIMED_OUT_MS else asked(history, series)
+    return waits(history, series) if series in TIMED_OUT_MS else attempted_samples(history, series)
 
 
 def _statistic(numbers: Sequence[float], statistic: str) -> float:

@@ -11,7 +11,7 @@ from pydantic import Field
 from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, WRONGLY_FAILED, members_changed, steady_pool
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import asked, between, by_target, percentile, read, values, waits
+from lab.checkers.series import attempted_samples, between, by_target, percentile, read, values, waits
 from lab.core.agents import member
 from lab.history.history import Event, History
 
@@ -97,7 +97,7 @@ def measure(history: History, times: RunTimes) -> Pool | None:
     killed_s = max(ends)
     watched_s = round(times.end_s - killed_s, 3)
     unstable_s = _unstable_until_s(history, times, killed_s)
-    phantoms, refuted = returns(history, killed_s, times.end_s)
+    phantoms, refuted = rejoined_members(history, killed_s, times.end_s)
     returned = Counter(str(event["member"]) for event in phantoms)
     return Pool(
         last_kill_at_s=killed_s,
@@ -123,7 +123,7 @@ def measure(history: History, times: RunTimes) -> Pool | None:
     )
 
 
-def returns(history: History, begin_s: float, end_s: float) -> tuple[list[Event], list[Event]]:
+def rejoined_members(history: History, begin_s: float, end_s: float) -> tuple[list[Event], list[Event]]:
     """Return the events of members that came back in this period, in two lists: those known to be dead, and the others.
 
     A member is dead if it had no running process. If the run did not record that, it is dead if its replacement has joined or its pod was
@@ -203,5 +203,5 @@ def _latency(history: History, series: str, begin_s: float, end_s: float) -> Lat
     numbers = values(between(waits(history, series), begin_s, end_s))
     if not numbers:
         return None
-    failed = sum(point.value is None and not point.timed_out for point in between(asked(history, series), begin_s, end_s))
+    failed = sum(point.value is None and not point.timed_out for point in between(attempted_samples(history, series), begin_s, end_s))
     return Latency(p50=percentile(numbers, 0.5), p99=percentile(numbers, 0.99), n=len(numbers) - failed, failed=failed)

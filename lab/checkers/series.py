@@ -36,7 +36,7 @@ def read(history: History, name: str) -> list[Sample]:
     return history.samples(name)
 
 
-def asked(history: History, name: str) -> list[Sample]:
+def attempted_samples(history: History, name: str) -> list[Sample]:
     """Return the samples of a series without the requests that its probe skipped."""
     return [point for point in read(history, name) if point.asked]
 
@@ -66,7 +66,7 @@ def censored(points: Iterable[Sample], timeout_ms: float, *, refused: bool = Fal
 
 def waits(history: History, name: str) -> list[Sample]:
     """Return the latencies of a series in ms; a request without an answer counts with the time-out of its probe."""
-    return censored(asked(history, name), TIMED_OUT_MS[name], refused=True)
+    return censored(attempted_samples(history, name), TIMED_OUT_MS[name], refused=True)
 
 
 def between(points: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:
@@ -123,7 +123,7 @@ def has_enough_samples(series: Series) -> bool:
     return bool(series) and len(values(series)) >= (1 - MISSING_MAX) * len(series)
 
 
-def stretches(points: Iterable[Sample], bound: float, sustained_s: float) -> list[tuple[float, float]]:
+def periods_above(points: Iterable[Sample], bound: float, sustained_s: float) -> list[tuple[float, float]]:
     """Return the periods (first, last) of at least `sustained_s` in which every present value reaches `bound`.
 
     Missing samples are ignored. With `sustained_s` 0, one sample is enough.
@@ -164,7 +164,7 @@ def seconds_since(series: Series, is_good: Callable[[float | None], bool]) -> li
 
 def first_reached(series: Series, bound: float, sustained_s: float) -> tuple[float, str] | None:
     """Return the time and name of the first target that reached `bound` for `sustained_s`, or None if none did."""
-    onsets = [(at_s, target) for target, points in by_target(series).items() for at_s, _ in stretches(points, bound, sustained_s)]
+    onsets = [(at_s, target) for target, points in by_target(series).items() for at_s, _ in periods_above(points, bound, sustained_s)]
     return min(onsets, default=None)
 
 

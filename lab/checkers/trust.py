@@ -88,7 +88,7 @@ def lab_cost(history: History) -> LabCost:
     return LabCost(cpu_cores_mean=cpu, samples=total, samples_late=late, late_share=min(1.0, late / total) if total else 0.0)
 
 
-def doubts(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[str]:
+def unknown_reasons(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[str]:
     """Return the reasons why the run cannot be judged, one sentence each."""
     reasons = [*_unfinished(history), *why_inconclusive(history)]
     if times is None:
@@ -109,7 +109,7 @@ def why_inconclusive(history: History) -> list[str]:
     return [*gap, *without_effect(history), *busy, *_wrong_weights(history)]
 
 
-def why_nodes_hold(share: float) -> str:
+def explain_surviving_nodes(share: float) -> str:
     """Explain that kubelet and runtime keep too much CPU on a full node for it to be lost."""
     return (
         f"kubelet and runtime keep {share:.0%} of their normal CPU on a full node, and nodes are reliably lost only up to "
@@ -120,7 +120,7 @@ def why_nodes_hold(share: float) -> str:
 def why_not_starved(history: History) -> list[str]:
     """Return what the check before the fault says about nodes that should have been lost and were not."""
     share = _prepared(history).get("machine_check", {}).get("system_cpu_share", 0.0)
-    return [why_nodes_hold(share)] if share > SYSTEM_SHARE_MAX else []
+    return [explain_surviving_nodes(share)] if share > SYSTEM_SHARE_MAX else []
 
 
 def _wrong_weights(history: History) -> list[str]:

@@ -19,7 +19,7 @@ from lab.history.history import HISTORY_FILE
 from lab.live.console import terminal
 from lab.report.diff import page as comparison
 from lab.report.diff.sides import side
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS, Format
 from lab.report.folder import read
 from lab.report.run import why as causes
@@ -48,7 +48,7 @@ def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVE
     if event is not None:
         answers = [causes.why(history, verdict, event)]
     else:
-        answers = [causes.of_link(history, verdict, result.link) for result in verdict.links if result.status == "fired"]
+        answers = [causes.explain_link(history, verdict, result.link) for result in verdict.links if result.status == "fired"]
     if is_simulated(history):
         say("simulated: figures from a model")
     for answer in answers:
@@ -93,7 +93,7 @@ def export(
     history, verdict = read(run)
     path = run / HISTORY_FILE
     made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
-    files = FORMATS[form](Stored(display_name(run.resolve().name), history, verdict, made))
+    files = FORMATS[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
     folder = out or run / form
     for name, content in files.items():
         write_output(folder / name, content)

@@ -40,12 +40,12 @@ class Screen:
         self._seen = (0.0, console.get_time())
         self._frozen: RunState | None = None
 
-    def see(self, event: Event) -> None:
-        self._model.see(event)
+    def observe(self, event: Event) -> None:
+        self._model.observe(event)
         self._seen = (event.at_s, self._console.get_time())
 
-    def judged(self, links: Sequence[LinkStatus]) -> None:
-        self._model.judged(links)
+    def update_links(self, links: Sequence[LinkStatus]) -> None:
+        self._model.update_links(links)
 
     def __rich__(self) -> RenderableType:
         """Draw the view. This never raises, because Rich also calls it when the run prints a line."""
@@ -70,16 +70,16 @@ class PlainLines:
         self._next_s = LINE_EVERY_S
         self._lock = threading.Lock()
 
-    def see(self, event: Event) -> None:
-        message = self._model.see(event)
+    def observe(self, event: Event) -> None:
+        message = self._model.observe(event)
         if message:
             self._line(event.at_s, message)
         elif event.at_s >= self._next_s:
             self._next_s = event.at_s + LINE_EVERY_S
             self._line(event.at_s, summary(self._model.snapshot(event.at_s)))
 
-    def judged(self, links: Sequence[LinkStatus]) -> None:
-        for message in self._model.judged(links):
+    def update_links(self, links: Sequence[LinkStatus]) -> None:
+        for message in self._model.update_links(links):
             self._line(self._model.state.at_s, message)
 
     def _line(self, at_s: float, text: str) -> None:
@@ -101,18 +101,18 @@ class LiveView:
     @property
     def observers(self) -> tuple[Callable[[Event], None], ...]:
         """Return the observers for the run's history."""
-        return (self.see,)
+        return (self.observe,)
 
-    def see(self, event: Event) -> None:
-        self._guarded(lambda: self._output.see(event))
+    def observe(self, event: Event) -> None:
+        self._guarded(lambda: self._output.observe(event))
 
-    def judged(self, links: Sequence[LinkStatus]) -> None:
-        self._guarded(lambda: self._output.judged(links))
+    def update_links(self, links: Sequence[LinkStatus]) -> None:
+        self._guarded(lambda: self._output.update_links(links))
 
     def opened(self, folder: Path) -> None:
         """Start judging the links of the run in `folder`. If that is not possible, the view goes on without them."""
         with contextlib.suppress(Unavailable):
-            self._monitoring.enter_context(monitored(folder, self.judged))
+            self._monitoring.enter_context(monitored(folder, self.update_links))
 
     def close(self) -> None:
         """Stop judging the links."""

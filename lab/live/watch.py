@@ -38,12 +38,12 @@ class _Feeder:
     def show(self, events: Sequence[Event]) -> None:
         """Show more of the history. Judge it if the CPU share allows, and always when the run has ended."""
         for event in events:
-            self._output.see(event)
+            self._output.observe(event)
         self._events += events
         self._unjudged = self._unjudged or bool(events)
         now_s = self._clock.now_s()
         if self._unjudged and (now_s >= self._next_s or any(event.kind == "end" for event in events)):
-            self._output.judged(judge_links(self._events))
+            self._output.update_links(judge_links(self._events))
             self._unjudged = False
             self._next_s = now_s + (self._clock.now_s() - now_s) / self._cpu_share
 
@@ -103,7 +103,7 @@ def print_state(run: Path, console: Console, at_s: float | None, *, from_steady:
     events = [event for event in events if at_s is None or event.at_s <= at_s]
     model = RunTracker()
     for event in events:
-        model.see(event)
-    model.judged(judge_links(events))
+        model.observe(event)
+    model.update_links(judge_links(events))
     console.print(draw(model.snapshot(at_s or 0.0), console))
     console.line()

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from lab.checkers.links.consul_slow import sliding
+from lab.checkers.links.consul_slow import sliding_p99
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, services_shares
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, asked, by_target, censored, peak, read, steady_range, waits
+from lab.checkers.series import Series, attempted_samples, by_target, censored, peak, read, steady_range, waits
 from lab.core.formatting import number, short_node, spread
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
@@ -98,7 +98,7 @@ def legend(line: Line, unit: str, times: RunTimes | None) -> dict[str, str]:
     return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak(shown), unit) + gaps}
 
 
-def embedded(panel: Panel, begin_s: float, end_s: float, origin_s: float = 0.0) -> dict[str, Any]:
+def embedded_chart_data(panel: Panel, begin_s: float, end_s: float, origin_s: float = 0.0) -> dict[str, Any]:
     """Return the data that the page's script draws. A chart whose values never change is drawn small."""
     lines: list[dict[str, Any]] = []
     for line in panel.lines:
@@ -166,7 +166,7 @@ def _within_nodes(history: History, cores: dict[str, list[Sample]]) -> dict[str,
 
 def _answers(history: History, name: str, label: str) -> list[Line]:
     """Return a dot for each answer, and a ring at the time-out for each request without one."""
-    requests = asked(history, name)
+    requests = attempted_samples(history, name)
     failed = [Sample(point.at_s, TIMED_OUT_MS[name]) for point in requests if point.value is None]
     return [Line(label, "n1", [point for point in requests if point.value is not None], "dots"), Line("failed", "bad", failed, "rings")]
 
@@ -288,7 +288,7 @@ def _gossip(history: History) -> list[Panel]:
 def _consul(history: History) -> list[Panel]:
     lines = [
         *_answers(history, "agent_read_ms", "each read"),
-        Line("p99 over 20 s", "ink", sliding(waits(history, "agent_read_ms")), windowed=True),
+        Line("p99 over 20 s", "ink", sliding_p99(waits(history, "agent_read_ms")), windowed=True),
     ]
     servers = [Line("consistent read", "n1", waits(history, "consul_read_ms")), Line("write", "n2", waits(history, "consul_write_ms"))]
     return [

@@ -120,7 +120,7 @@ class _Run:
         gate = SteadyStateCheck(
             experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2), consul=experiment.workload.consul_and_vault
         )
-        self._history = HistoryWriter(folder / HISTORY_FILE, context.clock, (gate.see, *context.observers))
+        self._history = HistoryWriter(folder / HISTORY_FILE, context.clock, (gate.observe, *context.observers))
         self._recorder = Recorder(self._history, interrupts.shielded)
         ledger = Ledger(request.state / LEDGER.name)
         injector = FaultInjector(folder.name, context.world.cluster, ledger, self._recorder, context.watchdog)

@@ -16,7 +16,7 @@ _CONSUL_READS = ("consul_read_ms", "servers")
 
 
 class SteadyStateCheck:
-    """Keeps the latest readings that the check needs; `see` is an observer of the history."""
+    """Keeps the latest readings that the check needs; `observe` is an observer of the history."""
 
     def __init__(self, pods: int, window_s: float = WINDOW_S, *, consul: bool = True) -> None:
         self._consul = consul
@@ -26,7 +26,7 @@ class SteadyStateCheck:
         keys = (*self._wanted, _CONSUL_READS)
         self._readings: dict[tuple[str, str], deque[tuple[float, float | None]]] = {key: deque(maxlen=_READINGS_MAX) for key in keys}
 
-    def see(self, event: Event) -> None:
+    def observe(self, event: Event) -> None:
         """Note a sample."""
         if event.kind == "sample" and (key := (event["series"], event["target"])) in self._readings:
             with self._lock:

@@ -12,7 +12,7 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
 from lab.core.paths import cache
 from lab.experiments.load import load_experiment
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
 from tests import histories
 
@@ -22,16 +22,16 @@ NEEDS_PROMTOOL = pytest.mark.skipif(PROMTOOL is None, reason="no promtool: scrip
 
 
 @pytest.fixture(scope="module", params=["baseline", "cascade", "unknown"])
-def stored(request: pytest.FixtureRequest) -> Stored:
-    return Stored(f"20260115T093000Z-{request.param}", *getattr(histories, request.param)().judged())
+def stored(request: pytest.FixtureRequest) -> StoredRun:
+    return StoredRun(f"20260115T093000Z-{request.param}", *getattr(histories, request.param)().judged())
 
 
 @pytest.fixture
-def cascade() -> Stored:
-    return Stored("20260115T093000Z-cascade", *histories.cascade().judged())
+def cascade() -> StoredRun:
+    return StoredRun("20260115T093000Z-cascade", *histories.cascade().judged())
 
 
-def write(run: Stored, form: str, folder: Path) -> Path:
+def write(run: StoredRun, form: str, folder: Path) -> Path:
     for name, content in FORMATS[form](run).items():  # type: ignore[index]
         (folder / name).write_bytes(content)
     return folder
@@ -41,7 +41,7 @@ def ran(*command: object, cwd: Path, **more: object) -> subprocess.CompletedProc
     return subprocess.run(list(map(str, command)), cwd=cwd, capture_output=True, text=True, timeout=120, check=False, **more)  # type: ignore[call-overload,no-any-return]
 
 
-def test_junit_is_valid_for_jenkins(stored: Stored) -> None:
+def test_junit_is_valid_for_jenkins(stored: StoredRun) -> None:
     etree = pytest.importorskip("lxml.etree", reason="uv sync --group formats")
     schema = etree.XMLSchema(etree.parse(HERE / "junit-10.xsd"))
     report = etree.fromstring(FORMATS["junit"](stored)["junit.xml"])
@@ -51,14 +51,14 @@ def test_junit_is_valid_for_jenkins(stored: Stored) -> None:
 
 
 @NEEDS_PROMTOOL
-def test_promtool_finds_nothing_to_say_about_the_summary(stored: Stored, tmp_path: Path) -> None:
+def test_promtool_finds_nothing_to_say_about_the_summary(stored: StoredRun, tmp_path: Path) -> None:
     text = (write(stored, "openmetrics", tmp_path) / "summary.txt").read_text(encoding="utf-8")
     checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")
 
 
 @NEEDS_PROMTOOL
-def test_prometheus_takes_the_series_as_the_past(cascade: Stored, tmp_path: Path) -> None:
+def test_prometheus_takes_the_series_as_the_past(cascade: StoredRun, tmp_path: Path) -> None:
     write(cascade, "openmetrics", tmp_path)
     made = ran(PROMTOOL, "tsdb", "create-blocks-from", "openmetrics", "series.txt", "blocks", cwd=tmp_path)
     assert made.returncode == 0, made.stderr
@@ -68,7 +68,7 @@ def test_prometheus_takes_the_series_as_the_past(cascade: Stored, tmp_path: Path
     assert len(dumped.stdout.splitlines()) == len(cascade.history.samples("nodes_not_ready"))
 
 
-def test_the_parser_of_prometheus_client_reads_back_what_was_written(cascade: Stored) -> None:
+def test_the_parser_of_prometheus_client_reads_back_what_was_written(cascade: StoredRun) -> None:
     files = FORMATS["openmetrics"](cascade)
     families = {family.name: family for family in text_string_to_metric_families(files["series.txt"].decode())}
     counter = families["cascade_lab_evictions"]
@@ -77,12 +77,12 @@ def test_the_parser_of_prometheus_client_reads_back_what_was_written(cascade: St
 
 
 @pytest.fixture
-def parquet(cascade: Stored, tmp_path: Path) -> str:
+def parquet(cascade: StoredRun, tmp_path: Path) -> str:
     pytest.importorskip("pyarrow", reason="uv sync --extra export")
     return str(write(cascade, "parquet", tmp_path) / "series.parquet")
 
 
-def test_pandas_opens_the_series(cascade: Stored, parquet: str) -> None:
+def test_pandas_opens_the_series(cascade: StoredRun, parquet: str) -> None:
     pandas = pytest.importorskip("pandas", reason="uv sync --group formats")
     frame = pandas.read_parquet(parquet)
     assert list(frame.columns) == ["at_s", "series", "target", "value", "reason", "late", "world"]
@@ -91,14 +91,14 @@ def test_pandas_opens_the_series(cascade: Stored, parquet: str) -> None:
     assert asked["value"].isna().sum() == sum(sample.value is None for sample in cascade.history.samples("kafka_answer_ms"))
 
 
-def test_polars_opens_the_series(cascade: Stored, parquet: str) -> None:
+def test_polars_opens_the_series(cascade: StoredRun, parquet: str) -> None:
     polars = pytest.importorskip("polars", reason="uv sync --group formats")
     frame = polars.read_parquet(parquet)
     top = frame.filter(polars.col("series") == "evictions_total")["value"].max()
     assert (frame.height, top) == (sum(1 for _ in cascade.samples()), 40.0)
 
 
-def test_duckdb_opens_the_series(cascade: Stored, parquet: str) -> None:
+def test_duckdb_opens_the_series(cascade: StoredRun, parquet: str) -> None:
     duckdb = pytest.importorskip("duckdb", reason="uv sync --group formats")
     rows = duckdb.sql(
         f"select target, count(*), max(value) from '{parquet}' where series = 'lease_gap_s' group by target order by target"
@@ -120,14 +120,14 @@ def chaos(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return ran(scripts / "chaos", "--no-version-check", *arguments, cwd=folder, env=environment)
 
 
-def test_chaos_toolkit_validates_the_experiment(stored: Stored, tmp_path: Path) -> None:
+def test_chaos_toolkit_validates_the_experiment(stored: StoredRun, tmp_path: Path) -> None:
     write(stored, "chaostoolkit", tmp_path)
     checked = chaos(tmp_path, "validate", "experiment.json")
     assert checked.returncode == 0, checked.stdout + checked.stderr
     assert "experiment syntax and semantic look valid" in checked.stdout + checked.stderr
 
 
-def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: Stored, tmp_path: Path) -> None:
+def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: StoredRun, tmp_path: Path) -> None:
     nothing = {"type": "process", "path": sys.executable, "arguments": "-V"}
     probe = {"type": "probe", "name": "a probe", "tolerance": 0, "provider": nothing}
     experiment = {
@@ -146,7 +146,7 @@ def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: Stored, 
     assert set(ours["steady_states"]["before"]["probes"][0]) == set(theirs["steady_states"]["before"]["probes"][0])
 
 
-def test_the_lab_reads_its_own_experiment_back(stored: Stored, tmp_path: Path) -> None:
+def test_the_lab_reads_its_own_experiment_back(stored: StoredRun, tmp_path: Path) -> None:
     write(stored, "chaostoolkit", tmp_path)
     name = f"{stored.verdict.experiment}.yaml"
     read_back = load_experiment(str(tmp_path / name), []).model_dump(mode="json")

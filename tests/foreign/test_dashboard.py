@@ -48,7 +48,7 @@ def test_a_field_that_grafana_does_not_know_would_be_found(board: dict[str, Any]
 @pytest.mark.parametrize("running", [True, False])
 def test_promtool_finds_nothing_to_say_about_the_endpoint(running: bool, tmp_path: Path) -> None:
     newest = LiveMetrics("20260115T093000Z-cascade")
-    newest.see(event for event in histories.cascade().history().events if event.kind != "end")
+    newest.observe(event for event in histories.cascade().history().events if event.kind != "end")
     text = plain(newest.families() if running else none_running()).decode()
     checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")

@@ -8,7 +8,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
     after,
-    asked,
+    attempted_samples,
     censored,
     failing_share,
     latest,
@@ -45,12 +45,12 @@ FAILED_SHARE = 0.2
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when the window's p99 reaches `SLOW_FACTOR` the steady one and `MS_MIN`, or when `FAILED_SHARE` of its reads fail."""
-    reads = censored(asked(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
+    reads = censored(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
     steady_ms = values(steady(reads, times))
     if len(steady_ms) < WINDOW_N:
         return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_N} are needed")
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
-    p99 = after(sliding(reads), times)
+    p99 = after(sliding_p99(reads), times)
     failing = after(failing_share(reads, WINDOW_S, WINDOW_N, SLOW_READS_MIN), times)
     common = {"steady": usual, "peak": peak(p99), "evidence": _evidence(history, times, steady_ms)}
     least_ms, longer_ms = _throttling_allowance_ms(history)
@@ -88,7 +88,7 @@ def capped_p99(numbers: Sequence[float]) -> float:
     return sorted(numbers)[max(rank, 1) - 1]
 
 
-def sliding(reads: Series) -> list[Sample]:
+def sliding_p99(reads: Series) -> list[Sample]:
     """Return `capped_p99` over the last `WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_N` values."""
     latencies = ((window[-1].at_s, values(window)) for window in windows(reads, WINDOW_S))
     return [Sample(at_s, capped_p99(numbers) if len(numbers) >= WINDOW_N else None, "too few reads") for at_s, numbers in latencies]
@@ -100,7 +100,7 @@ def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
 
 
 def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
-    reads = after(asked(history, "agent_read_ms"), times)
+    reads = after(attempted_samples(history, "agent_read_ms"), times)
     return {
         "p99_ms_steady": percentile(steady_ms, 0.99),
         "p99_ms_after": read_ms_p99(history, times.steady_end_s, times.end_s),

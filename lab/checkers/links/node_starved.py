@@ -17,11 +17,11 @@ from lab.checkers.series import (
     censored,
     has_enough_samples,
     peak,
+    periods_above,
     read,
     recovery_time_s,
     steady,
     steady_range,
-    stretches,
     values,
 )
 from lab.core.formatting import counted, number
@@ -160,8 +160,8 @@ def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTi
     status, ages = (by_target(after(read(history, name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
     blocked_s = {}
     for node in {*status, *ages}:
-        silent = stretches(_outside(shortages.get(node, []), censored(status[node], CRI_TIMEOUT_MS)), CRI_TIMEOUT_MS, BLOCKED_S)
-        old = stretches(_outside(shortages.get(node, []), ages[node]), LIST_AGE_S, 0)
+        silent = periods_above(_outside(shortages.get(node, []), censored(status[node], CRI_TIMEOUT_MS)), CRI_TIMEOUT_MS, BLOCKED_S)
+        old = periods_above(_outside(shortages.get(node, []), ages[node]), LIST_AGE_S, 0)
         onsets = [*(first for first, _ in silent), *(first - LIST_AGE_S for first, _ in old)]
         if onsets:
             blocked_s[node] = round(max(min(onsets), times.steady_end_s), 4)
@@ -183,7 +183,7 @@ def _throttled_periods(throttled: Series, times: RunTimes) -> dict[str, Periods]
     for node, points in by_target(throttled).items():
         baseline = _steady_high(points, times)
         threshold = min(max(THROTTLED_MIN, baseline + (1 - baseline) / 2), THROTTLED_THRESHOLD_MAX)
-        periods[node] = stretches(after(points, times), threshold, THROTTLED_SUSTAINED_S)
+        periods[node] = periods_above(after(points, times), threshold, THROTTLED_SUSTAINED_S)
     return periods
 
 
@@ -192,7 +192,7 @@ def _saturated(history: History, throttled: Series, times: RunTimes) -> dict[str
     capped = {point.target for point in throttled if point.value}
     used = by_target(after(read(history, "node_cpu_cores"), times))
     return {
-        node: stretches(used.get(node, []), BUSY_MIN * left["cores"], THROTTLED_SUSTAINED_S)
+        node: periods_above(used.get(node, []), BUSY_MIN * left["cores"], THROTTLED_SUSTAINED_S)
         for node, left in _cpu_left(history).items()
         if node not in capped
     }
@@ -205,7 +205,7 @@ def _cpu_left(history: History) -> dict[str, dict[str, float]]:
 def _slow_runtime(cri: Series, times: RunTimes) -> dict[str, Periods]:
     threshold = max(CRI_FACTOR * baseline.high, CRI_MS_MIN) if (baseline := steady_range(cri, times)) else math.inf
     calls = by_target(censored(after(cri, times), CRI_TIMEOUT_MS))
-    return {node: stretches(points, threshold, CRI_SUSTAINED_S) for node, points in calls.items()}
+    return {node: periods_above(points, threshold, CRI_SUSTAINED_S) for node, points in calls.items()}
 
 
 def _starved_since(gaps: Series, shortages: Periods, slow_runtime: Periods, times: RunTimes) -> float | None:
@@ -220,7 +220,7 @@ def _starved_since(gaps: Series, shortages: Periods, slow_runtime: Periods, time
 def _overdue(late: list[Sample], threshold: float, steady_gap_s: float) -> Periods:
     """Return the periods of overdue leases, each starting when the renewal was due."""
     gap_s = {point.at_s: point.value or 0.0 for point in late}
-    return [(first - (gap_s[first] - steady_gap_s), last) for first, last in stretches(late, threshold, 0)]
+    return [(first - (gap_s[first] - steady_gap_s), last) for first, last in periods_above(late, threshold, 0)]
 
 
 def _evidence(onsets: dict[str, float], throttled: Series, cri: Series, times: RunTimes) -> dict[str, object]:

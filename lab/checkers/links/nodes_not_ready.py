@@ -27,18 +27,18 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     A single node fires the link at once, because Kubernetes already waits for a grace period (12 s here).
     """
-    by_node = stretches(history, times.end_s)
+    by_node = ready_intervals(history, times.end_s)
     if not by_node:
         return LINK.result("unknown", "no node events were recorded")
     never_ready = sorted(node for node, states in by_node.items() if not _ready_in_steady(states, times))
     if never_ready:
-        return LINK.result("unknown", f"not Ready in the steady phase: {named(never_ready)}")
+        return LINK.result("unknown", f"not Ready in the steady phase: {join_names(never_ready)}")
     lost = {node: bad for node, states in by_node.items() if (bad := _lost(states, times.steady_end_s))}
     common = {"steady": SteadyRange(low=0, high=0, n=len(by_node)), "peak": _most_at_once(lost), "evidence": _evidence(lost, times)}
     if not lost:
         return LINK.result("quiet", f"all {len(by_node)} nodes stayed Ready", **common)
     fired_at_s = min(bad[0].begin_s for bad in lost.values())
-    reason = f"{count_of_nodes(history, lost, len(by_node))} became not Ready: {named(list(lost))}"
+    reason = f"{count_of_nodes(history, lost, len(by_node))} became not Ready: {join_names(list(lost))}"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(lost, times), **common)
 
 
@@ -56,7 +56,9 @@ def count_of_nodes(history: History, affected: Collection[str], total: int) -> s
 def lost_since(history: History, times: RunTimes, since_s: float) -> list[str]:
     """Return the nodes that were not Ready at any time since `since_s`."""
     return [
-        node for node, states in stretches(history, times.end_s).items() if any(s.ready != "True" and s.end_s > since_s for s in states)
+        node
+        for node, states in ready_intervals(history, times.end_s).items()
+        if any(s.ready != "True" and s.end_s > since_s for s in states)
     ]
 
 
@@ -85,7 +87,7 @@ def _recovered_at_s(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> fl
     return None if last_s >= times.end_s else last_s
 
 
-def stretches(history: History, end_s: float) -> dict[str, list[ReadyInterval]]:
+def ready_intervals(history: History, end_s: float) -> dict[str, list[ReadyInterval]]:
     """Return the states of each node up to `end_s`, sorted by name; equal consecutive states are merged."""
     changes: dict[str, list[tuple[float, str]]] = {}
     for event in history.of("node"):
@@ -95,7 +97,7 @@ def stretches(history: History, end_s: float) -> dict[str, list[ReadyInterval]]:
     return {node: _join(states, end_s) for node, states in sorted(changes.items())}
 
 
-def named(nodes: Sequence[str]) -> str:
+def join_names(nodes: Sequence[str]) -> str:
     """Join the names. A long list is cut after `NAMED_MAX` names, followed by the number of the others."""
     more = len(nodes) - NAMED_MAX
     return ", ".join([*nodes[:NAMED_MAX], *([f"and {more:,} more"] if more > 0 else [])])

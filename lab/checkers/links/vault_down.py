@@ -1,9 +1,22 @@
 """Link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
-from lab.checkers.conditions import Condition, consecutive_failures, judged, unanswered
+from lab.checkers.conditions import Condition, consecutive_failures, judge_conditions, unanswered
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, asked, between, peak, quantile, read, seconds_since, steady, steady_range, values, waits
+from lab.checkers.series import (
+    Series,
+    after,
+    attempted_samples,
+    between,
+    peak,
+    quantile,
+    read,
+    seconds_since,
+    steady,
+    steady_range,
+    values,
+    waits,
+)
 from lab.experiments.vault import ACTIVE
 from lab.history.history import History
 
@@ -27,7 +40,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
     common = {"steady": usual, "peak": peak(later), "evidence": _evidence(history, times)}
     calm = "an instance was active the whole time, and logins worked"
-    return judged(LINK, _conditions(history, times, later), times, calm, **common)
+    return judge_conditions(LINK, _conditions(history, times, later), times, calm, **common)
 
 
 def _conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
@@ -43,7 +56,7 @@ def _conditions(history: History, times: RunTimes, silence: Series) -> list[Cond
 
 
 def _evidence(history: History, times: RunTimes) -> dict[str, object]:
-    logins = asked(history, "vault_login_ms")
+    logins = attempted_samples(history, "vault_login_ms")
     return {
         "led_after": sorted({point.target for point in after(read(history, "vault_leader"), times) if point.value == 1}),
         "login_ms_p99_steady": quantile(steady(logins, times), 0.99),

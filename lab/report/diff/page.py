@@ -9,10 +9,10 @@ from lab.checkers.result import LinkResult
 from lab.core.formatting import number
 from lab.history.event_fields import COUNTS
 from lab.report.chain_figures import CLAIMS_IN_FULL
-from lab.report.diff.sides import Side, common_axis, overlaid
+from lab.report.diff.sides import Side, common_axis, overlay_charts
 from lab.report.run import chain
 from lab.report.run.page import settings
-from lab.report.run.sentence import what_happened
+from lab.report.run.sentence import summarize_run
 from lab.report.template import fill
 
 CAVEAT = "One run of each: a difference may be chance. Times are in seconds, relative to the event on which the runs are aligned."
@@ -82,12 +82,12 @@ def render(first: Side, second: Side) -> str:
     """Render the page deterministically."""
     sides = (first, second)
     time = common_axis(sides)
-    charts = overlaid(sides)
+    charts = overlay_charts(sides)
     shades = [shade for run in sides for shade in chain.shades(run.history, run.times, time, run.origin_s)]
     return fill(
         "diff.html.j2",
         chain.chart_data(time, "seconds from the release", shades, (panel for panel, _ in charts)),
-        sides=[(run, what_happened(run.history, run.verdict)) for run in sides],
+        sides=[(run, summarize_run(run.history, run.verdict)) for run in sides],
         tables=tables(first, second),
         marks=[{"link": link.link, "title": link.title, "bars": list(_bars(sides, link.link, time))} for link in first.verdict.links],
         caveat=CAVEAT,

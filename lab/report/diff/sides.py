@@ -73,7 +73,7 @@ def common_axis(sides: Sequence[Side]) -> TimeAxis:
     return TimeAxis(min(run.axis.begin_s for run in sides), max(run.axis.end_s for run in sides))
 
 
-def overlaid(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, str]]]]:
+def overlay_charts(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, str]]]]:
     """Return one chart for each line of the report, with both runs and their figures as text.
 
     The lines of all nodes are combined to their maximum. Single samples are skipped if there is a line with their percentile.
@@ -100,14 +100,14 @@ def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
     for panel in panels(run.history):
         if all(line.label in nodes for line in panel.lines):
             frame = replace(panel, note=f"{panel.note} Maximum of all nodes.".strip())
-            lines[panel.id, "nodes"] = (frame, highest([line.points for line in panel.lines]))
+            lines[panel.id, "nodes"] = (frame, bucket_maxima([line.points for line in panel.lines]))
             continue
         for line in [line for line in panel.lines if line.style not in {"dots", "rings"}] or panel.lines:
             lines[panel.id, line.label] = (panel, line.points) if line.own is None else (replace(panel, note=""), line.own)
     return lines
 
 
-def highest(many: Sequence[Series]) -> list[Sample]:
+def bucket_maxima(many: Sequence[Series]) -> list[Sample]:
     """Return the maximum in each `BUCKET_S`. A bucket without a value gives a missing sample."""
     merged = sorted((point for points in many for point in points), key=lambda point: point.at_s)
     buckets = groupby(merged, key=lambda point: point.at_s // BUCKET_S)

@@ -8,14 +8,14 @@ import json
 from typing import Any
 
 from lab.history.history import Event
-from lab.report.exports.stored import Files, Stored
-from lab.report.run.sentence import what_happened
+from lab.report.exports.stored import Files, StoredRun
+from lab.report.run.sentence import summarize_run
 
 MARGIN_S = 600.0
 """Setup and healing get this time in addition to the phases. It is enough to recreate the cluster on a slow machine."""
 
 
-def chaostoolkit(run: Stored) -> Files:
+def chaostoolkit(run: StoredRun) -> Files:
     """Return `experiment.json`, `journal.json`, and the lab's experiment file, which the first one uses."""
     experiment = experiment_of(run)
     return {
@@ -25,12 +25,12 @@ def chaostoolkit(run: Stored) -> Files:
     }
 
 
-def file_name(run: Stored) -> str:
+def file_name(run: StoredRun) -> str:
     """Return the name of the lab's experiment file. It is JSON, which is valid YAML."""
     return f"{run.verdict.experiment}.yaml"
 
 
-def experiment_of(run: Stored) -> dict[str, Any]:
+def experiment_of(run: StoredRun) -> dict[str, Any]:
     """Return the experiment in Chaos Toolkit's open specification, version 1.0.0."""
     spec = run.experiment
     phases_s = sum(float(spec.get(name, 0)) for name in ("steady_s", "outage_s", "flood_s", "recovery_s"))
@@ -45,7 +45,7 @@ def experiment_of(run: Stored) -> dict[str, Any]:
     }
 
 
-def journal_of(run: Stored, experiment: dict[str, Any]) -> dict[str, Any]:
+def journal_of(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
     """Return the journal that `chaos run` would have written. Simulated runs are marked in its output."""
     healed = not _open_faults(run)
     probe = experiment["steady-state-hypothesis"]["probes"][0]
@@ -59,7 +59,7 @@ def journal_of(run: Stored, experiment: dict[str, Any]) -> dict[str, Any]:
     }
     output = {
         "status": _exit_code(run),
-        "stdout": what_happened(run.history, run.verdict),
+        "stdout": summarize_run(run.history, run.verdict),
         "stderr": "",
         "verdict": run.verdict.verdict,
         "world": run.world,
@@ -89,20 +89,20 @@ def _activity(kind: str, name: str, arguments: list[str], timeout_s: float) -> d
     return {"type": kind, "name": name, "provider": provider}
 
 
-def _entry(run: Stored, activity: dict[str, Any], begin_s: float, end_s: float, output: object) -> dict[str, Any]:
+def _entry(run: StoredRun, activity: dict[str, Any], begin_s: float, end_s: float, output: object) -> dict[str, Any]:
     return {"activity": activity, "output": output, "status": "succeeded", **_period(run, begin_s, end_s)}
 
 
-def _period(run: Stored, begin_s: float, end_s: float) -> dict[str, Any]:
+def _period(run: StoredRun, begin_s: float, end_s: float) -> dict[str, Any]:
     return {"start": run.utc(begin_s).isoformat(), "end": run.utc(end_s).isoformat(), "duration": round(end_s - begin_s, 3)}
 
 
-def _open_faults(run: Stored) -> list[str]:
+def _open_faults(run: StoredRun) -> list[str]:
     changes: dict[str, Event] = {f"{event['fault']} on {event['target']}": event for event in run.history.of("fault")}
     return [name for name, event in changes.items() if event["change"] != "closed"]
 
 
-def _exit_code(run: Stored) -> int:
+def _exit_code(run: StoredRun) -> int:
     if run.verdict.status != "completed":
         return 4
     return 0 if run.verdict.as_expected else 3 if run.verdict.verdict == "unknown" else 1

@@ -11,7 +11,7 @@ from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
 from lab.core.paths import add_packages
 from lab.report.events import describe
-from lab.report.exports.stored import Files, Stored
+from lab.report.exports.stored import Files, StoredRun
 
 SERIES = ("at_s", "series", "target", "value", "reason", "late", "world")
 EVENTS = ("seq", "at_s", "kind", "cause", "what", "fields", "world")
@@ -24,13 +24,13 @@ TYPES = {"at_s": "float64", "value": "float64", "late": "bool", "seq": "int64", 
 """These Parquet columns have their own type; all others are dictionary-encoded strings."""
 
 
-def series_rows(run: Stored) -> Iterable[Sequence[Any]]:
+def series_rows(run: StoredRun) -> Iterable[Sequence[Any]]:
     """Yield one row (`SERIES`) per sample. A missing value is None, with its reason."""
     for event in run.samples():
         yield event.at_s, event["series"], event["target"], event["value"], event.get("reason"), bool(event.get("late")), run.world
 
 
-def event_rows(run: Stored) -> Iterable[Sequence[Any]]:
+def event_rows(run: StoredRun) -> Iterable[Sequence[Any]]:
     """Yield one row (`EVENTS`) per event other than samples and requests, which are series; `fields` is JSON."""
     for event in run.history.events:
         if event.kind not in {"sample", "requests"}:
@@ -45,11 +45,11 @@ def event_rows(run: Stored) -> Iterable[Sequence[Any]]:
             )
 
 
-def _result_rows(run: Stored, results: Iterable[object], names: Sequence[str]) -> Iterable[Sequence[Any]]:
+def _result_rows(run: StoredRun, results: Iterable[object], names: Sequence[str]) -> Iterable[Sequence[Any]]:
     return ((run.world, *(getattr(result, name) for name in names[1:])) for result in results)
 
 
-def csv_files(run: Stored) -> Files:
+def csv_files(run: StoredRun) -> Files:
     """Return the tables as CSV files (RFC 4180). A missing value is an empty field."""
     return {
         "series.csv": _csv(SERIES, series_rows(run)),
@@ -60,7 +60,7 @@ def csv_files(run: Stored) -> Files:
     }
 
 
-def parquet(run: Stored) -> Files:
+def parquet(run: StoredRun) -> Files:
     """Return `series.parquet` and `events.parquet`. The run's experiment and start are in the files' metadata.
 
     Raises:

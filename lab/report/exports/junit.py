@@ -9,8 +9,8 @@ from typing import Literal
 from lab.checkers.limits import LimitResult
 from lab.checkers.result import LinkResult
 from lab.checkers.shippers import ShipperResult
-from lab.report.exports.stored import Files, Stored
-from lab.report.run.sentence import what_happened
+from lab.report.exports.stored import Files, StoredRun
+from lab.report.run.sentence import summarize_run
 
 Outcome = Literal["passed", "failure", "error", "skipped"]
 
@@ -25,11 +25,11 @@ class Case:
     time_s: float = 0.0
 
 
-def junit(run: Stored) -> Files:
+def junit(run: StoredRun) -> Files:
     """Return `junit.xml`, which is valid against the schema of Jenkins' xunit plugin (junit-10.xsd)."""
     started = run.started.replace(tzinfo=None).isoformat(timespec="seconds")
     times = {"time": _time(run.history.end_s), "timestamp": started}
-    return {"junit.xml": document(run.verdict.experiment, all_cases(run), _facts(run), what_happened(run.history, run.verdict), times)}
+    return {"junit.xml": document(run.verdict.experiment, all_cases(run), _facts(run), summarize_run(run.history, run.verdict), times)}
 
 
 def document(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], summary: str, times: Mapping[str, str]) -> bytes:
@@ -64,7 +64,7 @@ def document(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], s
     return bytes(ET.tostring(root, encoding="utf-8", xml_declaration=True)) + b"\n"
 
 
-def all_cases(run: Stored) -> list[Case]:
+def all_cases(run: StoredRun) -> list[Case]:
     """Return the test cases of the links, the limits and the run itself."""
     verdict = run.verdict
     reasons = "; ".join(verdict.reasons)
@@ -99,7 +99,7 @@ def _order_case(wrong: list[str]) -> Case:
     return Case("links fire in order of cause", "failure" if wrong else "passed", "; ".join(wrong) or "each after one of its causes")
 
 
-def _lines_case(run: Stored) -> Case:
+def _lines_case(run: StoredRun) -> Case:
     name = "every log line is accounted for"
     logs = run.verdict.logs
     if logs is None:
@@ -117,7 +117,7 @@ def _shipper_case(result: ShipperResult) -> Case:
     return Case(f"the lines of the shipper {result.shipper} are counted", "passed", counts)
 
 
-def _facts(run: Stored) -> dict[str, str]:
+def _facts(run: StoredRun) -> dict[str, str]:
     header = run.history.header
     versions = {f"version.{name}": str(value) for name, value in (header.get("versions") or {}).items()}
     git = header.get("git") or {}

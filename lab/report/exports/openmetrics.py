@@ -14,10 +14,10 @@ from prometheus_client.registry import Collector
 from lab.checkers.series import by_target, read
 from lab.history.event_fields import COUNTS
 from lab.report.exports.metrics import PREFIX, metric_of
-from lab.report.exports.stored import Files, Stored
+from lab.report.exports.stored import Files, StoredRun
 
 
-def openmetrics(run: Stored) -> Files:
+def openmetrics(run: StoredRun) -> Files:
     """Return `summary.txt` and `series.txt`."""
     return {"summary.txt": exposition(summary(run)), "series.txt": exposition(series(run))}
 
@@ -42,7 +42,7 @@ def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], fl
     return family
 
 
-def summary(run: Stored) -> Iterator[Metric]:
+def summary(run: StoredRun) -> Iterator[Metric]:
     """Yield the result of the run as metrics. Times are seconds on the run clock."""
     verdict = run.verdict
     run_labels = {"experiment": verdict.experiment, "run": run.name, "world": run.world}
@@ -80,7 +80,7 @@ def summary(run: Stored) -> Iterator[Metric]:
     yield from _requests(run, run_labels)
 
 
-def series(run: Stored) -> Iterator[Metric]:
+def series(run: StoredRun) -> Iterator[Metric]:
     """Yield every sample with a value, with its time in UTC. Equal times are moved by a millisecond, because times must rise."""
     started_ms = round(run.started.timestamp() * 1000)
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
@@ -105,7 +105,7 @@ class _Families(Collector):
         return self._families
 
 
-def _requests(run: Stored, run_labels: Mapping[str, str]) -> Iterator[Metric]:
+def _requests(run: StoredRun, run_labels: Mapping[str, str]) -> Iterator[Metric]:
     requests = run.verdict.requests
     if requests is None:
         return

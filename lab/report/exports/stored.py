@@ -16,7 +16,7 @@ EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class StoredRun:
     """Holds a finished run.
 
     Args:

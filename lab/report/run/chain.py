@@ -6,13 +6,13 @@ from typing import Any
 
 from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import flood_at_s
-from lab.checkers.links.nodes_not_ready import stretches
+from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
-from lab.report.panels import Panel, embedded, tone_of
+from lab.report.panels import Panel, embedded_chart_data, tone_of
 
 CLOCK = "seconds since steady state began"
 ROW = 38
@@ -114,7 +114,7 @@ def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: f
 
 def strips(history: History, time: TimeAxis, until_s: float | None = None) -> list[dict[str, Any]]:
     """Return one strip per node with its Ready states. Nodes beyond `STRIPS_MAX` are summarized in one row."""
-    by_node = stretches(history, until_s or time.end_s)
+    by_node = ready_intervals(history, until_s or time.end_s)
     shown = sorted(by_node)[:STRIPS_MAX]
     rows = []
     for node in shown:
@@ -147,5 +147,5 @@ def chart_data(time: TimeAxis, clock: str, shaded: Sequence[dict[str, Any]], cha
         "end_s": time.end_s - time.origin_s,
         "rest": clock,
         "shades": [{name: shade[name] for name in ("kind", "begin_s", "end_s")} for shade in shaded],
-        "panels": [embedded(panel, time.begin_s, time.end_s, time.origin_s) for panel in charts],
+        "panels": [embedded_chart_data(panel, time.begin_s, time.end_s, time.origin_s) for panel in charts],
     }

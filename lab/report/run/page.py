@@ -19,7 +19,7 @@ from lab.report.run import chain, kube_log, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import board
 from lab.report.run.control import Control
-from lab.report.run.sentence import also, what_happened
+from lab.report.run.sentence import extra_sentences, summarize_run
 from lab.report.run.state import RunState, RunTracker
 from lab.report.template import fill
 
@@ -40,7 +40,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     charts, neighbour_charts = panels(history), _neighbour_panels(history) if neighbour else []
     timeline = _timeline(history, verdict.links, time)
     log = kube_log.rows(history, time)
-    sentence, key_figures = what_happened(history, verdict), tiles(verdict)
+    sentence, key_figures = summarize_run(history, verdict), tiles(verdict)
     return fill(
         "page.html.j2",
         chain.chart_data(time, chain.CLOCK, timeline["shades"], [*charts, *neighbour_charts]),
@@ -49,7 +49,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
         experiment=history.header["experiment"],
         verdict=verdict,
         sentence=sentence,
-        also=also(verdict),
+        also=extra_sentences(verdict),
         tiles=key_figures,
         board=board(history, _final_state(history, time.end_s), verdict.links),
         result={
@@ -67,7 +67,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
         neighbour=neighbour,
         neighbour_charts=[(panel, figures(panel, times)) for panel in neighbour_charts],
         neighbour_links=[_row(result, neighbour.links, (), time) for result in neighbour.links] if neighbour else [],
-        links=[_row(result, verdict.links, causes.of_link(history, verdict, result.link).path, time) for result in verdict.links],
+        links=[_row(result, verdict.links, causes.explain_link(history, verdict, result.link).path, time) for result in verdict.links],
         caveat=causes.CAVEAT,
         logs=log_parts(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
@@ -77,7 +77,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
 
 
 @dataclass(frozen=True)
-class RunSoFar:
+class PartialRun:
     """Holds what is known of a run in progress. `label` says on the page whether it is live or replayed."""
 
     history: History
@@ -109,7 +109,7 @@ class RunSoFar:
         return self.context["timeline"]["shades"] if self.axis else []
 
 
-def render_live(run: RunSoFar, version: str) -> str:
+def render_live(run: PartialRun, version: str) -> str:
     """Render the same page for a run in progress. The parts that need a verdict are left out."""
     charts = panels(run.history) if run.axis else []
     header: Event | dict[str, Any] = run.history.first("run") or {}
@@ -127,7 +127,7 @@ def render_live(run: RunSoFar, version: str) -> str:
     )
 
 
-def render_live_parts(run: RunSoFar) -> str:
+def render_live_parts(run: PartialRun) -> str:
     """Render only the parts of the live page that change every second."""
     return fill("live_parts.html.j2", None, **run.context)
 
@@ -150,7 +150,7 @@ def _final_state(history: History, end_s: float) -> RunState:
     tracker = RunTracker()
     for event in (history.header, *history.of("phase"), *history.of("node")):
         if event.at_s <= end_s:
-            tracker.see(event)
+            tracker.observe(event)
     return tracker.snapshot(end_s)
 
 

@@ -20,7 +20,7 @@ LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
 """The summary names as many links as fit, in this order of importance to operators. Links that a user has added come first."""
 
 
-def what_happened(history: History, verdict: Verdict) -> str:
+def summarize_run(history: History, verdict: Verdict) -> str:
     """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
     return f"{'Simulated: ' if is_simulated(history) else ''}{_lost_lines(verdict)}{_happened(history, verdict)}"
 
@@ -56,10 +56,10 @@ def _happened(history: History, verdict: Verdict) -> str:
     opening, outcome = _opening(history, verdict, times, first_s), _outcome(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
     room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
-    return f"{opening} {listed(_fitting(happened, room)) or 'nothing else left its steady state'}{outcome}."
+    return f"{opening} {listed(_descriptions_that_fit(happened, room)) or 'nothing else left its steady state'}{outcome}."
 
 
-def _fitting(happened: Mapping[int, str], room: int) -> list[str]:
+def _descriptions_that_fit(happened: Mapping[int, str], room: int) -> list[str]:
     """Return the most important descriptions that fit into `room` words, in the order of the chain."""
     order = [*(link for link in happened if link not in LINK_PRIORITY), *(link for link in LINK_PRIORITY if link in happened)]
     chosen: list[int] = []
@@ -71,7 +71,7 @@ def _fitting(happened: Mapping[int, str], room: int) -> list[str]:
     return [happened[link] for link in sorted(chosen)]
 
 
-def what_the_pool_did(pool: Pool) -> str:
+def describe_pool(pool: Pool) -> str:
     """Return one sentence on how the gossip pool recovered after agents were killed."""
     if pool.calm_after_s is not None:
         recovery = f"calm {pool.calm_after_s:.0f} s after the last kill"
@@ -98,10 +98,10 @@ def describe_neighbour(neighbour: NeighbourVerdict) -> str:
     return f"{'; '.join(parts)}."
 
 
-def also(verdict: Verdict) -> list[str]:
+def extra_sentences(verdict: Verdict) -> list[str]:
     """Return further sentences on the CPU margin of an existing cluster, on the pool after kills and on a second cluster."""
     evidence = verdict.evidence
-    pool = [] if evidence.pool is None else [what_the_pool_did(evidence.pool)]
+    pool = [] if evidence.pool is None else [describe_pool(evidence.pool)]
     return [*_margin(verdict), *pool, *([] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)])]
 
 

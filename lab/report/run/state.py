@@ -132,7 +132,7 @@ class RunTracker:
         self._opened: Counter[str] = Counter()
         self._lock = threading.Lock()
 
-    def see(self, event: Event) -> str | None:
+    def observe(self, event: Event) -> str | None:
         """Process an event, and return a sentence if the event is worth a line of output."""
         with self._lock:
             state = self.state
@@ -161,7 +161,7 @@ class RunTracker:
                     return f"run {state.ended}"
             return None
 
-    def judged(self, links: Sequence[LinkStatus]) -> list[str]:
+    def update_links(self, links: Sequence[LinkStatus]) -> list[str]:
         """Store the status of the links, and return a sentence for each link that has fired since the last call."""
         with self._lock:
             before = {link_status.link for link_status in self.state.links or () if link_status.fired_at_s is not None}

@@ -93,7 +93,7 @@ def by_seq(history: History, seq: int) -> Event | None:
     return history.events[place] if place < len(history.events) and history.events[place].seq == seq else None
 
 
-def of_link(history: History, verdict: Verdict, number: int) -> Explanation:
+def explain_link(history: History, verdict: Verdict, number: int) -> Explanation:
     """Explain why a link fired, or say that it did not.
 
     Raises:
@@ -123,7 +123,7 @@ def why(history: History, verdict: Verdict, question: str) -> Explanation:
         Refused: there is nothing with this name.
     """
     if question.lower().startswith("link") and question[4:].strip().isdigit():
-        return of_link(history, verdict, int(question[4:]))
+        return explain_link(history, verdict, int(question[4:]))
     if question.removeprefix("#").isdigit():
         event = by_seq(history, int(question.removeprefix("#")))
         if event is None:

@@ -60,7 +60,7 @@ class GrowingRun:
             events = self.read_events()
             self.history.extend(events)
             for event in events:
-                self.tracker.see(event)
+                self.tracker.observe(event)
             now_s = self.clock.now_s()
             if force or now_s >= self._judge_at_s:
                 started_s = time.thread_time()

@@ -26,7 +26,7 @@ class LiveMetrics:
         self._at_s = 0.0
         self.ended = False
 
-    def see(self, events: Iterable[Event]) -> None:
+    def observe(self, events: Iterable[Event]) -> None:
         """Process new events."""
         for event in events:
             self._at_s = max(self._at_s, event.at_s)

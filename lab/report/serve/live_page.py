@@ -80,7 +80,7 @@ class LivePage:
             self._report, self._update = report, b'"ended":true'
             self._page_json = json.dumps(report.decode(errors="replace")).encode()
             return
-        view = page.RunSoFar(run.history, run.tracker.snapshot(0.0), run.links, self._label)
+        view = page.PartialRun(run.history, run.tracker.snapshot(0.0), run.links, self._label)
         if now_s >= self._render_at_s or view.axis != self._axis:
             self._render(view, now_s)
         else:
@@ -89,7 +89,7 @@ class LivePage:
         self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
         self._second = int(now_s)
 
-    def _render(self, view: page.RunSoFar, now_s: float) -> None:
+    def _render(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()
         self._version = f"{now_s:.3f}"
         html = page.render_live(view, self._version)
@@ -97,7 +97,7 @@ class LivePage:
         self._axis, self._charted_events, self._batches = view.axis, len(view.history.events), []
         self._render_at_s = now_s + (time.thread_time() - started_s) / (RENDERING_CPU_SHARE * self._run.cpu_factor)
 
-    def _append_samples(self, view: page.RunSoFar) -> None:
+    def _append_samples(self, view: page.PartialRun) -> None:
         """Chart the new events. The samples of the newest moment wait, because a sum over all nodes needs every one of them."""
         events = view.history.events
         end = len(events)

@@ -118,7 +118,7 @@ class RunIndex:
             self._followed = (name, HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True), LiveMetrics(display_name(name)))
         _, tail, live_metrics = self._followed
         try:
-            live_metrics.see(tail.read())
+            live_metrics.observe(tail.read())
         except Refused:  # The run was deleted in the meantime.
             return None
         return live_metrics

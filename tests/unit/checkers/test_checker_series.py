@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.checkers.series import censored, percentile, recovery_time_s, stretches
+from lab.checkers.series import censored, percentile, periods_above, recovery_time_s
 from lab.history.history import Sample
 from lab.report.thin import thin
 
@@ -20,9 +20,9 @@ def test_a_percentile_is_the_nearest_rank(share: float, expected: float) -> None
 
 
 def test_a_stretch_must_last_and_a_missing_sample_neither_breaks_nor_prolongs_it() -> None:
-    assert stretches(points(0, 9, 9, None, 9, 0, 9), 5, 3) == [(1, 4)]
-    assert stretches(points(9, None, None, None), 5, 1) == []
-    assert stretches(points(0, 9, 0), 5, 0) == [(1, 1)]
+    assert periods_above(points(0, 9, 9, None, 9, 0, 9), 5, 3) == [(1, 4)]
+    assert periods_above(points(9, None, None, None), 5, 1) == []
+    assert periods_above(points(0, 9, 0), 5, 0) == [(1, 1)]
 
 
 @pytest.mark.parametrize(

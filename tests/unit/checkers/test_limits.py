@@ -11,7 +11,7 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.report.exports.junit import all_cases
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.run.page import render
 from lab.report.sweep.repeats import summary
 from lab.report.sweep.tables import as_csv
@@ -72,7 +72,7 @@ def test_a_broken_limit_fails_a_run_whose_hypothesis_held_by_its_name_everywhere
     assert verdict.reasons[0].startswith("the limit users' p95 was broken: request_latency_ms_p95 was 11 in the recovery phase")
     page = render(history, verdict)
     assert "limit users&#39; p95: broken" in page
-    cases = {case.name: case.outcome for case in all_cases(Stored("x", history, verdict))}
+    cases = {case.name: case.outcome for case in all_cases(StoredRun("x", history, verdict))}
     assert (cases["limit users' p95"], cases["limit pods"], cases["the run is as expected"]) == ("failure", "passed", "failure")
 
 

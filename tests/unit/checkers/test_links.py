@@ -2,12 +2,12 @@
 
 import pytest
 
-from lab.checkers.links.nodes_not_ready import named
+from lab.checkers.links.nodes_not_ready import join_names
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import SteadyRange
 from lab.core.formatting import GAP
 from lab.experiments.links import FILES
-from lab.report.run.sentence import also
+from lab.report.run.sentence import extra_sentences
 from tests import histories
 from tests.histories import APP_NODES, END, FLOOD, OUTAGE, RECOVERY, Shape, baseline, between, cascade, constant, contained, platform
 
@@ -210,8 +210,8 @@ def test_a_link_has_the_number_by_which_experiments_name_it() -> None:
 
 
 def test_a_long_list_of_nodes_is_truncated():
-    assert named(["a", "b"]) == "a, b"
-    assert named([f"n{number}" for number in range(4064)]).endswith("n8, n9, and 4,054 more")
+    assert join_names(["a", "b"]) == "a, b"
+    assert join_names([f"n{number}" for number in range(4064)]).endswith("n8, n9, and 4,054 more")
 
 
 @pytest.mark.parametrize(
@@ -227,5 +227,5 @@ def test_on_an_existing_cluster_the_margin_is_that_of_the_tightest_node():
     left = {NODE: {"cores": 16, "kept_cores": 2.2}, "busy": {"cores": 16, "kept_cores": 2.2}}
     story = platform().opened(settings={"cpu_left": left})
     story.series("system_services_cpu_cores", NODE, constant(0.1), 2).series("system_services_cpu_cores", "busy", constant(0.4), 2)
-    assert "of busy keep 2.2 cores, 5.5 times what they use at rest" in also(story.verdict())[0]
-    assert also(platform().verdict()) == []
+    assert "of busy keep 2.2 cores, 5.5 times what they use at rest" in extra_sentences(story.verdict())[0]
+    assert extra_sentences(platform().verdict()) == []

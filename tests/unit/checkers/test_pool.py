@@ -3,7 +3,7 @@
 import pytest
 
 from lab.checkers.pool import Latency, MemberTime, Pool
-from lab.report.run.sentence import what_the_pool_did
+from lab.report.run.sentence import describe_pool
 from tests.histories import END, OUTAGE, Story, cascade, constant, killed
 
 
@@ -27,7 +27,7 @@ def measured(story: Story) -> Pool:
 def test_a_pool_is_calm_when_it_is_as_in_its_steady_state(change, calm_after_s: float | None, said: str) -> None:
     pool = measured(change(killed()))
     assert pool.calm_after_s == calm_after_s
-    assert said in what_the_pool_did(pool)
+    assert said in describe_pool(pool)
 
 
 def test_dead_members_that_return_after_the_last_kill_are_phantoms() -> None:
@@ -36,7 +36,7 @@ def test_dead_members_that_return_after_the_last_kill_are_phantoms() -> None:
     story.add(90, "pod", pod="old", node="n", change="deleted", reason="")
     pool = measured(story.members(["p-a2-0", "old-a1-0"], 110, "failed").members(["p-a2-0", "old-a1-0"], 125, "alive"))
     assert (pool.phantoms, pool.phantom_members, pool.waves, pool.refuted) == (3, 2, 2, 1)
-    assert "3 returns of 2 members known to be dead" in what_the_pool_did(pool)
+    assert "3 returns of 2 members known to be dead" in describe_pool(pool)
 
 
 def test_recorded_process_state_decides_whether_a_return_is_a_phantom() -> None:

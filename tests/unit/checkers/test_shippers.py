@@ -6,10 +6,10 @@ import io
 import pytest
 
 from lab.history.event_fields import COUNTS
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
 from lab.report.run.page import render
-from lab.report.run.sentence import what_happened
+from lab.report.run.sentence import summarize_run
 from tests.histories import END, FLOOD, OUTAGE, cascade, constant
 
 
@@ -67,7 +67,7 @@ def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
     ],
 )
 def test_first_sentence_states_the_lost_lines(rows, sentence):
-    assert what_happened(*run(*rows)).startswith(sentence)
+    assert summarize_run(*run(*rows)).startswith(sentence)
 
 
 def test_report_and_exports_have_the_lost_lines():
@@ -75,7 +75,7 @@ def test_report_and_exports_have_the_lost_lines():
     files = {
         name: text.decode()
         for form in ("junit", "csv", "openmetrics")
-        for name, text in FORMATS[form](Stored("run", history, verdict)).items()
+        for name, text in FORMATS[form](StoredRun("run", history, verdict)).items()
     }
     assert '<property name="lost_lines.fluent-bit" value="1234" />' in files["junit.xml"]
     assert [one["lost"] for one in csv.DictReader(io.StringIO(files["shippers.csv"]))] == ["0", "1234"]

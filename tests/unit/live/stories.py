@@ -65,9 +65,9 @@ LINK_STATUSES = [
 def model_of(story: list[Event], links: list[LinkStatus] | None = None) -> RunTracker:
     model = RunTracker()
     for each in story:
-        model.see(each)
+        model.observe(each)
     if links is not None:
-        model.judged(links)
+        model.update_links(links)
     return model
 
 

@@ -62,8 +62,8 @@ def test_status_line_has_the_same_facts_as_the_screen() -> None:
 def test_a_link_that_fires_is_a_line() -> None:
     shown = console(terminal=False)
     lines = PlainLines(RunTracker(), shown)
-    lines.judged(LINK_STATUSES)
-    lines.judged(LINK_STATUSES)
+    lines.update_links(LINK_STATUSES)
+    lines.update_links(LINK_STATUSES)
     assert [line.strip() for line in text(shown).splitlines()] == [
         "0 s  link 0 (Kafka away) fired at 64 s",
         "0 s  link 1 (Logs pile up, then flood) fired at 70 s",
@@ -99,5 +99,5 @@ def test_broken_pipe_stops_the_view_but_not_the_run(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr("rich.console.Console.on_broken_pipe", lambda _: (_ for _ in ()).throw(SystemExit(1)))
     with live_view(Console(file=Closed())) as view:
         for each in STORY:
-            view.see(each)
-        view.judged(LINK_STATUSES)
+            view.observe(each)
+        view.update_links(LINK_STATUSES)

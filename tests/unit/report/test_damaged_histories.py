@@ -15,7 +15,7 @@ from lab.history.history import HISTORY_FILE
 from lab.live import watch
 from lab.report.diff import page as diff
 from lab.report.diff.sides import side
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
 from lab.report.folder import read
 from lab.report.run import page, why
@@ -74,18 +74,18 @@ def use(folder: Path) -> None:
     watch.print_state(folder, Console(file=io.StringIO(), width=100), None)
     history, verdict = read(folder)
     newest = LiveMetrics("run")
-    newest.see(history.events)
+    newest.observe(history.events)
     list(newest.families())
     page.render(history, verdict).encode()
     for result in verdict.links:
         if result.status == "fired":
-            why.lines(why.of_link(history, verdict, result.link), history.origin_s)
+            why.lines(why.explain_link(history, verdict, result.link), history.origin_s)
     sides = [side(letter, "run", history, verdict) for letter in "AB"]
     diff.lines(*sides)
     diff.render(*sides).encode()
     for name, make in FORMATS.items():
         if name != "parquet" or find_spec("pyarrow"):
-            make(Stored("run", history, verdict))
+            make(StoredRun("run", history, verdict))
 
 
 @settings(max_examples=40, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])

@@ -11,7 +11,7 @@ from lab.checkers.result import SteadyRange
 from lab.core.errors import Refused
 from lab.history.history import Sample
 from lab.report.diff import page as diff
-from lab.report.diff.sides import Side, common_axis, highest, overlaid, side
+from lab.report.diff.sides import Side, bucket_maxima, common_axis, overlay_charts, side
 from tests import histories
 from tests.histories import FLOOD, Story, cascade, with_link
 
@@ -50,7 +50,7 @@ def test_runs_with_shifted_clocks_are_aligned() -> None:
     history = late.history()
     moved = side("B", "late", history, judge(history, None))
     assert row("Links: when they fired", "3 Nodes NotReady", (pair()[0], moved)).change == "+0.0 s"
-    panel, _ = next(found for found in overlaid((pair()[0], moved)) if found[0].id == "shipped")
+    panel, _ = next(found for found in overlay_charts((pair()[0], moved)) if found[0].id == "shipped")
     assert [(round(p.at_s, 3), p.value) for p in panel.lines[0].points] == [(round(p.at_s, 3), p.value) for p in panel.lines[1].points]
     assert (common_axis((pair()[0], moved)).begin_s, common_axis((pair()[0], moved)).end_s) == (-90, 195)
 
@@ -80,11 +80,11 @@ def test_the_text_is_a_table_with_a_warning_about_chance() -> None:
 
 def test_the_lines_of_many_nodes_become_the_highest_of_them() -> None:
     points = [[Sample(0.1, 1.0), Sample(2.1, None, "away")], [Sample(0.3, 5.0), Sample(2.2, None, "away")], [Sample(1.9, 2.0)]]
-    assert [(point.at_s, point.value) for point in highest(points)] == [(1.0, 5.0), (3.0, None)]
+    assert [(point.at_s, point.value) for point in bucket_maxima(points)] == [(1.0, 5.0), (3.0, None)]
 
 
 def test_every_chart_of_the_report_is_overlaid() -> None:
-    charts = overlaid(pair())
+    charts = overlay_charts(pair())
     assert {"kafka", "shipped", "cpu", "pods", "pods-1", "members", "agents", "servers"} <= {panel.id for panel, _ in charts}
     assert len({panel.id for panel, _ in charts}) == len(charts)
     assert all([line.label for line in panel.lines] == ["A cascade", "B contained"] for panel, _ in charts)

@@ -16,19 +16,19 @@ from lab.report.exports.columns import SERIES, csv_files
 from lab.report.exports.junit import junit
 from lab.report.exports.metrics import HELP, metric_of
 from lab.report.exports.openmetrics import openmetrics
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
 from tests import histories
 from tests.histories import baseline, cascade, unknown
 
 
-def stored(name: str) -> Stored:
-    return Stored(name, *getattr(histories, name)().judged())
+def stored(name: str) -> StoredRun:
+    return StoredRun(name, *getattr(histories, name)().judged())
 
 
 @pytest.mark.parametrize("form", ["junit", "openmetrics", "csv", "chaostoolkit"])
 def test_simulated_export_is_labelled_dated_and_reproducible(form: str) -> None:
-    run = Stored("x", *unknown().opened(world="simulated", started_utc=None).judged(), datetime(2026, 1, 15, tzinfo=UTC))
+    run = StoredRun("x", *unknown().opened(world="simulated", started_utc=None).judged(), datetime(2026, 1, 15, tzinfo=UTC))
     files = FORMATS[form](run)
     assert files == FORMATS[form](run)
     assert {name for name, content in files.items() if b"imulated" not in content} <= {"experiment.json", "baseline.yaml"}
@@ -44,7 +44,7 @@ def test_simulated_export_is_labelled_dated_and_reproducible(form: str) -> None:
     ],
 )
 def test_links_and_requirements_are_test_cases(story, whole: str, cases: dict[str, str]) -> None:
-    suite = ET.fromstring(junit(Stored("x", *story().judged()))["junit.xml"])[0]
+    suite = ET.fromstring(junit(StoredRun("x", *story().judged()))["junit.xml"])[0]
     outcomes = {case.get("name"): case[0].tag for case in suite.iter("testcase")}
     assert {**cases, "the run is as expected": whole}.items() <= outcomes.items()
     for name, path in (("errors", "*/error"), ("failures", "*/failure"), ("skipped", "*/skipped"), ("tests", "testcase")):
@@ -54,7 +54,7 @@ def test_links_and_requirements_are_test_cases(story, whole: str, cases: dict[st
 def test_characters_invalid_in_xml_are_removed() -> None:
     story = baseline().asking(limits=[{"name": "a\x00\ufffe <b>", "series": "joins_per_s", "max": 1}])
     story.add(300, "end", status="aborted", reason="said \x1b[31mred & <left>")
-    root = ET.fromstring(junit(Stored("run\x1b", *story.judged()))["junit.xml"])
+    root = ET.fromstring(junit(StoredRun("run\x1b", *story.judged()))["junit.xml"])
     assert "said [31mred & <left>" in root.find(".//error").get("message")
     assert "limit a <b>" in [case.get("name") for case in root.iter("testcase")]
 
@@ -89,7 +89,7 @@ def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:
 
 def test_equal_timestamps_are_made_distinct() -> None:
     story = baseline().add(1.0, "sample", series="agent_read_ms", target="agents", value=3.0)
-    lines = openmetrics(Stored("x", *story.judged()))["series.txt"].decode().splitlines()
+    lines = openmetrics(StoredRun("x", *story.judged()))["series.txt"].decode().splitlines()
     reads = [float(line.rpartition(" ")[2]) for line in lines if line.startswith("cascade_lab_agent_read_seconds{")]
     assert reads == sorted(set(reads))
 
@@ -136,6 +136,6 @@ def test_journal_has_times_activities_and_verdict() -> None:
 
 def test_unhealed_fault_marks_the_journal_as_deviated() -> None:
     story = cascade().drop_kind("fault", change="healed").drop_kind("fault", change="closed")
-    journal = json.loads(chaostoolkit(Stored("x", *story.judged()))["journal.json"])
+    journal = json.loads(chaostoolkit(StoredRun("x", *story.judged()))["journal.json"])
     assert journal["deviated"] is True
     assert journal["steady_states"]["after"]["probes"][0]["output"] == {"open_faults": ["pause-broker on kafka"]}

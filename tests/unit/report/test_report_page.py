@@ -13,10 +13,10 @@ from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.core.formatting import GAP
 from lab.history.history import History, Sample
-from lab.report.panels import embedded, figures, panels
+from lab.report.panels import embedded_chart_data, figures, panels
 from lab.report.run import chain, kube_log
 from lab.report.run.page import render, settings
-from lab.report.run.sentence import what_happened
+from lab.report.run.sentence import summarize_run
 from lab.report.thin import column
 from tests import histories, neighbours
 from tests.histories import APP_NODES, NODES, baseline, cascade, constant, contained, killed, platform, unknown
@@ -67,7 +67,7 @@ def test_any_run_has_a_small_page_that_needs_no_network_and_is_the_same_each_tim
     ],
 )
 def test_one_sentence_says_what_happened(story, pattern: str) -> None:
-    sentence = what_happened(*story().judged())
+    sentence = summarize_run(*story().judged())
     assert re.search(pattern, sentence)
     assert (sentence[-1], ". " in sentence) == (".", False)
     assert len(sentence.split()) <= 30
@@ -159,7 +159,7 @@ def test_chart_has_a_text_alternative() -> None:
 
 def test_stacked_areas_add_up() -> None:
     history, _, _ = rendered("cascade")
-    shown = embedded(next(panel for panel in panels(history) if panel.id == "pods"), 5, 290)["lines"]
+    shown = embedded_chart_data(next(panel for panel in panels(history) if panel.id == "pods"), 5, 290)["lines"]
     place = shown[0]["x"].index(150.0)
     assert [line["y"][place] for line in shown[:3]] == [14 + 26 + 20, 14 + 26, 14]
 

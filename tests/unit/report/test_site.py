@@ -151,7 +151,7 @@ def test_the_dashboard_asks_only_for_metrics_that_are_served() -> None:
         for event in story.history().events:  # at the end of a cascade not every question has an answer
             if event.kind == "phase":
                 served |= {sample.name for family in newest.families() for sample in family.samples}
-            newest.see([event])
+            newest.observe([event])
     board = json.loads((FOLDER / "dashboard.json").read_text(encoding="utf-8"))
     asked = set(re.findall(r"cascade_lab_[a-z_]+", json.dumps([panel["targets"] for panel in board["panels"]])))
     assert len(asked) > 20

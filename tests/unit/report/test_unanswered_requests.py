@@ -13,7 +13,7 @@ from lab.report.diff import page as diff
 from lab.report.diff.sides import side
 from lab.report.exports.columns import csv_files
 from lab.report.exports.openmetrics import openmetrics
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.folder import read
 from lab.report.run.page import render
 from lab.report.sweep.page import PlottedRun, plot, render_page
@@ -39,15 +39,15 @@ def arms(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 
 @pytest.fixture(scope="module")
-def judged(arms: dict[str, Path]) -> dict[str, Stored]:
-    return {arm: Stored(arm, *read(folder)) for arm, folder in arms.items()}
+def judged(arms: dict[str, Path]) -> dict[str, StoredRun]:
+    return {arm: StoredRun(arm, *read(folder)) for arm, folder in arms.items()}
 
 
 def p99_of(numbers: list[float]) -> float:
     return sorted(numbers)[int(0.99 * len(numbers))]
 
 
-def test_the_tables_of_a_sweep(judged: dict[str, Stored]) -> None:
+def test_the_tables_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     runs = {(arm,): [run.verdict] for arm, run in judged.items()}
     titles, _, *rows = [line.strip("| ").split(" | ") for line in markdown(["arm"], runs).splitlines()[2:7]]
     table = [dict(zip(titles, row, strict=True)) for row in rows]
@@ -58,7 +58,7 @@ def test_the_tables_of_a_sweep(judged: dict[str, Stored]) -> None:
     assert [float(line["requests_ms_p99"]) for line in lines] == [5, 800, 10_000]
 
 
-def test_the_page_of_a_sweep(judged: dict[str, Stored]) -> None:
+def test_the_page_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     runs = {(arm,): [PlottedRun("round 1", run.verdict)] for arm, run in judged.items()}
     found = plot(P99, runs)
     assert [row["label"] for row in found["rows"]] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
@@ -66,7 +66,7 @@ def test_the_page_of_a_sweep(judged: dict[str, Stored]) -> None:
     assert "limit users wait: broken</th>" in render_page("baseline", [], ["arm"], runs)
 
 
-def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stored]) -> None:
+def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, StoredRun]) -> None:
     slow, refusing = (side(letter, arm, judged[arm].history, judged[arm].verdict) for letter, arm in (("A", "slow"), ("B", "refusing")))
     cells = {row.what: (row.first, row.second) for table in diff.tables(slow, refusing) for row in table.rows}
     assert cells["p99 after the steady phase"] == ("800\u00a0ms", ">10\u00a0s")
@@ -76,7 +76,7 @@ def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stor
     assert re.search(r"all after steady</th><td>240</td><td>120</td><td>5\W+ms</td><td>&gt;10\W+s</td>", page)
 
 
-def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, Stored]) -> None:
+def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, StoredRun]) -> None:
     files = {arm: {**csv_files(run), **openmetrics(run)} for arm, run in judged.items()}
     seen = {}
     for arm, written in files.items():

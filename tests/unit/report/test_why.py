@@ -13,7 +13,7 @@ from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.folder import read
 from lab.report.run import chain
-from lab.report.run.why import lines, of_link, path, why
+from lab.report.run.why import explain_link, lines, path, why
 from tests import histories
 from tests.histories import END, FLOOD, OUTAGE, PODS, Shape, between, cascade, constant
 
@@ -25,7 +25,7 @@ def run(name: str) -> tuple[History, Verdict]:
 
 @pytest.mark.parametrize(("link", "first"), [(0, ["kafka_answer_ms"]), (3, ["node"]), (4, ["pod", "node"]), (6, ["agent_read_ms"])])
 def test_each_link_is_shown_by_an_event_of_its_own_kind(link: int, first: list[str]) -> None:
-    assert [event.get("series", event.kind) for event in of_link(*run("cascade"), link).path[: len(first)]] == first
+    assert [event.get("series", event.kind) for event in explain_link(*run("cascade"), link).path[: len(first)]] == first
 
 
 @pytest.mark.parametrize(("at_s", "kind"), [(111.9, "node"), (100.0, "kube_event")])
@@ -52,7 +52,7 @@ def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one 
     link: int, series: str, target: str, shape: Shape, reason: str, said: str
 ) -> None:
     history, verdict = cascade().with_platform().series(series, target, shape, 2, reason=reason).judged()
-    answer = of_link(history, verdict, link)
+    answer = explain_link(history, verdict, link)
     assert verdict.link(link).status == "fired"
     assert said in describe(answer.path[0]).replace(GAP, " ")
     assert answer.path[-1].kind == "step"
@@ -64,7 +64,7 @@ def test_every_link_that_fired_leads_to_a_step() -> None:
     fired = [result.link for result in verdict.links if result.status == "fired"]
     assert fired == [0, 1, 2, 3, 4, 5, 6, 10]
     for link in fired:
-        last = of_link(history, verdict, link).path[-1]
+        last = explain_link(history, verdict, link).path[-1]
         assert (last.kind, last["state"]) == ("step", "begin"), link
         assert last.at_s in {OUTAGE, FLOOD}
 
@@ -72,7 +72,7 @@ def test_every_link_that_fired_leads_to_a_step() -> None:
 def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog() -> None:
     history = cascade().drop_kind("locust").history()
     verdict = judge(history, None)
-    told_of = [describe(event).replace(GAP, " ") for event in of_link(history, verdict, 3).path]
+    told_of = [describe(event).replace(GAP, " ") for event in explain_link(history, verdict, 3).path]
     assert told_of == [
         "node worker2 was lost: Ready became Unknown",
         "lease_gap_s of worker2: 13 s",
@@ -80,9 +80,9 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
         "fault pause-broker on kafka: healed",
         "timeline step release begins",
     ]
-    assert [event.kind for event in of_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
+    assert [event.kind for event in explain_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
-    assert "+5.2 s after the flood of link 1" in of_link(history, verdict, 2).answer
+    assert "+5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
     assert [shade["label"] for shade in chain.shades(history, RunTimes.of(history), chain.axis(history, None))] == [
         "Kafka away",
         "Log flood",
@@ -90,7 +90,7 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
 
 
 def test_a_link_that_did_not_fire_is_said_to_be_quiet() -> None:
-    answer = of_link(*run("baseline"), 3)
+    answer = explain_link(*run("baseline"), 3)
     assert answer.path == ()
     assert answer.answer.startswith("did not fire: all 7 nodes stayed Ready")
     assert "no event of the history shows it" in lines(answer, 0)[1]
@@ -121,7 +121,7 @@ def test_cycle_of_causes_terminates() -> None:
 
 
 def test_the_text_names_each_event_with_its_number_and_time() -> None:
-    text = lines(of_link(*run("cascade"), 3), histories.STEADY)
+    text = lines(explain_link(*run("cascade"), 3), histories.STEADY)
     assert text[0].startswith("link 3, Nodes NotReady: fired at 107.0")
     assert " 107.0 s " in text[1]
     assert text[1].endswith("node worker2 was lost: Ready became Unknown")

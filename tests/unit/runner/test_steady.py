@@ -27,5 +27,5 @@ def test_it_says_what_was_not_steady_within_its_window(changed, windows, wrong):
     gate = SteadyStateCheck(pods=50)
     for (series, target), values in (GOOD | changed).items():
         for at_s, value in values:
-            gate.see(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
+            gate.observe(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
     assert gate.violations(100.0, windows) == wrong
