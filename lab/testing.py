@@ -93,7 +93,7 @@ class Lab:
 
         if bring_up.is_up():
             return
-        self._say(local_lab.starts_first())
+        self._say(local_lab.startup_notice())
         if self._keep or self._reaper is not None:
             return
         leave = [reaper.LEAVE_ENGINE] if engine.find() else []

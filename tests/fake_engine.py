@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from lab.adapters.docker import CLUSTER
 from lab.clusters.kind.cluster import KindCluster
-from lab.clusters.kind.config import main, small
+from lab.clusters.kind.config import main_config, neighbour_config
 from lab.core.errors import Unavailable
 from tests.fakes import FakeClock
 
@@ -13,7 +13,9 @@ class FakeDocker:
     """Nodes by cluster, all running containerd; `caps` and `paused` are what was asked for."""
 
     def __init__(self, *here):
-        self.clusters = {config.name: list(config.roles) for config in (main(), small(0), small(1)) if config.name in here}
+        self.clusters = {
+            config.name: list(config.roles) for config in (main_config(), neighbour_config(0), neighbour_config(1)) if config.name in here
+        }
         self.states = {}
         self.started = "at noon"
         self.image = "cascade-lab/node-app:v1"
@@ -107,4 +109,6 @@ class FakeAgent:
 def clusters(docker, agent=None, clock=None):
     """The lab's cluster and two small ones on this engine."""
     agent = agent or FakeAgent()
-    return [KindCluster(docker, agent, clock or FakeClock(), config) for config in (main(), small(0), small(1))]
+    return [
+        KindCluster(docker, agent, clock or FakeClock(), config) for config in (main_config(), neighbour_config(0), neighbour_config(1))
+    ]

@@ -27,7 +27,7 @@ FIRST_LINE_ALLOWED_S = 45.0
 def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
     """Return what the standard probes of this experiment need."""
     workload = experiment.workload
-    living, _ = by_pool(cluster.nodes.consul_agents, experiment.neighbour)
+    running_agents, _ = by_pool(cluster.nodes.consul_agents, experiment.neighbour)
     return ProbeContext(
         cluster.clock,
         kube,
@@ -40,7 +40,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
         topics=topics_to_follow(experiment, cluster),
         storage=experiment.vault.storage,
         runtime=runtime_for(experiment.shape.runtime, workload.shipper),
-        living=living,
+        running_agents=running_agents,
         canary=cluster.canary(),
         endpoints=cluster.endpoints,
     )

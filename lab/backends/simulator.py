@@ -79,7 +79,7 @@ def run(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged
         ensure_compiled(console)
         job = jobs({experiment.seed: experiment})[experiment.seed]
         with console.step(f"Simulating {experiment.name}", RUN_ALLOWED_S) as step:
-            judged = make(job, folder, _reporter(step, clock))
+            judged = execute_job(job, folder, _reporter(step, clock))
         console.line(SIMULATED)
         return judged
 
@@ -103,7 +103,7 @@ def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, rep
 
 def _verdict(job: Job, folder: Path) -> Verdict:
     """Run the job and return only its verdict, because the history is too large to send back from another process."""
-    return make(job, folder).verdict
+    return execute_job(job, folder).verdict
 
 
 def ensure_compiled(console: LabConsole) -> None:
@@ -111,7 +111,7 @@ def ensure_compiled(console: LabConsole) -> None:
     if problem := compiled.cache_problem():
         console.line(f"The gossip pool is compiled for this run only: {problem}")
     with console.step(f"Getting the compiled gossip pool (compiled once per version, {COMPILING_TAKES})", COMPILE_ALLOWED_S):
-        warm()
+        load_or_compile()
 
 
 def _reporter(step: Step, clock: Clock) -> ProgressCallback:
@@ -136,7 +136,7 @@ def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
 
 
 @gc_disabled()
-def make(job: Job, folder: Path, on_progress: ProgressCallback | None = None) -> Judged:
+def execute_job(job: Job, folder: Path, on_progress: ProgressCallback | None = None) -> Judged:
     """Simulate the run, judge it and write its files into `folder`.
 
     Raises:
@@ -158,7 +158,7 @@ def simulate_for_sweep(job: Job, settings: tuple[str, ...]) -> SimulatedRun | La
         raise Refused(
             "simulate the same on two machines", cause, "install the same versions of the lab, NumPy and Numba on the Dask workers"
         )
-    warm()
+    load_or_compile()
     with TemporaryDirectory(prefix="cascade-lab-") as place:
         try:
             _simulate_into(folder := Path(place), job)
@@ -201,7 +201,7 @@ def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None 
     writer.close()
 
 
-def warm() -> None:
+def load_or_compile() -> None:
     """Load the compiled code, or compile and store it.
 
     If several processes need it, one compiles and the others wait. The system releases the lock when a process ends.

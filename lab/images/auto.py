@@ -9,7 +9,7 @@ from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
 from lab.images import golang, state, target
 from lab.images.build import build_all, build_missing, parts
-from lab.images.needs import Way, need_disk
+from lab.images.needs import Way, require_disk_space
 from lab.images.pull import OFFICIAL, NotPulled, pulled
 from lab.images.schedule import missing_parts
 from lab.images.table import by_part
@@ -18,9 +18,9 @@ Mode = Literal["auto", "pull", "build"]
 
 REGISTRY = "CASCADE_LAB_REGISTRY"
 """This environment variable holds HOST:PORT of a registry with the official images."""
-ASK_S_MAX = 5.0
+REGISTRY_TIMEOUT_S = 5.0
 """A reachable registry answers in under a second; behind a firewall it never answers."""
-ASK_PATIENTLY_S_MAX = 60.0
+REGISTRY_LONG_TIMEOUT_S = 60.0
 """This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
 
 
@@ -39,17 +39,17 @@ def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
         LabError: an image failed; the message names its log. Finished images are kept.
     """
     if mode == "build":
-        need_disk("build", state.missing())
+        require_disk_space("build", state.missing())
         build_all(progress)
         return "build"
     golang.prepare(progress)  # Consul is always compiled.
     wanted = OFFICIAL if mode == "pull" else pulled()
     missing = OFFICIAL & set(missing_parts(parts(wanted)))
     if missing:
-        refusal = _refusal(progress, registry, ASK_PATIENTLY_S_MAX if mode == "pull" else _ask_s_max())
+        refusal = _refusal(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else _registry_timeout_s())
         if mode == "pull" and refusal:
             raise Unavailable("pull the images", refusal, "lab images build")
-        need_disk("build" if refusal else "pull", state.missing())
+        require_disk_space("build" if refusal else "pull", state.missing())
         wanted = wanted - missing if refusal else wanted | missing
     _make(progress, wanted, registry)
     return "pull" if wanted else "build"
@@ -62,8 +62,8 @@ def _make(progress: Progress, wanted: Collection[str], registry: str) -> None:
         try:
             build_missing(progress, parts(left, registry))
         except NotPulled as refused:
-            _need_login(refused.cause, registry)
-            need_disk("build", state.missing())
+            _require_login(refused.cause, registry)
+            require_disk_space("build", state.missing())
             left.discard(refused.part)
             with progress.step(f"Cannot pull {refused.source}; building it instead") as step:
                 step.say(refused.cause)
@@ -80,19 +80,19 @@ def _refusal(progress: Progress, registry: str, timeout_s: float) -> str | None:
     with progress.step("Asking the container registry", timeout_s) as step:
         refusal = registry_error(registry, timeout_s)
         step.say("no answer, so images are built from package registries" if refusal else "it answers, so images are pulled")
-    _need_login(refusal, registry)
+    _require_login(refusal, registry)
     return refusal
 
 
-def _ask_s_max() -> float:
+def _registry_timeout_s() -> float:
     """Give up on the registry early only if this user can build the images on this machine instead."""
-    return ASK_S_MAX if os.geteuid() == 0 and target.runs_here() else ASK_PATIENTLY_S_MAX
+    return REGISTRY_TIMEOUT_S if os.geteuid() == 0 and target.runs_here() else REGISTRY_LONG_TIMEOUT_S
 
 
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
     """Return the engine's error message for a request to the registry, or None if the registry answers."""
     name = str(by_part("python").pulled_from)
-    return registries.lookup_error(f"{registry}/{name}" if registry else name, timeout_s or _ask_s_max())
+    return registries.lookup_error(f"{registry}/{name}" if registry else name, timeout_s or _registry_timeout_s())
 
 
 def login_advice(refusal: str | None, registry: str = "") -> str | None:
@@ -102,6 +102,6 @@ def login_advice(refusal: str | None, registry: str = "") -> str | None:
     return f"docker login{registry and f' {registry}'}, then run it again; or build the images: lab images build"
 
 
-def _need_login(refusal: str | None, registry: str) -> None:
+def _require_login(refusal: str | None, registry: str) -> None:
     if refusal and (fix := login_advice(refusal, registry)):
         raise Refused("pull the images", refusal, fix)

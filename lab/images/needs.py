@@ -38,7 +38,7 @@ def disk_bytes(way: Way, missing: float) -> int:
     return round(DISK_TO_RUN + missing * (NEEDS[way].disk_bytes - DISK_TO_RUN))
 
 
-def need_disk(way: Way, missing: float) -> None:
+def require_disk_space(way: Way, missing: float) -> None:
     """Check the free disk space.
 
     Raises:

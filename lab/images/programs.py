@@ -9,7 +9,7 @@ from lab.core.errors import LabError
 from lab.core.paths import project
 from lab.images import conda, golang, versions
 from lab.images.golang import Program
-from lab.images.needs import need_disk
+from lab.images.needs import require_disk_space
 from lab.images.parts import BuildContext, Part, files_made, files_present
 
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubeadm", "kubectl")
@@ -90,7 +90,7 @@ def _download_or_compile(
         except LabError as failed:
             context.log.write_text(f"{failed}\n")
             if name == "kubernetes":
-                need_disk("compile", missing=1.0)
+                require_disk_space("compile", missing=1.0)
     return files_made(*compile_all(context))
 
 

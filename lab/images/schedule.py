@@ -45,7 +45,7 @@ def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: C
     if not left:
         return made
     if any(part.name == "go-kubernetes" or "debootstrap" in part.tools for part in left):
-        target.need_same_platform()
+        target.require_same_platform()
     tools = sorted({tool for part in left for tool in part.tools})
     if "debootstrap" in tools and os.geteuid() != 0:
         cause = "no container registry answered, and debootstrap, which makes their base, needs root"

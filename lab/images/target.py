@@ -20,7 +20,7 @@ def runs_here() -> bool:
     return sys.platform == "linux" and architecture() == HOST_ARCH
 
 
-def need_same_platform() -> None:
+def require_same_platform() -> None:
     """Check that the images' programs run here, because building the base images executes them outside any container.
 
     Raises:

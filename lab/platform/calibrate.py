@@ -7,7 +7,7 @@ from statistics import fmean
 from lab.core.progress import Progress
 from lab.platform.caps import Plan, Use
 from lab.platform.cluster import PlatformCluster
-from lab.platform.settle import until
+from lab.platform.wait import wait_until
 
 WINDOW_S = 5.0
 PERIOD_WINDOWS = 2
@@ -133,4 +133,4 @@ def await_idle(cluster: PlatformCluster, progress: Progress, plan: Plan | None =
         level = len(means) > back and means[-1] >= LEVEL_SHARE * means[-1 - back]
         return "" if level else f"a node uses {means[-1]:.3f} cores, and this may still be falling"
 
-    until(progress, cluster.clock, "the nodes' CPU use to settle", busy, SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "the nodes' CPU use to settle", busy, SETTLE_ALLOWED_S)

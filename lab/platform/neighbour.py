@@ -18,7 +18,7 @@ from lab.core.progress import Progress
 from lab.experiments.neighbour import Neighbour, is_neighbour
 from lab.platform.cluster import APPLY_ALLOWED_S, PlatformCluster
 from lab.platform.overlays import env_patch, spec_patch
-from lab.platform.settle import until
+from lab.platform.wait import wait_until
 
 MAIN_SERVERS, OWN_SERVERS = 3, 1
 """The main cluster has three Consul servers (manifests/core/consul.yaml), and a separate pool has one (manifests/neighbour/own-pool)."""
@@ -100,7 +100,7 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
             )
         return "" if own.leader() else "its agents know no leader"
 
-    until(progress, clock, f"{members} agents of the neighbour in {POOLS[wanted.pool]}", check, READY_ALLOWED_S)
+    wait_until(progress, clock, f"{members} agents of the neighbour in {POOLS[wanted.pool]}", check, READY_ALLOWED_S)
 
 
 def _alive(pool: Consul) -> set[str]:

@@ -141,7 +141,7 @@ def storage(annotation: str) -> Storage:
     return chosen
 
 
-def note(kube: Kube, annotation: str) -> None:
+def record_applied(kube: Kube, annotation: str) -> None:
     """Record the applied overlay in the cluster; "" stands for the default manifests."""
     kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {ANNOTATION: annotation or None}}})
 
@@ -152,12 +152,12 @@ def apply(overlay: Overlay, kube: Kube, apply_objects: Callable[[Overlay], None]
     Raises:
         LabError: kubectl failed; the message has its output.
     """
-    note(kube, UNFINISHED)
+    record_applied(kube, UNFINISHED)
     if overlay.encryption:  # The key comes before the servers, so that all of them start with the same key
         key = None if overlay.encryption == "off" else gossip_key(1)
         kube.apply_secret(SECRET, {SECRET_FILE: gossip_file(key, verify=overlay.encryption != "on-without-verify")})
     apply_objects(overlay)
-    note(kube, overlay.annotation)
+    record_applied(kube, overlay.annotation)
 
 
 def write(overlay: Overlay, pods: int, folder: Path | None = None) -> Path:

@@ -7,8 +7,8 @@ from lab.adapters.kube import Kube, Object
 from lab.core.errors import Aborted, Unavailable
 from lab.core.progress import Progress
 from lab.platform.cluster import ManagedCluster
-from lab.platform.reset import discard, pod_ready, uid_of, unready_nodes
-from lab.platform.settle import until
+from lab.platform.reset import delete_workload_pods, pod_ready, uid_of, unready_nodes
+from lab.platform.wait import wait_until
 
 STARTS_WITHIN = timedelta(seconds=60)
 """A younger pod may still be starting. Kafka, Consul and Vault are ready within 30 s."""
@@ -35,15 +35,15 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
         if why := _unrecoverable(cluster, kube):
             return why
         if not keep and _unready_pods(kube, cluster.clock.utc()):
-            discard(cluster, kube)
-            until(
+            delete_workload_pods(cluster, kube)
+            wait_until(
                 progress,
                 cluster.clock,
                 "most of the old pods to end",
                 lambda: _too_many_orphans(_orphaned_pods(cluster, kube)),
                 ENDS_WITHIN_S,
             )
-        until(progress, cluster.clock, "pods of the previous run to settle", lambda: _not_recovered(cluster, kube), RECOVERS_WITHIN_S)
+        wait_until(progress, cluster.clock, "pods of the previous run to settle", lambda: _not_recovered(cluster, kube), RECOVERS_WITHIN_S)
     except Unavailable:
         return "its API server does not answer"
     except Aborted as late:

@@ -119,11 +119,11 @@ def _mark_changed(kube: Kube, mark: str) -> str:
     """Mark the cluster as changed, so that the next run applies its overlay again, and return the overlay's encryption."""
     annotation = overlays.applied(kube)
     overlay: dict[str, Any] = json.loads(annotation) if annotation else {}
-    overlays.note(kube, json.dumps({**overlay, "redeployed": mark}))
+    overlays.record_applied(kube, json.dumps({**overlay, "redeployed": mark}))
     return str(overlay.get("encryption", "off"))
 
 
-def settle(kube: Kube) -> None:
+def restore_deployment(kube: Kube) -> None:
     """Undo a redeployment's changes to the deployment. Call it after the pods are gone. Idempotent."""
     usual = {"type": "Recreate", "rollingUpdate": None}
     kube.merge(APP, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {MARK: None}}}}})

@@ -19,9 +19,9 @@ from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
-from lab.platform.redeploy import settle
-from lab.platform.settle import until
+from lab.platform.redeploy import restore_deployment
 from lab.platform.shipper_pods import refuse_crashing_shipper
+from lab.platform.wait import wait_until
 from lab.shippers.objects import COLLECTOR
 
 SETTLE_ALLOWED_S = 480.0
@@ -78,13 +78,13 @@ def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pod
         _start_pods(cluster, kube, progress, pods, overlay)
 
 
-def clear(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
+def remove_workload(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
     """Remove all workload pods and wait until they are gone. Idempotent."""
-    discard(cluster, kube)
-    until(progress, cluster.clock, "the old pods to end", lambda: _remaining(kube.pods(label_selector("app"))), SETTLE_ALLOWED_S)
+    delete_workload_pods(cluster, kube)
+    wait_until(progress, cluster.clock, "the old pods to end", lambda: _remaining(kube.pods(label_selector("app"))), SETTLE_ALLOWED_S)
 
 
-def discard(cluster: PlatformCluster, kube: Kube) -> None:
+def delete_workload_pods(cluster: PlatformCluster, kube: Kube) -> None:
     """Delete all workload pods without waiting."""
     cluster.mark_dirty()  # `_start_pods` starts from no pods
     kube.scale("app", 0)
@@ -92,13 +92,13 @@ def discard(cluster: PlatformCluster, kube: Kube) -> None:
 
 
 def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
-    until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_ALLOWED_S)
     existing = cluster.pristine_pods() or 0
     cluster.mark_dirty()
     # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
     for count in [*_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
         kube.scale("app", count)
-        until(progress, cluster.clock, f"{count} of {pods} workload pods", partial(_missing_pods, kube, count), SETTLE_ALLOWED_S)
+        wait_until(progress, cluster.clock, f"{count} of {pods} workload pods", partial(_missing_pods, kube, count), SETTLE_ALLOWED_S)
         _await_idle_pool(cluster, kube, progress, count * overlay.agents_per_pod)
     kube.scale("app", pods)
     await_steady(cluster, kube, progress, pods, overlay)
@@ -123,10 +123,10 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
         return "" if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
 
     try:
-        until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_ALLOWED_S)
+        wait_until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_ALLOWED_S)
     except Aborted as error:
         with contextlib.suppress(LabError):  # the API server may not answer now; the error below matters more
-            discard(cluster, kube)
+            delete_workload_pods(cluster, kube)
         raise Aborted(
             f"bring up {agents} agents on this machine",
             f"{IDLE_POOL_ALLOWED_S:.0f} s after their pods were ready: {error.cause}",
@@ -152,11 +152,13 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         Aborted: the time is up.
     """
     if overlay.logging:
-        until(progress, cluster.clock, "Kafka", lambda: "" if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
+        wait_until(progress, cluster.clock, "Kafka", lambda: "" if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
     if overlay.consul_and_vault:
-        until(progress, cluster.clock, "a Consul leader", lambda: "" if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S)
+        wait_until(
+            progress, cluster.clock, "a Consul leader", lambda: "" if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S
+        )
         cluster.open_vault(progress, overlay.vault)
-    until(progress, cluster.clock, f"{pods} workload pods", lambda: _missing_pods(kube, pods), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: _missing_pods(kube, pods), SETTLE_ALLOWED_S)
     if not overlay.consul_and_vault:
         return
     stale: list[str] = []
@@ -166,10 +168,10 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         return "" if stale else missing
 
     title = f"one pool of {pods * overlay.agents_per_pod + SERVERS} members"
-    until(progress, cluster.clock, title, check, SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, title, check, SETTLE_ALLOWED_S)
     if stale:
         raise StaleGossipMembers(f"form {title}", f"it remembers {', '.join(stale)}", "run again; if that fails too: lab down && lab up")
-    until(progress, cluster.clock, "the load balancer", lambda: _missing_backends(cluster, 0), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "the load balancer", lambda: _missing_backends(cluster, 0), SETTLE_ALLOWED_S)
 
 
 def unready_nodes(kube: Kube) -> str:
@@ -202,7 +204,7 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
 
 def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay, *, change: bool) -> None:
     """Replace all pods. With `change`, apply the overlay first."""
-    clear(cluster, kube, progress)
+    remove_workload(cluster, kube, progress)
     cluster.delete_tallies()
     wanted = _core_services(cluster, overlay)
     old = {uid_of(pod) for name in wanted for pod in kube.pods(label_selector(name))}
@@ -223,7 +225,7 @@ def _await_service(cluster: PlatformCluster, progress: Progress, title: str, che
         PlatformNotReady: the time is up.
     """
     try:
-        until(progress, cluster.clock, title, check, allowed_s)
+        wait_until(progress, cluster.clock, title, check, allowed_s)
     except Aborted as error:
         raise PlatformNotReady(*error.args) from error
 
@@ -253,14 +255,14 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
         pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(label_selector(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods())
 
-    overlays.note(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
+    overlays.record_applied(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
     kube.delete(COLLECTORS)  # applying an overlay does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
         _delete(kube, name)
-    until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
     with progress.step(f"Applying the overlay {overlay.annotation or 'with the default manifests'}"):
-        settle(kube)
+        restore_deployment(kube)
         overlays.apply(overlay, kube, cluster.apply)
 
 
@@ -270,11 +272,11 @@ def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
         new = [pod for pod in kube.pods(label_selector(name)) if uid_of(pod) not in old]
         refuse_crashing_shipper(new)
         if (ready := sum(map(pod_ready, new))) != number:
-            missing.append(f"{ready} of {number} {name} ready{held_up(new)}")
+            missing.append(f"{ready} of {number} {name} ready{waiting_reasons(new)}")
     return ", ".join(missing)
 
 
-def held_up(pods: Sequence[Object]) -> str:
+def waiting_reasons(pods: Sequence[Object]) -> str:
     """Return the reasons why containers of these pods are waiting, such as CrashLoopBackOff, in brackets."""
     states = [container["state"] for pod in pods for container in pod["status"].get("containerStatuses", [])]
     reasons = {state["waiting"].get("reason", "waiting") for state in states if "waiting" in state}
@@ -285,7 +287,7 @@ def _missing_pods(kube: Kube, pods: int) -> str:
     existing = kube.pods(label_selector("app"))
     refuse_crashing_shipper(existing)
     ready = sum(pod_ready(pod) for pod in existing)
-    return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{held_up(existing)}"
+    return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
 
 
 def _missing_agents(cluster: PlatformCluster, agents: int) -> str:

@@ -14,7 +14,7 @@ from lab.core.endpoints import Endpoints
 from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.experiments.vault import ACTIVE, INSTANCES, Storage
-from lab.platform.settle import until
+from lab.platform.wait import wait_until
 
 ALLOWED_S = 300.0
 """After a restart, a new instance waits 15 to 45 s for the lock of the old one."""
@@ -40,7 +40,7 @@ def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file:
         Refused: Vault has keys that are not in the file.
         Aborted: the time is up; the message has the last state.
     """
-    until(progress, clock, "Vault", lambda: _advance(vaults, keys_file), ALLOWED_S)
+    wait_until(progress, clock, "Vault", lambda: _advance(vaults, keys_file), ALLOWED_S)
 
 
 def _advance(vaults: Sequence[Vault], keys_file: Path) -> str:

@@ -50,7 +50,7 @@ class ProbeContext:
         topics: follows the shippers' topics. Without it, the pods' tallies give the backlog.
         storage: gives Vault's storage, and so its number of instances.
         runtime: gives the container runtime of the app nodes.
-        living: returns the names of the Consul agents whose processes run.
+        running_agents: returns the names of the Consul agents whose processes run.
         canary: gives the address at which the balancer reaches the canaries.
         endpoints: the local ports of the cluster's services.
     """
@@ -66,7 +66,7 @@ class ProbeContext:
     topics: TopicFollower | None = None
     storage: Storage = DEFAULT_STORAGE
     runtime: NodeRuntime = CONTAINERD
-    living: Callable[[], set[str]] = set
+    running_agents: Callable[[], set[str]] = set
     canary: tuple[str, int] = balancer.CANARY
     endpoints: Endpoints = DEFAULT_ENDPOINTS
 
@@ -75,7 +75,7 @@ class ProbeContext:
         self.ready = NodeWatch(self.kube.nodes_source())
         self.leases = [LeaseWatch(source) for source in self.kube.leases_sources()]
         self.shippers = ShipperWatch(KubeCollection(self.kube, PODS, {"labelSelector": SELECTOR}))
-        self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.living)
+        self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.running_agents)
 
 
 def standard_watches(context: ProbeContext) -> list[Watch]:
@@ -121,7 +121,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
         consul.agent_reads(agents, clock),
         consul.leader_changes(Consul(endpoints.consul_servers, timeout_s=5.0)),
         health_scores(Consul(endpoints.consul_servers, timeout_s=10.0), agents),
-        agent_views(agents, context.living),
+        agent_views(agents, context.running_agents),
         VaultProbe(vaults),
         VaultLogins([Vault(number, endpoints, timeout_s=10.0) for number in range(len(vaults))], context.deployer, clock),
         balancer_answers(balancer.Balancer(endpoints, timeout_s=10.0), clock),

@@ -76,7 +76,7 @@ class ContainerRunner:
         if self._target:
             self._cluster = self._cleanup.enter_context(remote.deployed(self._target, experiments, self._console, runs_max))
         else:
-            prepare.build_ahead(self._console, experiments)
+            prepare.prebuild_images(self._console, experiments)
         self._experiments = experiments
 
     def run(self, planned: PlannedRun, experiment: Experiment, group: int, group_folders: Iterable[Path]) -> Verdict:

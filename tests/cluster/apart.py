@@ -46,7 +46,7 @@ def engine_apart():
 @contextmanager
 def forwarded_ports(engine_pid):
     """As Docker Desktop does it: the ports are free while the lab checks them, and lead to the engine once it has nodes."""
-    ports = config.main().host_ports
+    ports = config.main_config().host_ports
     far_end = ["nsenter", f"--target={engine_pid}", "--net", sys.executable, tunnel.__file__, *map(str, ports)]
     forward = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward({far_end}, dict(zip({ports}, {ports}))))"
     later = 'until docker ps --quiet | grep -q .; do sleep 0.2; done; exec "$@"'

@@ -146,9 +146,9 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
     new = (FOLDER / "gossip-2.key").read_bytes()
     assert new != key()
     kube = Kube()
-    living = [pod for name in ("app", "consul") for pod in kube.pods(label_selector(name)) if "deletionTimestamp" not in pod["metadata"]]
+    running = [pod for name in ("app", "consul") for pod in kube.pods(label_selector(name)) if "deletionTimestamp" not in pod["metadata"]]
     kube.close()
-    held = [_key_file(cluster, pod) for pod in living]
+    held = [_key_file(cluster, pod) for pod in running]
     assert len(held) == 2 + 3
     assert all(new.decode() in text and key().decode() not in text for text in held)
 

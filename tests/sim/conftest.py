@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.backends.simulator import warm
+from lab.backends.simulator import load_or_compile
 
 
 @pytest.fixture(scope="session", autouse=True)
 def compiled() -> None:
-    warm()
+    load_or_compile()

@@ -45,4 +45,4 @@ def test_the_pool_is_compiled_where_files_cannot_be_locked(monkeypatch):
         raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
 
     monkeypatch.setattr(fcntl, "flock", flock)
-    simulator.warm()
+    simulator.load_or_compile()

@@ -5,7 +5,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from lab.backends.simulator import Job, make
+from lab.backends.simulator import Job, execute_job
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import History
@@ -32,7 +32,7 @@ some leases."""
 
 def as_real(folder: Path, experiment: Experiment) -> Path:
     """Store a simulated run whose history says that it is real."""
-    history = make(Job(experiment, TRUE, {}, ""), folder).folder / "history.jsonl"
+    history = execute_job(Job(experiment, TRUE, {}, ""), folder).folder / "history.jsonl"
     history.write_text(history.read_text().replace('"simulated"', "null", 1))
     return folder
 

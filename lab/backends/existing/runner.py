@@ -27,7 +27,7 @@ from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.platform import calibrate, fidelity, reset
 from lab.platform.overlays import Overlay
-from lab.platform.settle import until
+from lab.platform.wait import wait_until
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
@@ -50,7 +50,7 @@ def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, comm
     request = Request(experiment, command=command, git=provenance.git(), out=out, state=state)
     with contextlib.closing(ExistingWorld(console, experiment, cluster)) as world, live_view(console.rich) as view:
         outcome = run_experiment(request, RunContext(world, clock, console, Watchdog(watchdog, clock), view.observers, view))
-    return runner.judged(outcome, console)
+    return runner.judge_outcome(outcome, console)
 
 
 class ExistingWorld:
@@ -72,11 +72,13 @@ class ExistingWorld:
         cluster, workers = self.cluster, in_pods.workers_for(self._experiment.workload)
         self._kube.scale("load", workers)
         if cluster.pristine_pods() is None:
-            reset.clear(cluster, self._kube, self._progress)
-            until(self._progress, cluster.clock, "deleted pods to stop", self._orphaned_pods, reset.SETTLE_ALLOWED_S)
+            reset.remove_workload(cluster, self._kube, self._progress)
+            wait_until(self._progress, cluster.clock, "deleted pods to stop", self._orphaned_pods, reset.SETTLE_ALLOWED_S)
         reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
         ready = f"{workers} pods for Locust"
-        until(self._progress, cluster.clock, ready, lambda: "" if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S)
+        wait_until(
+            self._progress, cluster.clock, ready, lambda: "" if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S
+        )
         calibrate.await_idle(cluster, self._progress)
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
 
@@ -129,7 +131,7 @@ class ExistingWorld:
         """Delete the workload that this run has started. It may keep nodes NotReady, and cloud providers replace such nodes."""
         with contextlib.closing(self._kube), contextlib.suppress(LabError):  # An error here must not hide the result of the run.
             if self._probe_context:
-                reset.discard(self.cluster, self._kube)
+                reset.delete_workload_pods(self.cluster, self._kube)
 
     def _load_pods(self) -> Mapping[str, str]:
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(label_selector("load")) if reset.pod_ready(pod)}

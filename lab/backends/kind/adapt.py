@@ -18,8 +18,8 @@ from lab.experiments.load import load_experiment
 from lab.platform import calibrate, caps, node_check
 from lab.platform.calibrate import Calibration
 from lab.platform.overlays import Overlay
-from lab.platform.settle import until
 from lab.platform.sizing import Sizing, adapts, corrected
+from lab.platform.wait import wait_until
 from lab.workload.locust import Load, LoadSettings
 
 LOAD_ALLOWED_S = 600.0
@@ -125,7 +125,9 @@ def _under_load(progress: Progress, cluster: KindCluster, experiment: Experiment
     load = Load(LoadSettings.of(workload, folder, cluster.clock.now_s(), cluster.endpoints))
     load.start("steady", LOAD_ALLOWED_S)
     try:
-        until(progress, cluster.clock, "the first replies to requests", lambda: load.problem() or load.unanswered(), FIRST_REPLY_ALLOWED_S)
+        wait_until(
+            progress, cluster.clock, "the first replies to requests", lambda: load.problem() or load.unanswered(), FIRST_REPLY_ALLOWED_S
+        )
         yield
         if problem := load.problem():
             raise Aborted("measure a node under load", problem, "lab doctor; then lab calibrate")

@@ -49,7 +49,7 @@ def lines(experiment: Experiment) -> Iterator[str]:
 
 def _offline_cluster() -> KindCluster:
     """Return the cluster as its configuration describes it. Without an engine, it can only name its nodes."""
-    cluster = KindCluster(cast("Docker", None), _refuse, SystemClock(), config.main())
+    cluster = KindCluster(cast("Docker", None), _refuse, SystemClock(), config.main_config())
     cluster.nodes = Nodes(_refuse, lambda: {name: name for name in cluster.roles})
     return cluster
 

@@ -80,16 +80,16 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
     Raises:
         LabError: the machine has too little memory for the experiment, or the lab does not start.
     """
-    doctor.need_memory(experiment, engine.info(engine.find()))
+    doctor.require_memory(experiment, engine.info(engine.find()))
     if not bring_up.is_up():
-        console.line(f"{starts_first()}. To remove it later: lab down")
-    elif not images.missing() and not bring_up.unusable(open_all()[0]):
+        console.line(f"{startup_notice()}. To remove it later: lab down")
+    elif not images.missing() and not bring_up.why_unusable(open_all()[0]):
         return
     registry = os.environ.get(REGISTRY, "")
     bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
 
 
-def starts_first() -> str:
+def startup_notice() -> str:
     """Return a sentence that says that the lab is started first, and how long that takes."""
     pulled, built = (NEEDS[way].minutes for way in ("pull", "build"))
     takes = f"images are missing: {pulled} minutes to pull them, {built} to build them" if images.missing() else "about a minute"
@@ -103,7 +103,7 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
         Refused: a run is active, or the cluster's container engine does not answer.
     """
     with run_lock(paths.LOCK, SystemClock()):
-        running = engine.find() or (engine.ensure(console) if engine.left_behind() else None)
+        running = engine.find() or (engine.ensure(console) if engine.has_leftovers() else None)
         if running is None and paths.KUBECONFIG.exists():
             raise Refused(
                 "remove the lab",

@@ -40,7 +40,7 @@ def first_workload(experiment: Experiment) -> bring_up.FirstWorkload:
     return bring_up.FirstWorkload(overlay, workload.pods if overlay == Overlay.of(experiment) else 1)
 
 
-def build_ahead(progress: Progress, experiments: Iterable[Experiment]) -> None:
+def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> None:
     """Build all images of a study before its first run. Later, the running cluster would slow down the compilers.
 
     Raises:
@@ -80,7 +80,7 @@ def reset_cluster(
     """
     runtime = runtime_of(experiment)
     with contextlib.closing(cluster.kube()) as kube:
-        why = bring_up.other_runtime(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False)
+        why = bring_up.runtime_mismatch(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False)
     if why:
         bring_up.recreate(progress, cluster, why, runtime, first_workload(experiment))
     for number, neighbour in enumerate(neighbours):
@@ -90,7 +90,7 @@ def reset_cluster(
                 neighbour.connect([cluster, *neighbours[:number]])
     with contextlib.closing(cluster.kube()) as kube:
         if images := images_to_load(overlay):
-            reset.clear(cluster, kube, progress)  # A busy gossip pool leaves the nodes no CPU to load images.
+            reset.remove_workload(cluster, kube, progress)  # A busy gossip pool leaves the nodes no CPU to load images.
         for tag, roles in images.items():
             for target in (cluster, *neighbours):
                 target.load_image(progress, tag, roles, partial(_image_id, tag))

@@ -53,7 +53,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     finally:
         if experiment.neighbour.pods:
             _remove_neighbours(console)
-    return judged(outcome, console)
+    return judge_outcome(outcome, console)
 
 
 def size(experiment: Experiment, console: LabConsole) -> Sizing:
@@ -73,7 +73,7 @@ def size(experiment: Experiment, console: LabConsole) -> Sizing:
     return measured
 
 
-def judged(outcome: RunOutcome, console: LabConsole) -> judging.Judged:
+def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.Judged:
     """Judge a run that has ended, and write its report.
 
     Raises:

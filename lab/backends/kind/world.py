@@ -61,7 +61,7 @@ class KindWorld:
         """Build missing images, size the nodes, and return the experiment as it was corrected for this machine."""
         for cluster in self._neighbours:
             if not cluster.exists():
-                doctor.need_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
+                doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
         self._requested, left_out = shippers.without_unavailable(self._console, self._requested)
         self._experiment = self._requested
         for line in left_out:

@@ -15,8 +15,8 @@ from lab.clusters.existing.objects import PULL_SECRET, RUN_LABEL, Installation, 
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from lab.core.progress import Progress
 from lab.platform import overlays
-from lab.platform.reset import held_up, pod_ready
-from lab.platform.settle import until
+from lab.platform.reset import pod_ready, waiting_reasons
+from lab.platform.wait import wait_until
 
 RECORD = "installation"
 """Later commands find the installation by this ConfigMap, also from another machine."""
@@ -51,7 +51,9 @@ def ensure_namespace(progress: Progress, kube: ScopedKube, installation: Install
     elif not checks.is_lab_namespace(namespace):
         raise Refused(f"use the namespace {NAMESPACE}", "it exists and is not the lab's", "run the command again to see the checks")
     account = f"{NAMESPACE_PATH}/serviceaccounts/default"  # No pod is admitted until this service account exists.
-    until(progress, CLOCK, f"the namespace {NAMESPACE}", lambda: "" if kube.find(account) else "no service account yet", POD_END_TIMEOUT_S)
+    wait_until(
+        progress, CLOCK, f"the namespace {NAMESPACE}", lambda: "" if kube.find(account) else "no service account yet", POD_END_TIMEOUT_S
+    )
 
 
 def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | None) -> None:
@@ -70,7 +72,7 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
     }
     with contextlib.closing(cluster.kube()) as kube:
         if (previous := kube.find(f"{KINDS['ConfigMap']}/{RECORD}")) and previous["data"] != record:
-            overlays.note(kube, overlays.UNFINISHED)  # The next reset applies the platform again, with the new settings.
+            overlays.record_applied(kube, overlays.UNFINISHED)  # The next reset applies the platform again, with the new settings.
         objects = [manifests.v1_object("ConfigMap", RECORD, data=record)]
         if pull_secret:
             content = {".dockerconfigjson": pull_secret}
@@ -79,7 +81,9 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
             objects.append(manifests.v1_object("Secret", "agents", stringData={"token": secrets.token_hex()}))
         for item in adapt([*objects, *manifests.support_objects()], installation):
             kube.apply(item)
-        until(progress, CLOCK, "the coordinator and the agents", lambda: _unready_agents(kube, len(cluster.roles) + 1), START_TIMEOUT_S)
+        wait_until(
+            progress, CLOCK, "the coordinator and the agents", lambda: _unready_agents(kube, len(cluster.roles) + 1), START_TIMEOUT_S
+        )
     await_agents(progress, cluster)
 
 
@@ -94,7 +98,7 @@ def await_agents(progress: Progress, cluster: ExistingCluster) -> None:
         cluster.nodes.consul_agents()  # This command goes to every node.
         return ""
 
-    until(progress, CLOCK, "an answer from every agent", call_all_agents, DELETE_TIMEOUT_S)
+    wait_until(progress, CLOCK, "an answer from every agent", call_all_agents, DELETE_TIMEOUT_S)
 
 
 def has_platform(kube: ScopedKube) -> bool:
@@ -140,7 +144,7 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
             kube.merge(NAMESPACE_PATH, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
             for kind in KINDS:
                 kube.delete_collection(kind, RUN_LABEL)
-        until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)), DELETE_TIMEOUT_S)
+        wait_until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)), DELETE_TIMEOUT_S)
     return warnings
 
 
@@ -154,7 +158,7 @@ def _delete_workloads(progress: Progress, kube: ScopedKube, title: str, selector
     for kind in ("Deployment", "StatefulSet", "DaemonSet", "Pod"):
         kube.delete_collection(kind, selector)
     try:
-        until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else "", POD_END_TIMEOUT_S)
+        wait_until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else "", POD_END_TIMEOUT_S)
     except Aborted:
         kube.delete_pods(selector)
 
@@ -174,7 +178,7 @@ def _unready_agents(kube: ScopedKube, expected: int) -> str:
     # A policy may admit the user's trial pod and still refuse a controller's pod, as OpenShift does. Only an event reports that.
     events = kube.get(f"{NAMESPACE_PATH}/events", {"fieldSelector": "reason=FailedCreate"})["items"] if len(pods) < expected else []
     latest = max(events, key=lambda event: event.get("lastTimestamp") or "", default=None)
-    return f"{ready} of {expected} ready{held_up(pods)}" + (f"; {latest['message'][:400]}" if latest else "")
+    return f"{ready} of {expected} ready{waiting_reasons(pods)}" + (f"; {latest['message'][:400]}" if latest else "")
 
 
 def _lab_namespace(kube: ScopedKube) -> Object | None:

@@ -25,7 +25,7 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
 from lab.platform.recreate import needs_recreate
 from lab.platform.reset import await_steady, unready_nodes
-from lab.platform.settle import until
+from lab.platform.wait import wait_until
 
 READY_ALLOWED_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
@@ -67,7 +67,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         Aborted: something did not become ready; the message has the last state.
     """
     host.prepare(cluster.nodes.transport)
-    if why := unusable(cluster) or other_runtime(cluster, runtime):
+    if why := why_unusable(cluster) or runtime_mismatch(cluster, runtime):
         return recreate(progress, cluster, why, runtime, first)
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
@@ -81,11 +81,11 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     first = first or FirstWorkload(overlays.Overlay.of(load_experiment("cascade")))
     _create(progress, cluster, runtime or CONTAINERD, first)
     with contextlib.closing(cluster.kube()) as kube, _prioritized(cluster.docker, cluster.control, cluster.core):
-        until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
+        wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
         kube.scale("app", first.pods)  # Pods that are scheduled earlier would crowd the nodes that are Ready first.
         with _prioritized(cluster.docker, _first_pod_node(progress, cluster, kube)):
             await_steady(cluster, kube, progress, first.pods, first.overlay)
-        overlays.note(kube, first.overlay.annotation)
+        overlays.record_applied(kube, first.overlay.annotation)
     write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
     cluster.mark_pristine(first.pods)
     return True
@@ -96,7 +96,7 @@ def is_up() -> bool:
     return engine.find() is not None and bool(Docker().nodes())
 
 
-def unusable(cluster: KindCluster) -> str:
+def why_unusable(cluster: KindCluster) -> str:
     """Return why the lab's current cluster cannot be reused, or "" if it can or there is none."""
     nodes = cluster.docker.nodes()
     if not nodes:
@@ -113,7 +113,7 @@ def unusable(cluster: KindCluster) -> str:
     return "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
 
 
-def other_runtime(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
+def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
     """Return how the app nodes' container runtime differs from the wanted one, or "" if it does not."""
     if wanted is None or not cluster.exists() or (here := cluster.runtime) == wanted:
         return ""
@@ -219,5 +219,5 @@ def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str
         nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(label_selector("app")) if "nodeName" in pod["spec"])
         return "" if nodes else "none yet"
 
-    until(progress, cluster.clock, "a node for the first workload pod", look, READY_ALLOWED_S)
+    wait_until(progress, cluster.clock, "a node for the first workload pod", look, READY_ALLOWED_S)
     return nodes.pop()

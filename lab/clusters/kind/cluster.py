@@ -16,7 +16,7 @@ from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
 from lab.agent.commands import Handlers
 from lab.clusters.kind import engine, host, network, node_images
-from lab.clusters.kind.config import NEIGHBOURS_MAX, Config, main, small
+from lab.clusters.kind.config import NEIGHBOURS_MAX, Config, main_config, neighbour_config
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
@@ -209,7 +209,7 @@ def open_all() -> list[KindCluster]:
         raise Refused("reach the lab", "no container engine is running", "lab up")
     docker = Docker()
     agent = NodeAgent(docker)
-    configs = [main(), *map(small, range(NEIGHBOURS_MAX))]
+    configs = [main_config(), *map(neighbour_config, range(NEIGHBOURS_MAX))]
     clock = NodesClock(agent)
     clusters = [KindCluster(docker, agent, clock, config) for config in configs]
     with contextlib.suppress(Unavailable):  # Healing and removal must work without the ports.

@@ -82,7 +82,7 @@ class Config:
         return file
 
 
-def main() -> Config:
+def main_config() -> Config:
     """Return the configuration of the lab's cluster.
 
     Raises:
@@ -100,7 +100,7 @@ def main() -> Config:
     return config
 
 
-def small(number: int = 0) -> Config:
+def neighbour_config(number: int = 0) -> Config:
     """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
     document = YAML(typ="safe").load((paths.project() / NEIGHBOUR_FILE).read_text(encoding="utf-8"))
     if number:

@@ -140,7 +140,7 @@ def examine(host: Host) -> list[Finding]:
     ]
 
 
-def need_ports(ports: Sequence[int], wanted: str) -> None:
+def require_free_ports(ports: Sequence[int], wanted: str) -> None:
     """Check that these ports are free.
 
     Raises:
@@ -150,7 +150,7 @@ def need_ports(ports: Sequence[int], wanted: str) -> None:
         raise Refused(wanted, *_describe_busy_ports(taken))
 
 
-def need_memory(experiment: Experiment, engine_info: Mapping[str, Any]) -> None:
+def require_memory(experiment: Experiment, engine_info: Mapping[str, Any]) -> None:
     """Check that the engine's machine, or this one if no engine is running, has enough memory for the experiment.
 
     Raises:

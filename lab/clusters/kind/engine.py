@@ -92,7 +92,7 @@ def stop(progress: Progress, clock: Clock | None = None) -> bool:
     return pid is not None
 
 
-def left_behind() -> bool:
+def has_leftovers() -> bool:
     """Return whether the lab's engine ended without `stop` (a reboot, SIGKILL). Only a running engine can remove its leftovers."""
     return os.geteuid() == 0 and our_pid() is None and (RUN.exists() or any((cache() / "engine" / "containers").glob("*")))
 

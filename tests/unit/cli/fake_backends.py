@@ -42,7 +42,7 @@ class FakeBackends:
         replacements = {
             "lab.backends.kind.runner.run": self._run,
             "lab.backends.kind.runner.size": self._size,
-            "lab.backends.kind.prepare.build_ahead": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
+            "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
             "lab.backends.existing.runner.run": lambda _, *arguments: self._run(*arguments, sizing=None),
             "lab.backends.existing.remote.deployed": self._deployed,

@@ -13,7 +13,7 @@ import pytest
 from lab.api import open_run
 from lab.backends.parallel import as_finished
 from lab.backends.sidecar_limit import sidecar_cores
-from lab.backends.simulator import digest, jobs, make
+from lab.backends.simulator import digest, execute_job, jobs
 from lab.core.series import HELP, NOT_SIMULATED
 from lab.experiments.load import load_experiment
 from lab.history.history import History
@@ -37,7 +37,7 @@ def simulated(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
 
 def made(folder: Path, *changes: str) -> Path:
     """Simulate the same run in this process."""
-    make(jobs({1: load_experiment("cascade", [*SHORT, *changes])})[1], folder)
+    execute_job(jobs({1: load_experiment("cascade", [*SHORT, *changes])})[1], folder)
     return folder
 
 

@@ -41,7 +41,7 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
     known = {row["workload.pods"]: row["history_sha256"] for row in rows(dask)}
     for pods in ("10", "20"):
         experiment = load_experiment("cascade", [*SHORT, f"workload.pods={pods}", "seed=7"])
-        simulator.make(simulator.jobs({1: experiment})[1], here / pods)
+        simulator.execute_job(simulator.jobs({1: experiment})[1], here / pods)
         assert known[pods] == hashlib.sha256((here / pods / "history.jsonl").read_bytes()).hexdigest()
         assert json.loads((dask / f"01-{pods}.json").read_text())["verdict"] == json.loads((here / pods / "verdict.json").read_text())
     assert known["10"] != known["20"]

@@ -23,26 +23,26 @@ def cluster():
 
 
 def test_a_complete_cluster_is_used(cluster):
-    assert bring_up.unusable(cluster) == ""
+    assert bring_up.why_unusable(cluster) == ""
     cluster.docker.started = "after the reboot"
-    assert "restarted" in bring_up.unusable(cluster)
+    assert "restarted" in bring_up.why_unusable(cluster)
     paths.CLUSTER_STAMP.unlink()
-    assert "creation was interrupted" in bring_up.unusable(cluster)
+    assert "creation was interrupted" in bring_up.why_unusable(cluster)
     cluster.docker.clusters = {}
-    assert bring_up.unusable(cluster) == "", "there is nothing to remove"
+    assert bring_up.why_unusable(cluster) == "", "there is nothing to remove"
 
 
 def test_a_cluster_without_its_credentials_is_not_used(cluster):
     paths.KUBECONFIG.unlink()
-    assert bring_up.unusable(cluster).endswith("kubeconfig is gone")
+    assert bring_up.why_unusable(cluster).endswith("kubeconfig is gone")
 
 
 def test_a_cluster_that_lost_nodes_is_not_used(cluster):
     cluster.docker.states = {NODES[1]: "exited"}
-    assert bring_up.unusable(cluster) == "1 of 7 nodes are not running"
+    assert bring_up.why_unusable(cluster) == "1 of 7 nodes are not running"
     cluster.docker.states = {}
     cluster.docker.clusters = {"cascade-lab": NODES[:2]}
-    assert bring_up.unusable(cluster) == "it has 2 nodes instead of 7, as in kind-config.yaml"
+    assert bring_up.why_unusable(cluster) == "it has 2 nodes instead of 7, as in kind-config.yaml"
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_a_cluster_that_lost_nodes_is_not_used(cluster):
 )
 def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
     cluster.docker.image = image
-    assert bring_up.other_runtime(cluster, wanted) == why
+    assert bring_up.runtime_mismatch(cluster, wanted) == why
 
 
 @pytest.mark.parametrize(

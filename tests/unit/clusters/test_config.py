@@ -13,14 +13,14 @@ from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
 from lab.experiments.runtime import CONTAINERD, DOCKERD
 
-CLUSTERS = [config.main(), *map(config.small, range(config.NEIGHBOURS_MAX))]
+CLUSTERS = [config.main_config(), *map(config.neighbour_config, range(config.NEIGHBOURS_MAX))]
 
 
 def test_the_main_cluster_has_five_app_nodes_and_the_doctor_checks_its_ports():
-    roles = list(config.main().roles.items())
+    roles = list(config.main_config().roles.items())
     assert [role for _, role in roles] == ["control-plane", "core", *["app"] * 5]
     assert [name for name, _ in roles[:3]] == ["cascade-lab-control-plane", "cascade-lab-worker", "cascade-lab-worker2"]
-    assert set(config.main().host_ports) == set(PORTS)
+    assert set(config.main_config().host_ports) == set(PORTS)
 
 
 def test_clusters_share_no_name_port_or_address():
@@ -48,16 +48,16 @@ def test_a_file_without_an_app_node_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "project", lambda: tmp_path)
     (tmp_path / "kind-config.yaml").write_text("name: cascade-lab\nnodes: [{role: control-plane, image: x}]\n", encoding="utf-8")
     with pytest.raises(Refused, match="app node"):
-        config.main()
+        config.main_config()
 
 
 def test_the_counters_folder_is_replaced_in_the_configuration():
-    nodes = config.main().with_counters("/elsewhere/tally").document["nodes"]
+    nodes = config.main_config().with_counters("/elsewhere/tally").document["nodes"]
     assert [[mount["hostPath"] for mount in node.get("extraMounts", ())] for node in nodes] == [[], [], *[["/elsewhere/tally"]] * 5]
 
 
 def test_another_runtime_changes_only_the_app_nodes(tmp_path, monkeypatch):
-    usual = config.main()
+    usual = config.main_config()
     assert usual.with_runtime(CONTAINERD) == usual
     changed = usual.with_runtime(DOCKERD)
     assert changed.roles == usual.roles

@@ -8,7 +8,7 @@ import pytest
 
 from lab.adapters.packages import ARCH, DEBIAN_12, DEBIAN_13, FEDORA, UNKNOWN
 from lab.clusters.kind import doctor, memory
-from lab.clusters.kind.doctor import GIB, Host, examine, need_ports
+from lab.clusters.kind.doctor import GIB, Host, examine, require_free_ports
 from lab.clusters.kind.obstacles import Obstacle
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
@@ -120,9 +120,9 @@ def test_a_port_in_use_is_refused_with_its_number() -> None:
         somebody.listen()
         port = somebody.getsockname()[1]
         with pytest.raises(Refused, match="make the second cluster") as refused:
-            need_ports([port], "make the second cluster")
+            require_free_ports([port], "make the second cluster")
     assert refused.value.cause == f"in use on 127.0.0.1: {port}"
-    need_ports([], "make the second cluster")
+    require_free_ports([], "make the second cluster")
 
 
 def cascade(**workload):
@@ -136,12 +136,12 @@ def test_lab_up_requires_the_memory_of_cascade() -> None:
 
 @pytest.mark.parametrize("workload", [{"pods": 60}, {"agents_per_pod": 6}])
 def test_a_large_run_is_refused_on_8_gb_and_fits_the_advised_setting(workload) -> None:
-    doctor.need_memory(cascade(), {"MemTotal": int(7.65 * GIB)})
-    doctor.need_memory(cascade(**workload), {"MemTotal": int(9.7 * GIB)})
+    doctor.require_memory(cascade(), {"MemTotal": int(7.65 * GIB)})
+    doctor.require_memory(cascade(**workload), {"MemTotal": int(9.7 * GIB)})
     with pytest.raises(Refused, match=r"7\.6 GiB, 8\.\d GiB needed") as refused:
-        doctor.need_memory(cascade(**workload), {"MemTotal": int(7.65 * GIB)})
+        doctor.require_memory(cascade(**workload), {"MemTotal": int(7.65 * GIB)})
     advised_gb = int(re.search(r"(\d+) GB", refused.value.next_step)[1])
-    doctor.need_memory(cascade(**workload), {"MemTotal": int(advised_gb * 10**9 * 0.95)})
+    doctor.require_memory(cascade(**workload), {"MemTotal": int(advised_gb * 10**9 * 0.95)})
 
 
 @pytest.mark.parametrize(

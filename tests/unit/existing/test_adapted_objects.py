@@ -77,11 +77,11 @@ def test_the_network_policy_lets_only_dns_leave_the_namespace_also_on_openshift(
 
 def test_each_port_leads_to_the_same_service_as_on_kind():
     behind = {
-        config.main().ports[port["nodePort"]]: f"{item['metadata']['name']}:{port['port']}"
+        config.main_config().ports[port["nodePort"]]: f"{item['metadata']['name']}:{port['port']}"
         for item in PLATFORM
         if item["kind"] == "Service"
         for port in item["spec"]["ports"]
         if "nodePort" in port
     }
     assert behind.items() <= DEFAULT_ENDPOINTS.services.items()
-    assert DEFAULT_ENDPOINTS.services.keys() == set(config.main().ports.values())
+    assert DEFAULT_ENDPOINTS.services.keys() == set(config.main_config().ports.values())

@@ -82,7 +82,7 @@ def test_only_the_image_that_the_registry_lacks_is_built(images):
 def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeypatch, tmp_path_factory, user_id, same_platform, way):
     engine = MockEngine()
     engine.registry_delay_s = 0.2
-    monkeypatch.setattr(auto, "ASK_S_MAX", 0.05)
+    monkeypatch.setattr(auto, "REGISTRY_TIMEOUT_S", 0.05)
     monkeypatch.setattr(auto.registries, "refusal", lookup_error)
     monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
     monkeypatch.setattr(auto.target, "runs_here", lambda: same_platform)

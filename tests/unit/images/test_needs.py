@@ -6,12 +6,12 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.images import needs
-from lab.images.needs import need_disk
+from lab.images.needs import require_disk_space
 
 
 def test_compiling_kubernetes_requires_more_disk_while_images_are_missing(monkeypatch):
     monkeypatch.setattr(needs.shutil, "disk_usage", lambda _: SimpleNamespace(free=needs.NEEDS["build"].disk_bytes))
-    need_disk("build", missing=1.0)
-    need_disk("compile", missing=0.0)
+    require_disk_space("build", missing=1.0)
+    require_disk_space("compile", missing=0.0)
     with pytest.raises(Refused, match=r"(?s)GiB are free.*lab images pull"):
-        need_disk("compile", missing=1.0)
+        require_disk_space("compile", missing=1.0)

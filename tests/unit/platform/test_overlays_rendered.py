@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 import pytest
 from ruamel.yaml import YAML
 
-from lab.clusters.kind.config import small
+from lab.clusters.kind.config import neighbour_config
 from lab.core import paths
 from lab.experiments.experiment import Workload
 from lab.experiments.neighbour import Neighbour
@@ -140,4 +140,4 @@ def test_neighbour_pods_have_their_own_names_and_service(pool):
     servers = [item["spec"]["clusterIP"] for (what, name), item in objects.items() if (what, name) == ("Service", "neighbour-consul")]
     assert (f"{servers[0]}:8301" if servers else "198.19.192.20:8301") == joins
     assert bool(servers) == (pool == "own") == (("Deployment", "neighbour-consul") in objects)
-    assert objects["Service", "neighbour-agent"]["spec"]["ports"][0]["nodePort"] in small().ports
+    assert objects["Service", "neighbour-agent"]["spec"]["ports"][0]["nodePort"] in neighbour_config().ports

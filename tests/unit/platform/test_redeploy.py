@@ -39,7 +39,7 @@ def restarts(cluster, kube):
 )
 def test_the_key_depends_on_how_the_pool_began_and_the_next_run_applies_its_arm(cluster, encryption, verify, number, verifies):
     kube, arm, key = cluster.api, overlays.Overlay(encryption=encryption), gossip_key(number).get_secret_value()
-    overlays.note(kube, arm.annotation)
+    overlays.record_applied(kube, arm.annotation)
     RedeployAgents(remedy="redeploy-agents", verify=verify).inject(cluster)
     assert (kube.secrets["gossip"]["encrypt"], kube.secrets["gossip"]["encrypt_verify_incoming"]) == (key, verifies)
     assert key not in str(kube.objects)

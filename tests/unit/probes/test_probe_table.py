@@ -95,5 +95,8 @@ def test_neighbour_probes_and_events_have_a_prefix(cluster, number, mark):
 
 def test_agents_are_expected_only_in_their_own_pool():
     everybody = {"app-1", "neighbour-app-1"}
-    assert [living() for living in by_pool(lambda: everybody, Neighbour(pods=5, pool="own"))] == [{"app-1"}, {"neighbour-app-1"}]
-    assert [living() for living in by_pool(lambda: everybody, Neighbour(pods=5))] == [everybody, everybody]
+    assert [running_agents() for running_agents in by_pool(lambda: everybody, Neighbour(pods=5, pool="own"))] == [
+        {"app-1"},
+        {"neighbour-app-1"},
+    ]
+    assert [running_agents() for running_agents in by_pool(lambda: everybody, Neighbour(pods=5))] == [everybody, everybody]

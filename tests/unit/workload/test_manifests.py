@@ -4,7 +4,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.adapters.kube import NAME_LABEL
-from lab.clusters.kind.config import main
+from lab.clusters.kind.config import main_config
 from lab.experiments.experiment import Workload
 from lab.platform import overlays, reset
 from lab.workload.locust import LoadSettings
@@ -46,7 +46,7 @@ def test_node_ports_are_those_that_the_cluster_maps_to_the_host():
     third = YAML(typ="safe").load((MANIFESTS / "mitigations" / "vault-raft" / "external.yaml").read_text())
     services = [*(manifest for (manifest,) in OBJECTS.values()), third]
     ports = {port["nodePort"] for manifest in services for port in manifest.get("spec", {}).get("ports", []) if "nodePort" in port}
-    assert ports == set(main().ports)
+    assert ports == set(main_config().ports)
 
 
 def test_each_consul_server_has_an_address_and_servers_and_agents_join_by_it():

@@ -10,7 +10,7 @@ POLL_S = 0.5
 """Each check costs the API server one cheap read, so two a second are harmless."""
 
 
-def until(progress: Progress, clock: Clock, title: str, check: Callable[[], str], allowed_s: float, poll_s: float = POLL_S) -> None:
+def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[], str], allowed_s: float, poll_s: float = POLL_S) -> None:
     """Wait until nothing is missing.
 
     Args:
