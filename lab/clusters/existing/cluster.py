@@ -39,7 +39,7 @@ class ExistingCluster(PlatformCluster):
         with contextlib.closing(self.kube()) as kube:
             roles = {node["metadata"]["name"]: node["metadata"]["labels"][ROLE] for node in kube.nodes()}
         self._coordinator = Coordinator(context)
-        agents = Agents(self._coordinator.ask, next((name for name in roles if roles[name] == "core"), ""), list(roles))
+        agents = Agents(self._coordinator.send_all, next((name for name in roles if roles[name] == "core"), ""), list(roles))
         super().__init__(
             context.name, Path(context.files), roles, Nodes(agents, lambda: {name: name for name in roles}), NodesClock(agents)
         )

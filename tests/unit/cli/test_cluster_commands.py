@@ -22,7 +22,7 @@ def no_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     for name, place in {"STATE": state, "LOCK": state / "run.lock", "KUBECONFIG": state / "kubeconfig"}.items():
         monkeypatch.setattr(paths, name, place)
     monkeypatch.setattr(local_lab.engine, "find", lambda: None)
-    monkeypatch.setattr(local_lab.engine, "left_behind", lambda: False)
+    monkeypatch.setattr(local_lab.engine, "has_leftovers", lambda: False)
     monkeypatch.setattr(local_lab.engine, "stop", lambda _: False)
     monkeypatch.setattr(local_lab.bring_up, "down", lambda *_: None)
     return state

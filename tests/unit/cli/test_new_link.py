@@ -26,7 +26,7 @@ from tests.histories import END, between, constant
 
 def check(history: History, times: RunTimes) -> LinkResult:
     used = after(read(history, "disk_used_ratio"), times)
-    full = Condition(used, bound=0.95, calm=0.8, said="a disk was full")
+    full = Condition(used, bound=0.95, calm=0.8, description="a disk was full")
     return judge_conditions(LINK, [full], times, "every disk had space", peak=peak(used))
 
 

@@ -20,7 +20,7 @@ class Machine:
         self.marks, self.stores, self.ran = marks, {}, []
         self.imports = "cascade-lab/consul:1.2.3"
 
-    def ask(self, order, *, node, argv, within_s, timeout_s):
+    def call(self, command, *, node, argv, within_s, timeout_s):
         if argv[0] == "cat":
             return [0, self.marks[node]] if argv[1] == MARK and self.marks.get(node) else [1, "No such file"]
         if argv[0] == "sh":
@@ -36,7 +36,7 @@ class Machine:
             self.stores[argv[3]] = f"docker.io/library/other:1\ndocker.io/{self.imports}\n"
 
     def load(self, **runtimes):
-        return load(FakeProgress(), Nodes(self.ask, lambda: dict(zip("abc", "abc", strict=True))), runtimes, IMAGE)
+        return load(FakeProgress(), Nodes(self.call, lambda: dict(zip("abc", "abc", strict=True))), runtimes, IMAGE)
 
 
 @pytest.fixture

@@ -44,7 +44,7 @@ def choose(name, host, tmp_path):
     ],
 )
 def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path, monkeypatch):
-    monkeypatch.setattr(obstacles, "withheld", list)
+    monkeypatch.setattr(obstacles, "missing_capabilities", list)
     with served(MockEngine(info, version), tmp_path / "s") as host:
         monkeypatch.setenv("DOCKER_HOST", host)
         found = obstacle(engine.info(engine.find()), ours=False)
@@ -63,7 +63,7 @@ def test_an_engine_that_lacks_capabilities_is_refused():
 
 
 def test_the_capabilities_of_a_container_that_the_lab_runs_in_say_nothing_about_the_engine(monkeypatch):
-    monkeypatch.setattr(obstacles, "withheld", lambda: [24])
+    monkeypatch.setattr(obstacles, "missing_capabilities", lambda: [24])
     assert obstacle(INFO | {"Name": "the-host"}, ours=False) is None
 
 

@@ -48,8 +48,8 @@ def images(monkeypatch):
     monkeypatch.setattr(auto, "parts", images.parts)
     monkeypatch.setattr(auto.target, "runs_here", lambda: True)
     monkeypatch.setattr(auto, "OFFICIAL", frozenset({"kafka", "vault"}))
-    monkeypatch.setattr(auto.registries, "refusal", images.refusal)
-    monkeypatch.setattr(auto, "need_disk", lambda way, missing: None)
+    monkeypatch.setattr(auto.registries, "lookup_error", images.refusal)
+    monkeypatch.setattr(auto, "require_disk_space", lambda way, missing: None)
     return images
 
 
@@ -83,7 +83,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     engine = MockEngine()
     engine.registry_delay_s = 0.2
     monkeypatch.setattr(auto, "REGISTRY_TIMEOUT_S", 0.05)
-    monkeypatch.setattr(auto.registries, "refusal", lookup_error)
+    monkeypatch.setattr(auto.registries, "lookup_error", lookup_error)
     monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
     monkeypatch.setattr(auto.target, "runs_here", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
@@ -116,7 +116,7 @@ def test_a_rate_limit_advises_login_and_builds_nothing(images, later):
 
 def test_the_disk_is_checked_again_before_an_image_is_built_instead_of_pulled(images, monkeypatch):
     images.lacks, checked = {"vault": "not found"}, []
-    monkeypatch.setattr(auto, "need_disk", lambda way, missing: checked.append(way))
+    monkeypatch.setattr(auto, "require_disk_space", lambda way, missing: checked.append(way))
     auto.ensure(FakeProgress())
     assert checked == ["pull", "build"]
 

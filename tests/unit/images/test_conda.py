@@ -44,7 +44,7 @@ def channel(monkeypatch):
     monkeypatch.setattr(lockfile, "read", lambda recipe, name: dict.fromkeys(PROGRAMS[recipe], hashlib.sha256(b"prebuilt").hexdigest()))
     monkeypatch.setattr(target, "HOST_ARCH", "amd64")
     monkeypatch.setattr(target, "runs_here", lambda: True)
-    monkeypatch.setattr(programs, "need_disk", lambda way, missing: None)
+    monkeypatch.setattr(programs, "require_disk_space", lambda way, missing: None)
     monkeypatch.setattr(golang, "build", lambda context, program: [compiled(name) for name in program.names])
     monkeypatch.setattr(golang, "install", lambda context, module, name: compiled(name))
     return channel
