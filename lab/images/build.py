@@ -58,7 +58,7 @@ def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
     """
     running = [image.part for image in IMAGES if image.on != "build"]
     kubectl = [pull.kubectl()] if "kindest-node" in pulled else []
-    return [*with_dependencies(["go-kind", *running], pulled, registry), *kubectl]
+    return [*with_needs(["go-kind", *running], pulled, registry), *kubectl]
 
 
 def parts_on_request(
@@ -78,12 +78,12 @@ def parts_on_request(
     }
     if any(wanted.values()):
         golang.prepare(progress)
-    return with_dependencies([name for name in wanted if wanted[name]], pull.pulled())
+    return with_needs([name for name in wanted if wanted[name]], pull.pulled())
 
 
 def parts_for_existing_cluster() -> list[Part]:
     """Return the parts of the images that only an existing cluster needs."""
-    return with_dependencies(["locust"], pull.pulled())
+    return with_needs(["locust"], pull.pulled())
 
 
 def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
@@ -96,12 +96,12 @@ def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
     return make_all(wanted, progress, SystemClock(), nodes.clean_work)
 
 
-def with_dependencies(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
+def with_needs(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
     """Return these parts, each after those that it is made from."""
     needed: dict[str, Part] = {}
     for name in names:
         part = pull.part(by_part(name), registry) if name in pulled else _built(name)
-        needed |= {need.name: need for need in with_dependencies(part.needs, pulled, registry)}
+        needed |= {need.name: need for need in with_needs(part.needs, pulled, registry)}
         needed[name] = part
     return list(needed.values())
 

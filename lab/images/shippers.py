@@ -40,7 +40,7 @@ def provide(progress: Progress, shippers: Iterable[Shipper]) -> None:
                 continue
         if any(need.startswith("go-") for need in image.needs):
             golang.prepare(progress)
-        build.build_missing(progress, build.with_dependencies([image.part], pull.pulled()))
+        build.build_missing(progress, build.with_needs([image.part], pull.pulled()))
 
 
 def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Experiment, list[str]]:

@@ -2,7 +2,7 @@
 
 import itertools
 
-from lab.checkers.conditions import Condition, judge_conditions, unanswered
+from lab.checkers.conditions import Condition, judged, unanswered
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, after, failing_share, peak, quantile, read, steady, steady_range, values, waits
@@ -35,7 +35,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         Condition(_percent(after(lost, times)), 100 * LOST_SHARE, 50 * LOST_SHARE, "up to {peak} % of its backends did not answer", LOST_S),
         Condition(_percent(after(failing, times)), 100 * FAILED_SHARE, 0, "up to {peak} % of the requests through it failed"),
     ]
-    return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
+    return judged(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
 
 
 def _lost(history: History, times: RunTimes) -> list[Sample]:

@@ -1,6 +1,6 @@
 """Link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
-from lab.checkers.conditions import Condition, consecutive_failures, judge_conditions, unanswered
+from lab.checkers.conditions import Condition, consecutive_failures, judged, unanswered
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -40,7 +40,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
     common = {"steady": usual, "peak": peak(later), "evidence": _evidence(history, times)}
     calm = "an instance was active the whole time, and logins worked"
-    return judge_conditions(LINK, _conditions(history, times, later), times, calm, **common)
+    return judged(LINK, _conditions(history, times, later), times, calm, **common)
 
 
 def _conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.checkers.conditions import Condition, judge_conditions
+from lab.checkers.conditions import Condition, judged
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -14,7 +14,7 @@ from lab.cli.example_command import RECORDED
 from lab.experiments.fields import experiment_schema
 from lab.experiments.links import FILES
 from lab.history.history import History
-from lab.report.exports.stored import StoredRun
+from lab.report.exports.stored import Stored
 from lab.report.exports.table import FORMATS
 from lab.report.folder import read as read_run
 from lab.report.run.page import render
@@ -26,8 +26,8 @@ from tests.histories import END, between, constant
 
 def check(history: History, times: RunTimes) -> LinkResult:
     used = after(read(history, "disk_used_ratio"), times)
-    full = Condition(used, bound=0.95, calm=0.8, description="a disk was full")
-    return judge_conditions(LINK, [full], times, "every disk had space", peak=peak(used))
+    full = Condition(used, bound=0.95, calm=0.8, said="a disk was full")
+    return judged(LINK, [full], times, "every disk had space", peak=peak(used))
 
 
 LINK = Link(
@@ -79,7 +79,7 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
     page = render(history, verdict)
     assert '<a href="#link-99">Disks fill up</a>' in page
     assert 'id="link-99"><th scope="row"><b>99</b> Disks fill up</th>' in page
-    stored = StoredRun("run", history, verdict)
+    stored = Stored("run", history, verdict)
     exported = {
         form: any(b"Disks fill up" in file for file in export(stored).values()) for form, export in FORMATS.items() if form != "parquet"
     }
