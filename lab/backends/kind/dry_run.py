@@ -39,7 +39,8 @@ def lines(experiment: Experiment) -> Iterator[str]:
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
     yield from _platform(experiment, cluster)
-    context = observation.probe_context(experiment, cluster, Kube.__new__(Kube))  # It has no address, so it sends nothing.
+    unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
+    context = observation.probe_context(unchanged, cluster, Kube.__new__(Kube))  # It has no address, so it sends nothing.
     for probe in standard_probes(context):
         yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
     yield f"watches: {', '.join(watch.name for watch in standard_watches(context))}"
