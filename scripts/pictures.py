@@ -1,4 +1,4 @@
-"""Makes the manual's pictures of a run, a sweep or an edge search: `.venv/bin/python scripts/pictures.py runs/example`.
+"""Makes the manual's pictures of a run or a sweep: `.venv/bin/python scripts/pictures.py runs/example`.
 
 For a run of `cascade` it also records the live page for the README. It needs Chromium and the development packages.
 """
