@@ -49,5 +49,5 @@ def test_column_shows_its_maximum_or_minimum() -> None:
 @pytest.mark.parametrize("glyphs", [UNICODE, ASCII])
 def test_each_state_has_its_own_sign_without_any_colour(glyphs: Glyphs) -> None:
     assert len({glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.ahead}) == 4
-    assert glyphs.lit != glyphs.dark
-    assert all(len(sign) == 1 for sign in (glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.ahead, glyphs.lit, glyphs.dark))
+    assert glyphs.fired != glyphs.quiet
+    assert all(len(sign) == 1 for sign in (glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.ahead, glyphs.fired, glyphs.quiet))
