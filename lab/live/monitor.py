@@ -37,7 +37,7 @@ NICENESS = 19
 """The monitor has the lowest priority, so that probes, nodes and load go first."""
 END_WITHIN_S = 10.0
 """At the lowest priority, a process needs seconds to end on a busy machine."""
-LINGER_S = 3.0
+LINGER_S = 4.0
 """If the page has viewers, the monitor serves for this long after the run, so that each of them gets the final report."""
 
 _serving: ContextVar["Monitor | None"] = ContextVar("serving", default=None)

@@ -1,8 +1,8 @@
 """Serves the report of a growing run. All work is done once for all viewers, and only when one of them asks.
 
-A viewer loads the page and then long-polls for updates, which come once a second. An update has the board, the timeline and the samples
-since the page was last rendered in full. It also has that page, if the viewer's is older. So the server keeps nothing per viewer, and a
-viewer that comes late or reconnects needs one request to catch up. The last update is the stored report.
+A viewer loads the page and then long-polls for updates, which come every second or two. An update has the board, the timeline and the
+samples since the page was last rendered in full. It also has that page, if the viewer's is older. So the server keeps nothing per viewer,
+and a viewer that comes late or reconnects needs one request to catch up. The last update is the stored report.
 """
 
 import json
@@ -17,6 +17,8 @@ from lab.report.serve.growing_run import GrowingRun
 
 RENDERING_CPU_SHARE = 0.003
 """Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""
+FAST_VIEWERS_MAX = 4
+"""With more viewers than this, a run in progress is updated every two seconds instead of every second, to stay below 2 % of a core."""
 HTML = "text/html; charset=utf-8"
 JSON = "application/json"
 
@@ -51,22 +53,25 @@ class LivePage:
         self._render_at_s = 0.0
         self._charted_events = 0
         self._batches: list[str] = []
+        self._polls = self._polls_before = 0
         self.polled_at_s: float | None = None
 
     def answer(self, query: Mapping[str, str]) -> Reply:
-        """Return the page, or an update if the query has `have`, the viewer's version. With `wait`, wait for the next second first.
+        """Return the page, or an update if the query has `have`, the viewer's version. With `wait`, wait for the next update.
 
         Raises:
             Refused: the history cannot be read.
         """
         clock = self._run.clock
         if "wait" in query:
-            clock.sleep(1 - clock.now_s() % 1)
+            interval_s = 2 if max(self._polls, self._polls_before) > FAST_VIEWERS_MAX * self._run.cpu_factor else 1
+            clock.sleep(interval_s - clock.now_s() % interval_s)
         with self._run.lock:
             self._refresh(clock.now_s())
             if "have" not in query:
                 return Reply(200, HTML, self._report or self._page)
             self.polled_at_s = clock.now_s()
+            self._polls += 1
             full_page = b"null" if query["have"] == self._version and not self._report else self._page_json
             return Reply(200, JSON, b'{"page":%b,%b}' % (full_page, self._update))
 
@@ -87,7 +92,7 @@ class LivePage:
             self._append_samples(view)
         parts, shades = json.dumps(page.render_live_parts(view)), json.dumps(view.shades)
         self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
-        self._second = int(now_s)
+        self._second, self._polls_before, self._polls = int(now_s), self._polls, 0
 
     def _render(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()

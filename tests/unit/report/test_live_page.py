@@ -71,6 +71,17 @@ def test_ten_viewers_share_one_rendering_and_charts_grow_between_renderings(monk
     assert updates[9]["samples"][0]["kafka"]["metadata request"][0] == [21, 22, 23, 24]
 
 
+@pytest.mark.parametrize(("viewers", "interval_s"), [(1, 1), (10, 2)])
+def test_many_viewers_get_an_update_every_two_seconds(viewers: int, interval_s: int) -> None:
+    live, clock = replayed()
+    clock.sleep(10 - clock.now_s() % 2)
+    for _ in range(viewers):
+        update(live)
+    before_s = clock.now_s()
+    live.answer({"have": "none", "wait": "1"})
+    assert clock.now_s() - before_s == pytest.approx(interval_s)
+
+
 def test_judging_is_paced_by_its_cost() -> None:
     clock, judged = FakeClock(), []
     run = GrowingRun(Replay(CASCADE.events, clock, 1).read, clock, on_judged=judged.append)
