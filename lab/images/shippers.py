@@ -64,7 +64,7 @@ def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Exp
 
 
 def _is_available(progress: Progress, shipper: Shipper) -> bool:
-    """Return whether the lab can make the shipper's image or the engine has it. A stock image is pulled if a registry is known to answer."""
+    """Return whether the lab can make the shipper's image or the engine has it. A stock image is pulled if a registry answers."""
     is_stock = any(shipper.image == stock.image for stock in SHIPPERS.values())
     if not shipper.image or (is_stock and shipper.image.startswith("cascade-lab/")) or containers.image_id(shipper.image):
         return True

@@ -22,7 +22,7 @@ from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.image_names import parse_registry
 from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
-from lab.images import auto, build, containers, push
+from lab.images import auto, build, containers, push, shippers
 from lab.images.table import IMAGES, ON_REQUEST
 from lab.images.target import architecture
 from lab.live.console import LabConsole
@@ -67,6 +67,9 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
         Refused: a check failed, or the plan was not confirmed; the cluster is unchanged.
         LabError: the lab did not start, or could not be uninstalled.
     """
+    wanted = [one for experiment in experiments for one in experiment.workload.shippers if shippers.lab_images([one])]
+    if wanted and engine.find():
+        shippers.provide(console, wanted)
     with connect(target.context, console) as kube:
         plan = _show_plan(kube, target, experiments, console, runs)
         if taken := [port for port in ExistingCluster.endpoints.services if not forwarder.is_free(port)]:
