@@ -15,7 +15,7 @@ from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
-from lab.report.run import chain, kube_log, shippers
+from lab.report.run import chain, kube_log, machine, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import board
 from lab.report.run.control import Control
@@ -72,6 +72,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
         logs=log_parts(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
         settings=settings(history),
+        machine=machine.sentences(history),
         fidelity=[verdict.fidelity] if isinstance(verdict.fidelity, str) else verdict.fidelity,
     )
 
