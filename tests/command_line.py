@@ -1,4 +1,4 @@
-"""What the command line answers when it is called in this process."""
+"""Defines the types for tests that call the command line in this process."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""What every test may count on, however the tests were started."""
+"""Gives every test the same environment, however the tests were started."""
 
 import gc
 import signal
@@ -14,14 +14,14 @@ settings.load_profile("any machine")
 
 
 def pytest_collection_finish() -> None:
-    """Histories are many small objects: looking through all that was imported, again and again, takes a third of their time."""
+    """Exclude the imported modules from garbage collection, which would take a third of the time of tests with histories."""
     gc.freeze()
     gc.set_threshold(200_000, 20, 50)
 
 
 @pytest.fixture(scope="session", autouse=True)
 def signals_are_heard() -> Iterator[None]:
-    """A shell ignores Ctrl-C for what it runs in the background, nohup a hang-up, and the lab honours that: its tests would wait in vain."""
+    """Restore the default signal handlers. Background jobs ignore SIGINT and nohup ignores SIGHUP, so tests of signals would hang."""
     heard = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: signal.SIG_DFL, signal.SIGTERM: signal.SIG_DFL}
     before = {number: signal.signal(number, handler) for number, handler in heard.items()}
     yield
@@ -31,13 +31,13 @@ def signals_are_heard() -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def engine_is_chosen_again() -> None:
-    """A process keeps its container engine; each test may choose another."""
+    """Clear the cached choice of the container engine, so that each test may select another."""
     engine_address.address.cache_clear()
 
 
 @pytest.fixture(scope="session", autouse=True)
 def logs_go_elsewhere(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """The person's own logs are kept by count, so tests must add none."""
+    """Write logs to a temporary folder, so that they do not push out the developer's own logs."""
     place = tmp_path_factory.mktemp("logs")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("lab.live.command_log.folder", lambda: place)

@@ -1,4 +1,4 @@
-"""A container engine and a node agent that only keep what they are told."""
+"""Provides a fake container engine and a fake node agent that only record what they are told."""
 
 from types import SimpleNamespace
 
@@ -10,7 +10,7 @@ from tests.fakes import FakeClock
 
 
 class FakeDocker:
-    """Nodes by cluster, all running containerd; `caps` and `paused` are what was asked for."""
+    """Holds the nodes of each cluster, which all run containerd. `caps` and `paused` record the requests."""
 
     def __init__(self, *here):
         self.clusters = {
@@ -79,7 +79,7 @@ class FakeDocker:
 
 
 class FakeAgent:
-    """Answers each order with what `answers` has for it; `ran` are the scripts by node id."""
+    """Answers each command with its entry in `answers`. `ran` holds the scripts that ran, by node id."""
 
     def __init__(self, **answers):
         self.answers = {
@@ -107,7 +107,7 @@ class FakeAgent:
 
 
 def clusters(docker, agent=None, clock=None):
-    """The lab's cluster and two small ones on this engine."""
+    """Return the lab's main cluster and two neighbour clusters on this engine."""
     agent = agent or FakeAgent()
     return [
         KindCluster(docker, agent, clock or FakeClock(), config) for config in (main_config(), neighbour_config(0), neighbour_config(1))

@@ -1,4 +1,4 @@
-"""Hand-written runs: a steady system, and stories of what may happen to it. Used by the tests of checkers, report and browser.
+"""Builds made-up histories for the tests of checkers, reports and pages: a steady system, and failures of it.
 
 The figures are those seen on a small machine: reads of 2 ms, nodes lost 20 s after the release, pods moved 10 s later.
 """
@@ -53,7 +53,7 @@ class Story:
         return self
 
     def series(self, name: str, target: str, shape: Shape, every_s: float = 1.0, reason: str = "timed out after 10 s") -> "Story":
-        """Replaces what was told of this series and target before."""
+        """Replace the samples of this series and target."""
         self.samples[name, target] = entries = []
         for at_s in np.arange(1.0, END, every_s).tolist():
             value = shape(at_s)
@@ -63,7 +63,7 @@ class Story:
         return self
 
     def during(self, name: str, target: str, span_s: tuple[float, float], value: Value, usual: Value, **sampling: Any) -> "Story":
-        """A series that has `value` for a while; `sampling` as for `series`."""
+        """Add a series that has `value` for a while. `sampling` is passed to `series`."""
         return self.series(name, target, between(*span_s, constant(value), constant(usual)), **sampling)
 
     def opened(self, **fields: Any) -> "Story":
@@ -76,7 +76,7 @@ class Story:
         return self.opened(experiment=next(own["experiment"] for _, kind, own in self.events if kind == "run") | fields)
 
     def members(self, names: Iterable[object], at_s: float, state: str, apart_s: float = 0.0, **fields: Any) -> "Story":
-        """Members change their state one after the other."""
+        """Change the state of these members one after the other."""
         for place, name in enumerate(names):
             self.add(at_s + place * apart_s, "member_change", member=str(name), state=state, **fields)
         return self
@@ -95,31 +95,31 @@ class Story:
         return self.verdict().link(number)
 
     def drop(self, name: str) -> "Story":
-        """Forget a series."""
+        """Remove a series."""
         self.samples = {key: entries for key, entries in self.samples.items() if key[0] != name}
         return self
 
     def drop_kind(self, kind: str, **fields: Any) -> "Story":
-        """Forget events."""
+        """Remove all events of a kind."""
         self.events = [e for e in self.events if e[1] != kind or any(e[2].get(key) != value for key, value in fields.items())]
         return self
 
     def copy(self) -> "Story":
-        """A story that can be changed without changing this one."""
+        """Return an independent copy."""
         return Story(list(self.events), dict(self.samples), copy.deepcopy(self.noise), self)
 
     def stop(self, at_s: float) -> "Story":
-        """Forget everything from `at_s` on but the end."""
+        """Remove all events from `at_s` on, except the end of the run."""
         self.events = [event for event in self.events if event[0] < at_s or event[1] == "end"]
         self.samples = {key: [sample for sample in entries if sample[0] < at_s] for key, entries in self.samples.items()}
         return self
 
     def scatter(self, middle: float, spread: float) -> Shape:
-        """A log-normal value around `middle`, new each time."""
+        """Return a function that draws log-normal values around `middle`."""
         return lambda _: middle * math.exp(self.noise.normal(0, spread))
 
     def history(self) -> History:
-        """Made once for all copies of a story that nobody has changed."""
+        """Return the history, which is built only once for all unchanged copies of a story."""
         if self.source is None or (self.events, self.samples) != (self.source.events, self.source.samples):
             return self._made()
         self.source.known = self.source.known or self._made()
@@ -136,12 +136,12 @@ def _judged(history: History) -> tuple[History, Verdict]:
 
 
 def with_link(verdict: Verdict, number: int, **fields: Any) -> Verdict:
-    """The verdict with fields of one link changed."""
+    """Return a copy of the verdict with changed fields of one link."""
     return verdict.model_copy(update={"links": [link.model_copy(update=fields) if link.link == number else link for link in verdict.links]})
 
 
 def _with_causes(entries: Iterable[Told]) -> Iterator[Event]:
-    """As the recorder does: a fault is led to by its step or its last change, all else by the likeliest."""
+    """Add causes as the recorder does: a fault follows its step or its last change, and other events follow the likeliest cause."""
     causes = Causes()
     fault_cause: int | None = None
     for seq, (at_s, kind, fields) in enumerate(entries):
@@ -151,17 +151,17 @@ def _with_causes(entries: Iterable[Told]) -> Iterator[Event]:
 
 
 def between(begin_s: float, end_s: float, inside: Shape, outside: Shape) -> Shape:
-    """`inside` within the stretch, `outside` elsewhere."""
+    """Return a function of time whose value is `inside` within the period, and `outside` elsewhere."""
     return lambda at_s: inside(at_s) if begin_s <= at_s < end_s else outside(at_s)
 
 
 def constant(value: Value) -> Shape:
-    """Always the same."""
+    """Return a function of time that always has this value."""
     return lambda _: value
 
 
 def header(name: str, verdict: str, links: Iterable[int], faults: list[dict[str, Any]], flood_lines: int = 0) -> dict[str, Any]:
-    """The fields of the opening event."""
+    """Return the fields of a history's first event."""
     experiment = {
         "name": name,
         "title": f"A run of {name}",
@@ -191,14 +191,14 @@ def header(name: str, verdict: str, links: Iterable[int], faults: list[dict[str,
 
 
 def _told_once(write: Callable[[], Story]) -> Callable[[], Story]:
-    """Writing a story takes a tenth of a second: it is written once, and each call gets a copy."""
+    """Cache a story, which takes a tenth of a second to build, and give each caller a copy."""
     written = functools.cache(write)
     return functools.wraps(write)(lambda: written().copy())
 
 
 @_told_once
 def baseline() -> Story:
-    """Nothing happens; the noise of a busy machine."""
+    """Return a run without a fault, with the noise of a busy machine."""
     story = Story()
     story.add(0.0, "run", **header("baseline", "held", [], []))
     _phases(story)
@@ -244,7 +244,7 @@ def baseline() -> Story:
 
 @_told_once
 def cascade() -> Story:
-    """All links fire, and the bad state outlives its cause."""
+    """Return a run in which all links fire, and the failure outlasts its cause."""
     story = _released("cascade", [0, 1, 2, 3, 4, 5, 6])
     lost = {APP_NODES[0]: (112.0, END), APP_NODES[1]: (118.0, 190.0), APP_NODES[2]: (141.0, 222.0), APP_NODES[3]: (150.0, END)}
     _starve(story, {node: (begin - 14, end) for node, (begin, end) in lost.items()})
@@ -268,7 +268,7 @@ def cascade() -> Story:
 
 @_told_once
 def contained() -> Story:
-    """One node is lost and comes back; its pods move; then all is calm again."""
+    """Return a run in which one node is lost and comes back, its pods move, and the system recovers."""
     story = _released("contained", [0, 1, 2, 3, 4, 5, 6])
     node = APP_NODES[0]
     _starve(story, {node: (100.0, 140.0)})
@@ -288,7 +288,7 @@ STEPS = ("token", "register", "serve", "deregister", "revoke")
 
 @_told_once
 def platform() -> Story:
-    """The baseline with Vault, load balancer and deploys measured, as today's runs have them; the other stories are of a run without."""
+    """Return the baseline with samples of Vault, the load balancer and deploys, which the other stories lack."""
     story = baseline()
     for number, code in enumerate((200, 429)):
         target = f"vault-{number}"
@@ -311,7 +311,7 @@ HOUR = 3600.0
 
 @_told_once
 def hour() -> Story:
-    """The cascade with the platform, watched for an hour: its recovery again and again, at the same rate of samples and events."""
+    """Return a cascade with all samples that lasts for an hour, by repeating its recovery phase."""
     story = cascade().with_platform()
     length_s = END - RECOVERY
 
@@ -332,13 +332,13 @@ def hour() -> Story:
 
 
 def unknown() -> Story:
-    """Nothing fires, but neither was Consul asked nor the log lines counted, and the run was broken off."""
+    """Return an aborted run in which no link fires, Consul was not measured and the log lines were not counted."""
     story = baseline().drop("agent_read_ms").drop_kind("accounting").drop_kind("end")
     return story.add(END + 5, "end", status="aborted", reason="the disk is full")
 
 
 def killed() -> Story:
-    """Agents are killed from 50 to 100 s."""
+    """Return a run in which agents are killed from 50 to 100 s."""
     story = baseline().opened(**header("poison", "deviated", [5], [{"fault": "kill-agents"}]))
     for at_s, change in ((OUTAGE, "open"), (OUTAGE + 0.2, "injected"), (OUTAGE + 1, "witnessed"), (100.0, "healed"), (100.0, "closed")):
         story.add(at_s, "fault", fault="kill-agents", target="agents", change=change)
@@ -346,12 +346,12 @@ def killed() -> Story:
 
 
 def requests() -> list[LoadRequest]:
-    """Users' requests of a run."""
+    """Return the users' requests of a run."""
     return [LoadRequest(at_s, "steady", "page", 5.0 + at_s % 7, failed=at_s % 50 == 0) for at_s in map(float, range(10, 280))]
 
 
 def store(history: History, folder: Path) -> Path:
-    """The folder of a run that left this history."""
+    """Write this history into a run's folder, and return the folder."""
     folder.mkdir(parents=True)
     (folder / HISTORY_FILE).write_text(_written(history), encoding="utf-8")
     return folder
@@ -376,7 +376,7 @@ def _phases(story: Story) -> None:
 
 
 def _released(name: str, links: list[int]) -> Story:
-    """Kafka goes away and comes back; the logs pile up and flood."""
+    """Add an outage of Kafka, after which the backlog of logs floods it."""
     story = baseline().drop_kind("run").drop_kind("accounting")
     pause = {"fault": "pause-broker", "inject_at_s": 0.0, "heal_at_s": 45.0}
     story.add(0.0, "run", **header(name, "deviated", links, [pause], flood_lines=4000))
@@ -404,7 +404,7 @@ def _released(name: str, links: list[int]) -> Story:
 
 
 def _backlog(at_s: float) -> float:
-    """Bytes on one node: 5 lines/s pile up in the outage, the flood brings far more, which drains after it."""
+    """Return one node's backlog in bytes. It grows by 5 lines/s in the outage and faster in the flood, and drains afterwards."""
     if at_s < OUTAGE:
         return 400.0
     if at_s < FLOOD:
@@ -424,7 +424,7 @@ def _starve(story: Story, stretches: dict[str, tuple[float, float]]) -> None:
 
 
 def _lose(story: Story, node: str, begin_s: float, end_s: float) -> None:
-    """NotReady, its pods evicted 10 s later."""
+    """Mark a node as NotReady, and evict its pods 10 s later."""
     story.add(begin_s, "node", node=node, ready="Unknown")
     story.add(begin_s + 0.1, "kube_event", reason="NodeNotReady", object=f"Node/{node}", message=f"Node {node} status is now: NodeNotReady")
     if end_s < END:

@@ -1,4 +1,4 @@
-"""Hand-written runs with a second cluster beside the first."""
+"""Builds made-up histories of runs with a neighbour cluster."""
 
 from tests import histories
 from tests.histories import Story, constant
@@ -8,7 +8,7 @@ CHURN_S = 60.0
 
 
 def story(pool: str = "shared", expected: str = "poisoned", **opened: object) -> Story:
-    """Agents of the first cluster are killed; the neighbour, of 5 agents in a pool of 33, sees nothing yet."""
+    """Return a run in which agents of the main cluster are killed. The neighbour has 5 of the 33 agents, and is not affected yet."""
     run = histories.killed().members(range(20), CHURN_S, "failed", 0.1, living=False)  # link 5 of the first cluster
     run.asking(neighbour={"pods": 5, "pool": pool} | opened, expected={"verdict": "deviated", "links": [5], "neighbour": expected})
     for node in NODES:
@@ -22,7 +22,7 @@ def story(pool: str = "shared", expected: str = "poisoned", **opened: object) ->
 
 
 def churned(run: Story) -> Story:
-    """Its agents hear of the dead."""
+    """Let the neighbour's agents learn of the dead members."""
     for number in range(12):
         run.add(CHURN_S + number / 10, "neighbour_member_change", member=f"app-{number}", state="failed", living=False)
     return run

@@ -1,4 +1,4 @@
-"""What a gossip pool did, made up for tests."""
+"""Builds made-up results of a gossip pool."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from lab.checkers.pool import Pool
 
 
 def pool(calm_after_s: float | None, **more: Any) -> Pool:
-    """One that was watched for 240 s; whatever is not said in `more` did not happen or was not measured."""
+    """Return the result of a pool that was watched for 240 s. Figures that `more` does not set are zero or unmeasured."""
     nothing: dict[str, Any] = dict.fromkeys(("phantoms", "phantom_members", "waves", "refuted"), 0)
     unknown: dict[str, Any] = dict.fromkeys(name for name in Pool.model_fields if name not in nothing)
     seen = {"last_kill_at_s": 100, "watched_s": 240, "calm_after_s": calm_after_s, "restless_until_s": calm_after_s}

@@ -51,7 +51,7 @@ _CAUSE_CHARS_MAX: Final = 300
 
 @dataclass(frozen=True, slots=True)
 class NodeContainer:
-    """A NodeContainer describes the container of one Kubernetes node.
+    """Describes the container of one Kubernetes node.
 
     Args:
         name: name of the container and of the Kubernetes node.
@@ -76,7 +76,7 @@ class _SharedPoolAdapter(UnixHTTPAdapter):
 
 
 class Docker:
-    """Docker is a client of the container engine.
+    """Sends requests to the container engine's API.
 
     Raises:
         Refused: no engine answers.

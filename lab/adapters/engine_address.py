@@ -24,7 +24,7 @@ CONTEXT = "Docker context "
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """An Address says where the engine is, and how it was selected.
+    """Says where the container engine is, and how it was selected.
 
     Args:
         host: as in DOCKER_HOST.

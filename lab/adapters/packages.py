@@ -24,7 +24,7 @@ INSTALL_S_MAX = 900.0
 
 @dataclass(frozen=True, slots=True)
 class Distribution:
-    """A Distribution holds an install command and the names of the packages that the lab needs.
+    """Holds a Linux distribution's install command and the names of the packages that the lab needs.
 
     Args:
         install: the install command without package names; "" if unknown.

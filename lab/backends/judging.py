@@ -19,7 +19,7 @@ from lab.report.run.sentence import extra_sentences, summarize_run
 
 
 class Judged(NamedTuple):
-    """A judged run is a stored run together with its verdict."""
+    """Holds a stored run together with its verdict."""
 
     folder: Path
     history: History

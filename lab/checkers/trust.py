@@ -47,7 +47,7 @@ starved.
 
 
 class Logs(VerdictPart):
-    """Where the log lines went. `lost` = dropped + gone_with_pod + unaccounted; `delivered` counts distinct lines."""
+    """Says where the log lines went. `lost` = dropped + gone_with_pod + unaccounted; `delivered` counts distinct lines."""
 
     written: int
     delivered: int
@@ -60,7 +60,7 @@ class Logs(VerdictPart):
 
 
 class LabCost(VerdictPart):
-    """CPU use of the lab itself, and its late samples (late by more than 20 % of their interval)."""
+    """Holds the lab's own CPU use, and the number of samples that were late by more than 20 % of their interval."""
 
     cpu_cores_mean: float | None
     samples: int
@@ -160,7 +160,7 @@ def warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[st
 
 
 def _stolen(history: History) -> list[str]:
-    """On a virtual machine, the hypervisor may give CPU time to others, which changes all figures."""
+    """Warn if the hypervisor gave CPU time to other virtual machines, because that changes all figures."""
     shares = values(read(history, "host_stolen_ratio"))
     if not shares or fmean(shares) <= STOLEN_SHARE_MAX:
         return []

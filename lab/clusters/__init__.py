@@ -1,1 +1,1 @@
-"""The clusters that the lab can use; `kind` is the first."""
+"""Implements the clusters that the lab can use: its own kind cluster, and existing clusters."""

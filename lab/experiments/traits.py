@@ -1,4 +1,4 @@
-"""Traits that each field of an experiment declares: whether it is simulated, affects the calibration, or needs kind."""
+"""Defines the traits that each field of an experiment declares: whether it is simulated, affects the calibration, or needs kind."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -14,7 +14,7 @@ Period = Annotated[Duration, Field(ge=1, le=600)]
 
 
 class Action(Strict, ABC):
-    """Base class of faults and remedies.
+    """Defines the settings and methods that faults and remedies share.
 
     `inject` and `heal` must be idempotent. `heal` must also work when nothing was injected, because another process may call it.
     """

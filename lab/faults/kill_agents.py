@@ -29,7 +29,7 @@ class KillAgents(Fault):
         waves.start(cluster, KILL_LOOP, self.share, "KILL", f"sleep {self.every_s:g}")
 
     def heal(self, cluster: Cluster) -> None:
-        """Kubelets restart the killed agents after their back-off."""
+        """Stop killing agents. The kubelets restart the killed ones after their back-off."""
         cluster.nodes.end(KILL_LOOP)
 
     def is_active(self, cluster: Cluster) -> bool:

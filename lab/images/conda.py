@@ -17,7 +17,7 @@ FETCH_S_MAX = 600.0
 
 @dataclass(frozen=True, slots=True)
 class Prebuilt:
-    """A set of conda-forge packages whose programs are pinned by hash.
+    """Lists conda-forge packages whose programs are pinned by hash.
 
     Args:
         packages: conda match specifications, each with version and build.

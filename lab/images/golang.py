@@ -25,7 +25,7 @@ NO_DEBUG_INFO = "-gcflags=all=-dwarf=false"
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """A Program describes one `go build`. A change of its packages, names or options causes a rebuild.
+    """Describes one `go build`. A change of its packages, names or options causes a rebuild.
 
     Args:
         recipe: folder below images/ with go.mod and go.sum.

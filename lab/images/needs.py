@@ -14,7 +14,7 @@ Way = Literal["pull", "build", "compile"]
 
 @dataclass(frozen=True, slots=True)
 class Needs:
-    """Needs holds the disk space and time that getting the images and running the cluster take.
+    """Holds the disk space and time that getting the images and running the cluster take.
 
     Args:
         disk_bytes: on the file system of the cache, which also has the images if the lab starts the engine.

@@ -17,7 +17,7 @@ from lab.core.progress import Step
 
 @dataclass(frozen=True, slots=True)
 class BuildContext:
-    """A BuildContext holds what a part's build function needs."""
+    """Holds what the build function of an image or program needs."""
 
     step: Step
     log: Path
@@ -30,7 +30,7 @@ Make = Callable[[BuildContext], dict[str, Any]]
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A Part is an image or program to build.
+    """Describes an image or program to build.
 
     Args:
         name: also used for its log file and stamp.
@@ -91,7 +91,7 @@ def read_json(path: Path) -> dict[str, Any]:
 
 
 def write_stamp(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mapping[str, Any]) -> None:
-    """Write the stamp, which image_labels the part as built."""
+    """Write the stamp file, which records that the image or program is built."""
     path = stamp_path(part.stamp or part.name)
     path.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(path, json.dumps({"key": key(part, made), "made": result}, indent=1))

@@ -24,7 +24,7 @@ ECR_HOST = re.compile(r"\d+[.]dkr[.]ecr(?:-fips)?[.](?P<region>[a-z0-9-]+)[.]ama
 
 @dataclass(frozen=True, slots=True)
 class PushedImage:
-    """The id of a pushed image in the local engine, its digest in the registry, and its architecture."""
+    """Holds the id of a pushed image in the local engine, its digest in the registry, and its architecture."""
 
     image: str
     digest: str

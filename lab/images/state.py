@@ -12,7 +12,7 @@ Origin = Literal["built", "pulled", "unknown", ""]
 
 @dataclass(frozen=True, slots=True)
 class ImageState:
-    """An ImageState says whether the engine has an image, and its origin ("unknown" if the lab did not make it)."""
+    """Says whether the engine has an image, and its origin ("unknown" if the lab did not make it)."""
 
     image: Image
     present: bool

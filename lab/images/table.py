@@ -12,7 +12,7 @@ from lab.images import versions
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """An Image describes one of the lab's images.
+    """Describes one of the lab's container images.
 
     Args:
         part: the part (lab.images.build) that builds it.

@@ -33,12 +33,12 @@ class _OpenStep:
     ended: threading.Event = field(default_factory=threading.Event)
 
     def say(self, text: str) -> None:
-        """Replace the detail."""
+        """Replace the detail text that is shown next to the step."""
         self.detail = text
 
     @property
     def times(self) -> str:
-        """Return the elapsed time, and the limit."""
+        """Format the elapsed time of the step, and its time limit."""
         return f"{self.clock.now_s() - self.started_s:.1f} s" + (f" of {self.allowed_s:.0f} s allowed" if self.allowed_s else "")
 
 

@@ -1,1 +1,1 @@
-"""What the lab installs on a cluster, resets between runs and measures."""
+"""Installs the lab's services on a cluster, resets them between runs, and sizes the nodes."""

@@ -27,7 +27,7 @@ SETTLE_ALLOWED_S = 120.0
 
 @dataclass(frozen=True, slots=True)
 class Calibration:
-    """The steady CPU use of the nodes in cores, measured under load and without caps.
+    """Holds the steady CPU use of the nodes in cores, measured under load and without caps.
 
     Args:
         use_cores: mean use of an app node.
@@ -53,7 +53,7 @@ class Calibration:
 
 @dataclass(frozen=True, slots=True)
 class CpuReading:
-    """The CPU seconds that a node, and the processes outside its pods, had used at one time."""
+    """Holds the CPU seconds that a node, and the processes outside its pods, had used at one time."""
 
     at_s: float
     node_s: float

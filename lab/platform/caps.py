@@ -36,7 +36,7 @@ CPU_WEIGHTS = cpu_weights(Shape().pods_weight)
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The CPU caps of a run, in cores. The neighbour's cap is 0 if there is no neighbour."""
+    """Holds the CPU caps of a run, in cores. The neighbour's cap is 0 if there is no neighbour."""
 
     app_cap_cores: float
     core_cap_cores: float
@@ -52,7 +52,7 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Use:
-    """The mean steady CPU use of an app node and of the core node, in cores. An unknown use is 0."""
+    """Holds the mean steady CPU use of an app node and of the core node, in cores. An unknown use is 0."""
 
     app_cores: float
     core_cores: float = 0.0

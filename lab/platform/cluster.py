@@ -185,7 +185,7 @@ class PlatformCluster(Cluster):
 
 
 class ManagedCluster(PlatformCluster, ABC):
-    """A cluster that the lab has created, so that it may also cap and stop the nodes and load images into them."""
+    """Represents a cluster that the lab has created, so that it may also cap and stop the nodes and load images into them."""
 
     @abstractmethod
     def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:

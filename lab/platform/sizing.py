@@ -1,4 +1,4 @@
-"""The sizing of a run: the nodes' measured CPU use, and the settings that the lab changed to suit this machine.
+"""Stores the sizing of a run: the nodes' measured CPU use, and the settings that the lab changed to suit this machine.
 
 Runs that are compared need the same sizing. Studies pass one to all their runs, and single runs share it through a cache.
 """
@@ -24,7 +24,7 @@ VALID_FOR = timedelta(minutes=15)
 
 
 class Sizing(BaseModel):
-    """A calibration, and the corrected settings with which it was measured.
+    """Holds a calibration, and the corrected settings with which it was measured.
 
     Args:
         calibration: the steady CPU use of the nodes.
@@ -86,7 +86,7 @@ def cache(experiment: Experiment, sizing: Sizing | None) -> None:
 
 
 def _key(experiment: Experiment) -> str:
-    """Include the fields that decide the use, and those that the user has kept from being corrected."""
+    """Return the cache key, made of the fields that decide the CPU use and those that the user has set."""
     fixed = sorted(experiment.user_set & {"workload.pods", "shape.kubelet_housekeeping_s"})
     return f"{calibration_key(experiment)} adapts={adapts(experiment)} fixed={fixed}"
 

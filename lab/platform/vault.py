@@ -23,7 +23,7 @@ REQUEST_TIMEOUT_S = 30.0
 
 
 def instances(storage: Storage, endpoints: Endpoints) -> list[Vault]:
-    """Clients of all instances for this storage, with time-outs for operator requests."""
+    """Return a client for each Vault instance of this storage, with time-outs that suit an operator's requests."""
     return [Vault(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCES[storage])]
 
 
@@ -44,7 +44,7 @@ def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file:
 
 
 def _advance(vaults: Sequence[Vault], keys_file: Path) -> str:
-    """Take the next step, and return what is still missing."""
+    """Take the next step of Vault's setup, and return what is still missing, if anything."""
     keys = _keys(vaults, keys_file)
     sealed: list[str] = []
     active: Vault | None = None

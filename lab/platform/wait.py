@@ -11,7 +11,7 @@ POLL_S = 0.5
 
 
 def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[], str], allowed_s: float, poll_s: float = POLL_S) -> None:
-    """Wait until nothing is missing.
+    """Call `check` until it reports that nothing is missing.
 
     Args:
         progress: shows what is missing.

@@ -26,7 +26,7 @@ STEADY_WINDOWS = 3
 
 
 class World(Protocol):
-    """The system under test, as the runner needs it."""
+    """Defines what the runner needs from the system under test."""
 
     @property
     def cluster(self) -> Cluster:

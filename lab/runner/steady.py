@@ -27,7 +27,7 @@ class SteadyStateCheck:
         self._readings: dict[tuple[str, str], deque[tuple[float, float | None]]] = {key: deque(maxlen=_READINGS_MAX) for key in keys}
 
     def observe(self, event: Event) -> None:
-        """Note a sample."""
+        """Store the event if it is a sample that the check needs."""
         if event.kind == "sample" and (key := (event["series"], event["target"])) in self._readings:
             with self._lock:
                 self._readings[key].append((event.at_s, event["value"]))

@@ -1,4 +1,4 @@
-"""A look-alike of an engine on another machine, with the lab's images, and two callers of it."""
+"""Provides a stand-in for a Docker daemon on another machine, with the lab's images, and two ways to call it."""
 
 import json
 import os
@@ -24,7 +24,7 @@ from tests.cluster.command import docker, wait_for
 
 @contextmanager
 def engine_apart():
-    """Run it as this process's engine; yields the pid of its first process. The lab's own engine must not run."""
+    """Start the stand-in, select it as this process's engine, and yield its first pid. The lab's own engine must not run."""
     folder = Path(tempfile.mkdtemp(prefix="engine-apart-", dir="/run"))
     host = f"unix://{folder}/docker.sock"
     namespaces = ["unshare", "--net", "--uts", "--pid", "--fork", "--mount-proc", "--kill-child"]
@@ -45,7 +45,7 @@ def engine_apart():
 
 @contextmanager
 def forwarded_ports(engine_pid):
-    """As Docker Desktop does it: the ports are free while the lab checks them, and lead to the engine once it has nodes."""
+    """Forward ports like Docker Desktop: they are free while the lab checks them, and lead to the engine once it has nodes."""
     ports = config.main_config().host_ports
     far_end = ["nsenter", f"--target={engine_pid}", "--net", sys.executable, tunnel.__file__, *map(str, ports)]
     forward = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward({far_end}, dict(zip({ports}, {ports}))))"
@@ -59,7 +59,7 @@ def forwarded_ports(engine_pid):
 
 @contextmanager
 def container_with_socket(engine_pid):
-    """A container without network or privileges, with a copy of the installed lab; yields the words before a command in it."""
+    """Start a container without network or privileges that has the lab installed, and yield the prefix for commands in it."""
     socket = address().host.removeprefix("unix://")
     go_root = json.loads(shell.run([str(golang.go()), "env", "-json"], timeout_s=60))["GOROOT"]
     variables = [f"--env=CASCADE_LAB_CACHE={cache()}", f"--env=PATH={go_root}/bin:/usr/bin"]

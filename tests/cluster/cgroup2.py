@@ -59,7 +59,7 @@ def prefix() -> Iterator[list[str]]:
 
 
 def _unmount(place: Path) -> None:
-    """Programs made with Go 1.25 and later hold the `cpu` controller for as long as they run."""
+    """Unmount the version 1 controllers. Programs built with Go 1.25 or later hold the `cpu` controller while they run."""
     clock = SystemClock()
     for _ in range(UNMOUNT_ALLOWED_S):
         ran = subprocess.run(["umount", place], capture_output=True, text=True, check=False)

@@ -1,4 +1,4 @@
-"""A process that injects one fault on the real lab, as a run does, and then waits to be killed: `inject_fault.py NAME RECORD FOLDER`."""
+"""Injects one fault on the real lab, as a run does, and then waits to be killed: `inject_fault.py NAME RECORD FOLDER`."""
 
 import json
 import sys
@@ -21,7 +21,7 @@ LONG_S = 600.0
 
 
 def action_of(name: str, settings: dict[str, object]) -> Action:
-    """A fault or a remedy, as in an experiment file."""
+    """Parse a fault or a remedy, as an experiment file would give it."""
     return ACTIONS[name].model_validate({"remedy" if name in REMEDIES else "fault": name, **settings})
 
 

@@ -1,4 +1,4 @@
-"""What of this machine the lab might change, as the machine tells it."""
+"""Reads the state of this machine that the lab might change."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from lab.core import paths
 
 
 def machine() -> dict[str, object]:
-    """Routes, links, packet filter, mounts, processes, limits, and the state folder."""
+    """Return the routes, links, packet filter, mounts, processes, limits, and the state folder."""
 
     def lines(*argv: str) -> list[str]:
         return sorted(subprocess.run(argv, capture_output=True, text=True, check=False).stdout.splitlines())
@@ -41,7 +41,7 @@ def machine() -> dict[str, object]:
 
 
 def dead_groups() -> int:
-    """Memory control groups that have ended and that the kernel keeps for what they hold."""
+    """Count the memory cgroups that were removed, but that the kernel keeps because they still hold pages."""
     controllers = [line.split() for line in Path("/proc/cgroups").read_text(encoding="ascii").splitlines()]
     kept = next(int(words[2]) for words in controllers if words[0] == "memory")
     root = Path("/sys/fs/cgroup/memory")

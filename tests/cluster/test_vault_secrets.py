@@ -1,4 +1,4 @@
-"""What opens the lab's Vault: it is in one file, in nothing that a real run shows, writes or starts, and it opens Vault again after a restart."""
+"""Tests that Vault's keys are in one file only, appear in no output or process of a real run, and unseal Vault after a restart."""
 
 import json
 import stat
@@ -35,7 +35,7 @@ def test_no_file_of_a_run_holds_one(baseline: WatchedRun) -> None:
 
 
 def test_the_run_has_used_them(baseline: WatchedRun) -> None:
-    """Else the other tests would look for what was not there."""
+    """Without this check, the other tests could search for secrets that were never used."""
     lines = [json.loads(line) for line in (baseline.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
     logins = [line for line in lines if line.get("series") == "vault_login_ms" and line["value"] is not None]
     deploys = [line for line in lines if line.get("series") == "deploy_ms" and line["value"] is not None]
@@ -76,7 +76,7 @@ def test_users_were_served_through_the_balancer(baseline: WatchedRun) -> None:
 
 
 def codes() -> list[int]:
-    """Status of each instance's health; 0 while it does not answer."""
+    """Return the HTTP status of each instance's health check, or 0 while it does not answer."""
     found = []
     for number in range(INSTANCES[DEFAULT_STORAGE]):
         try:

@@ -1,4 +1,4 @@
-"""A run whose secrets are looked for in the process list while it lasts."""
+"""Runs an experiment, and searches the process list for its secrets in the meantime."""
 
 import subprocess
 from collections.abc import Iterator
@@ -13,12 +13,12 @@ from tests.cluster.command import LAB
 
 ALLOWED_S = 900.0
 LOOK_EVERY_S = 3.0
-"""Chosen: a look at some 700 processes takes 20 ms; more often would be load that the run measures."""
+"""Reading some 700 processes takes 20 ms, so a shorter interval would add load that the run measures."""
 
 
 @dataclass(frozen=True, slots=True)
 class WatchedRun:
-    """A run that is over.
+    """Holds the results of a finished run, and the secrets that it used.
 
     Args:
         folder: of the run.
@@ -35,7 +35,7 @@ class WatchedRun:
     secrets: tuple[bytes, ...] = field(repr=False)
 
     def found_in(self, text: bytes) -> bool:
-        """Does it hold one of the secrets?"""
+        """Return whether the content includes one of the secrets."""
         return any(secret in text for secret in self.secrets)
 
 
@@ -58,7 +58,7 @@ def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
 
 
 def _secrets() -> tuple[bytes, ...]:
-    """Empty until Vault was set up; keys of gossip as far as there are any."""
+    """Return Vault's secrets and the gossip keys, if any. The result is empty until Vault is set up."""
     keys = VaultKeys.load(paths.VAULT_KEYS)
     if keys is None or keys.deployer is None:
         return ()
@@ -67,7 +67,7 @@ def _secrets() -> tuple[bytes, ...]:
 
 
 def _processes() -> Iterator[bytes]:
-    """Command lines and environments of all processes of this machine, those in containers too."""
+    """Return the command lines and environments of all processes of this machine, including those in containers."""
     for process in Path("/proc").iterdir():
         if process.name.isdecimal():
             for file in ("cmdline", "environ"):

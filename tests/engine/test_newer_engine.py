@@ -41,7 +41,7 @@ def running(argv, log, answers):
 
 @pytest.fixture(scope="module")
 def newer(tmp_path_factory):
-    """Runs a program with the newer engine's own client and address."""
+    """Yield a function that runs a program with the newer engine's own client and address."""
     if os.geteuid() != 0 or not shell.which("apt-get"):
         pytest.skip("starting an engine takes root, and Debian's packages")
     shell.run([NEWER, "true"], timeout_s=600)  # fetches it

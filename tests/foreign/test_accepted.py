@@ -1,4 +1,4 @@
-"""Each export is accepted by the program that it is for. These come with the group `formats` and scripts/readers; what is missing is skipped by name."""
+"""Tests each export with the program that reads it. The group `formats` and scripts/readers install these; missing ones are skipped."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The dashboard and the endpoint, held against Grafana's and Prometheus' own words."""
+"""Validates the dashboard with Grafana's own types, and the metrics endpoint with promtool."""
 
 import json
 from pathlib import Path
@@ -14,7 +14,7 @@ from tests.foreign.test_accepted import NEEDS_PROMTOOL, PROMTOOL, ran
 
 
 def lost(given: Any, kept: Any, place: str = "") -> list[str]:
-    """Where `given` has something that Grafana's types did not keep as it was: a field that they do not know, or a value of another kind."""
+    """Yield the places where Grafana's types dropped or changed a value of `given`, such as an unknown field."""
     if isinstance(given, dict) and isinstance(kept, dict):
         return [found for name, value in given.items() for found in lost(value, kept.get(name, "nothing"), f"{place}.{name}")]
     if isinstance(given, list) and isinstance(kept, list) and len(given) == len(kept):
@@ -23,7 +23,7 @@ def lost(given: Any, kept: Any, place: str = "") -> list[str]:
 
 
 def through_grafana(board: dict[str, Any]) -> Any:
-    """The dashboard read and written again by the types that Grafana generates from its schema."""
+    """Read and write the dashboard with the types that Grafana generates from its schema."""
     dashboard = pytest.importorskip("grafana_foundation_sdk.models.dashboard", reason="uv sync --group formats")
     encoder = pytest.importorskip("grafana_foundation_sdk.cog.encoder")
     return json.loads(encoder.JSONEncoder(sort_keys=True).encode(dashboard.Dashboard.from_json(board)))

@@ -31,7 +31,7 @@ class Queue:
         enqueue(self.pool.handle, 0, subject, kind, 2, subject)
 
     def packet(self, room: int = ROOM) -> list[int]:
-        """The names in the next packet."""
+        """Return the names in the next packet."""
         arrays = self.pool.arrays
         arrays.packet_n[0] = 1
         fill(self.pool.handle, 0, 0, room)

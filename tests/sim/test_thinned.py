@@ -16,7 +16,7 @@ Story = Callable[[np.random.Generator], list[Action]]
 
 
 def churn(chance: np.random.Generator) -> list[Action]:
-    """A member dies and a newcomer joins, again and again."""
+    """Script a steady stream of members that die and members that join."""
     actions, living = [], list(range(3, MEMBERS))
     for newcomer, at_ms in enumerate(range(1000, 1000 * SECONDS, 400), MEMBERS):
         victim = living.pop(int(chance.integers(len(living))))
@@ -26,7 +26,7 @@ def churn(chance: np.random.Generator) -> list[Action]:
 
 
 def cut(chance: np.random.Generator) -> list[Action]:
-    """Nine in ten switch encryption on, and lose the others."""
+    """Script that nine in ten members switch encryption on, which cuts them off from the others."""
     changed = [int(member) for member in chance.permutation(MEMBERS)[: 9 * MEMBERS // 10]]
     return [Action(5000, script.KEY, member, 1) for member in changed] + [Action(5000, script.ACCEPT, member, 2) for member in changed]
 

@@ -1,4 +1,4 @@
-"""The wheel is whole: what the checkout has beside lab/ is in it, and is found there from any folder."""
+"""Tests that the wheel has every file that the checkout has beside lab/, and that these are found from any folder."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ BESIDE = ("images", "loadtests", "manifests", "scripts/boundcaps", "kind-config.
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with the wheel's files, as an installer lays them out."""
+    """Return a folder with the wheel's files, as an installer lays them out."""
     place = tmp_path_factory.mktemp("installed")
     (wheel,) = WheelBuilder(str(project())).build(directory=str(place), versions=["standard"])
     with zipfile.ZipFile(wheel) as files:

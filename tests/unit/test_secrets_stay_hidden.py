@@ -1,4 +1,4 @@
-"""No secret of the lab in anything that a run writes down, not even where every part that is given one says it back.
+"""Tests that no file of a run contains a secret, even if every service echoes the secrets that it is given.
 
 What a real run leaves is looked through by tests/cluster/test_secrets.py.
 """
@@ -28,7 +28,7 @@ TOKEN = SecretStr(f"{MARK}-token")
 
 
 class Platform:
-    """Says back all that it holds, in every answer and in every failure, as far as the types let it."""
+    """Echoes all secrets that it holds in every answer and every error, as far as the types allow."""
 
     name = "vault-0"
 

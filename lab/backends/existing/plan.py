@@ -28,7 +28,7 @@ from lab.workload.in_pods import workers_for
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What the lab will install on a cluster that has passed the checks.
+    """Describes what the lab will install on a cluster that has passed the checks.
 
     Args:
         installation: the settings of the installation.

@@ -1,4 +1,4 @@
-"""The system under test of a run on kind: its clusters, CPU limits, probes and load."""
+"""Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict

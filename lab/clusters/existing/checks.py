@@ -39,7 +39,7 @@ NAMES_SHOWN_MAX = 6
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """The result of one check. `fix` is None if the check passed."""
+    """Holds the result of one check. `fix` is None if the check passed."""
 
     subject: str
     finding: str
@@ -47,7 +47,7 @@ class Check:
 
 
 class Permission(NamedTuple):
-    """One RBAC permission. An empty namespace or name stands for all of them."""
+    """Describes one RBAC permission. An empty namespace or name stands for all of them."""
 
     verb: str
     group: str

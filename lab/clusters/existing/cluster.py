@@ -23,7 +23,7 @@ from lab.platform.overlays import Overlay
 
 
 class ExistingCluster(PlatformCluster):
-    """The nodes of an existing cluster that are labelled for the lab.
+    """Represents the nodes of an existing cluster that are labelled for the lab.
 
     Args:
         context: the kubeconfig context of the cluster.

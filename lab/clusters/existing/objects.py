@@ -26,7 +26,7 @@ SERVERS_JOIN = re.compile(r"(retry_join +=).*?]")
 
 @dataclass(frozen=True, slots=True)
 class Installation:
-    """The settings of one installation of the lab on an existing cluster.
+    """Holds the settings of one installation of the lab on an existing cluster.
 
     Args:
         run: the value of `RUN_LABEL`.

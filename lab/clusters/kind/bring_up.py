@@ -47,7 +47,7 @@ ENDPOINTS = {
 
 @dataclass(frozen=True, slots=True)
 class FirstWorkload:
-    """The workload of a new cluster. Its overlay must need no further image and no Secret. One pod shows that the lab works."""
+    """Describes the workload of a new cluster. Its overlay must need no further image and no Secret. One pod shows that the lab works."""
 
     overlay: overlays.Overlay
     pods: int = 1

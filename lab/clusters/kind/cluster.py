@@ -34,7 +34,7 @@ DELETE_TRIES = 5
 
 
 class KindCluster(ManagedCluster):
-    """A cluster whose nodes are containers.
+    """Manages a kind cluster, whose nodes are containers.
 
     Args:
         docker: the engine.

@@ -24,7 +24,7 @@ NEIGHBOURS_MAX = 3
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """A Config wraps the content of one kind configuration file."""
+    """Wraps the content of one kind configuration file."""
 
     document: Mapping[str, Any]
 

@@ -38,7 +38,7 @@ Level = Literal["ok", "warn", "missing"]
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A Finding is one line of `lab doctor`: what was checked, its state, the value found, and how to fix it."""
+    """Holds one line of `lab doctor`: what was checked, its state, the value found, and how to fix it."""
 
     subject: str
     level: Level
@@ -167,7 +167,7 @@ def _memory_bytes(engine_info: Mapping[str, Any]) -> int:
 
 
 def _kubectl_missing(engine_info: Mapping[str, Any]) -> bool:
-    """The lab copies kubectl from the node image; if that one cannot run on this machine, the user must have their own."""
+    """Return whether the user must install kubectl, because the copy in the node image cannot run on this machine."""
     same_platform = sys.platform == "linux" and engine_info.get("Architecture", platform.machine()) == platform.machine()
     return not (same_platform or shell.which("kubectl") or (paths.cache() / "bin" / "kubectl").exists())
 

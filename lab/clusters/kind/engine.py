@@ -46,7 +46,7 @@ STOP_S_MAX = 40.0
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """An Engine holds the address of a running engine, and whether the lab started it."""
+    """Holds the address of a running container engine, and whether the lab started it."""
 
     host: str
     ours: bool

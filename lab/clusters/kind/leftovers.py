@@ -17,7 +17,7 @@ LOADS = f"{paths.project() / 'loadtests'}/"
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """A Status lists what the lab has on this machine. Its `leftovers` belong to no running cluster and no active run."""
+    """Lists what the lab has on this machine. Its `leftovers` belong to no running cluster and no active run."""
 
     clusters: Sequence[str]
     open_faults: Sequence[str]

@@ -30,7 +30,7 @@ EXEC_TIMEOUT_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class EngineImage:
-    """An EngineImage holds the tag and id of an image in the container engine."""
+    """Holds the tag and id of an image in the container engine."""
 
     tag: str
     id: str

@@ -16,7 +16,7 @@ DOCKERD_PID = Path("/var/run/docker.pid")
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """An Obstacle says why the lab cannot use the engine, and what to try."""
+    """Says why the lab cannot use the container engine, and what to try."""
 
     why: str
     fix: str

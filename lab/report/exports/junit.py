@@ -81,7 +81,7 @@ def all_cases(run: StoredRun) -> list[Case]:
 
 
 def _link_case(result: LinkResult, expected: str, links: list[int]) -> Case:
-    """An expected link must fire. If no links are expected, none may fire. Other links always pass."""
+    """Return a link's test case. An expected link must fire, and if no links are expected, none may fire. Other links always pass."""
     wanted = "fired" if result.link in links else "quiet" if expected == "held" else None
     name = f"link {result.link} {result.title}" + {"fired": ": fires", "quiet": ": stays quiet", None: ""}[wanted]
     message = f"{result.status}: {result.reason}"

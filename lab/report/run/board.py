@@ -1,4 +1,4 @@
-"""Computes the status board: what a room needs to follow a run, at one moment."""
+"""Computes the status board, which shows the state of a run at one moment on a large screen."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ PHASE_TITLES = {"start": "Starting", "prepare": "Preparing", "steady": "Steady s
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """A box in the picture of the cluster is a node, or the pods that wait for one.
+    """Describes one box in the picture of the cluster: a node, or the pods that wait for a node.
 
     Args:
         name: the short name of the node.

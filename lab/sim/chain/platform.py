@@ -119,7 +119,7 @@ class Platform:
         return per_node(self.pods.node - NOWHERE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
 
     def _scale(self, wanted: int | None) -> None:
-        """A deployment that asks for more gets new pods; one that asks for less loses the youngest."""
+        """Add pods or remove the youngest ones, until the Deployment has the number that it asks for."""
         alive = self.pods.of(PENDING, CREATING, STARTING, RUNNING)
         if wanted is None or wanted == len(alive):
             return
@@ -167,7 +167,7 @@ class Platform:
         self._work(busy, work * self.nodes.work_share)
 
     def _write_and_ship(self, live: Rows, asked: NDArray[np.float64], logger_cores: NDArray[np.float64]) -> None:
-        """A pod's backlog grows by what it writes and shrinks by what its logger ships."""
+        """Add the written lines to each pod's backlog, and subtract those that its logger ships."""
         pods, node, backlog = self.pods, self.pods.node[live], self.pods.backlog[live]
         written = asked * self.nodes.rigid_share[node]
         shipped = lines_shipped(logger_cores, backlog + written, self.costs)
@@ -204,7 +204,7 @@ class Platform:
             self._end(row)
 
     def _end(self, row: int) -> None:
-        """A pod without containers has nothing to stop."""
+        """Start to end these pods. A pod without containers has nothing to stop."""
         if self.pods.state[row] == PENDING:
             self._delete(row)
         elif self.pods.state[row] == CREATING:
@@ -224,13 +224,13 @@ class Platform:
         self.pods.node[row] = NOWHERE
 
     def _mark_ready(self, posted: Rows) -> None:
-        """A posted status makes a node Ready again."""
+        """Mark nodes as Ready again when their kubelet has posted a status."""
         for node in posted[~self.nodes.ready[posted]]:
             self.nodes.ready[node] = True
             self.changes.append(Change("node", self.nodes.names[node], "True"))
 
     def _mark_not_ready(self) -> None:
-        """The controller looks every `monitor_s`: a lease older than `grace_s` makes a node NotReady."""
+        """Mark nodes as NotReady whose lease is older than `grace_s`. The controller checks this every `monitor_s`."""
         nodes = self.nodes
         for node in np.flatnonzero(nodes.ready & (self.at_s - nodes.renewed_at_s > self.timers.grace_s)):
             nodes.ready[node], nodes.lost_at_s[node] = False, self.at_s
@@ -255,7 +255,7 @@ class Platform:
         self._create(len(gone))
 
     def _schedule(self) -> None:
-        """A waiting pod goes to the Ready node with the fewest pods that are not being deleted. If no node is Ready, it waits."""
+        """Assign each pending pod to the Ready node with the fewest pods that are not being deleted. If no node is Ready, the pod waits."""
         waiting = self.pods.of(PENDING)
         if not len(waiting) or not self.nodes.ready.any():
             return

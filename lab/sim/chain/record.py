@@ -30,7 +30,7 @@ OTHERS = 4
 
 
 class Record:
-    """Collects events in any order; `events` puts them in the order of time."""
+    """Collects the events of a simulated run in any order; `events` sorts them by time."""
 
     def __init__(self) -> None:
         self._events: list[tuple[float, int, int, str, dict[str, Any]]] = []

@@ -91,7 +91,7 @@ class VaultModel:
         return SEALED if number in self.sealed else ACTIVE if number == self.leader else STANDBY
 
     def _try_lock(self, at_s: int, servers: Servers) -> None:
-        """A random instance that is not sealed takes the lock, if it is free."""
+        """Give the lock, if it is free, to a random instance that is not sealed."""
         unsealed = [number for number in range(len(INSTANCES)) if number not in self.sealed]
         if at_s >= self.free_from_s and unsealed and not servers.leaderless(at_s):
             self._next = unsealed[int(self.chance.integers(len(unsealed)))]

@@ -15,7 +15,7 @@ from lab.sim.gossip.wheel import EXCHANGE, RECONNECT, own_timer, set_timer
 
 @compiled
 def exchange_due(pool: Arrays, member: int) -> None:
-    """The push/pull timer fired: choose a partner, or continue with one that was blocked."""
+    """Handle the push/pull timer: choose a partner, or continue with one that was blocked."""
     process = pool.members[member]
     if process.blocked:
         process.exchange_waits = 1
@@ -54,7 +54,7 @@ def _is_postponed(pool: Arrays, member: int, partner: int) -> bool:
 
 @compiled
 def _exchange(pool: Arrays, member: int, partner: int, times: int) -> None:
-    """Both send their lists, then both merge what they received. The partner serves `times` members like this one, one after the other.
+    """Let two members exchange and merge their lists. The partner serves `times` members like this one, one after the other.
 
     Newer versions limit how many may wait for that.
     """

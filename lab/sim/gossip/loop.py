@@ -86,7 +86,7 @@ def _empty_sockets(pool: Arrays) -> None:
 
 @compiled
 def _drain(pool: Arrays, member: int) -> None:
-    """The listener reads as much from the socket as it can in one millisecond."""
+    """Read as many packets from a member's socket as it can handle in one millisecond."""
     process, ring, taken = pool.members[member], pool.inbox.shape[1], 0
     while taken < MESSAGES_PER_MS and process.inbox_n > 0:
         line = pool.inbox[member, process.inbox_at]

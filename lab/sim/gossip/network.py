@@ -85,7 +85,7 @@ def mark_busy(pool: Arrays, member: int) -> None:
 
 @compiled
 def read(pool: Arrays, slot: int, member: int) -> None:
-    """The member handles the messages of a packet, in order."""
+    """Let a member handle the messages of a packet, in order."""
     for line in range(1, pool.packet_n[slot]):
         message = pool.packets[slot, line]
         handle_message(pool, member, message[0], message[1], message[2], message[3])

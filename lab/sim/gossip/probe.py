@@ -19,7 +19,7 @@ IDLE, PING_WAITS, PINGED, RELAYS_WAIT, RELAYED = range(5)
 
 @compiled
 def tick(pool: Arrays, member: int) -> None:
-    """The ticker fired; one tick is kept while the loop is busy, more are dropped."""
+    """Handle a tick of a member's probe loop. While the loop is busy, one tick is kept and further ones are dropped."""
     if pool.members[member].phase == IDLE:
         _begin(pool, member)
     else:
@@ -28,7 +28,7 @@ def tick(pool: Arrays, member: int) -> None:
 
 @compiled
 def _begin(pool: Arrays, member: int) -> None:
-    """Choose the next member of the lap and ping it."""
+    """Choose the next member of the shuffled list and ping it."""
     target, prober = _next_target(pool, member), pool.members[member]
     if target == NONE:
         return
@@ -60,7 +60,7 @@ def _next_target(pool: Arrays, member: int) -> int:
 
 @compiled
 def _end_lap(pool: Arrays, member: int) -> None:
-    """The lap is complete. If each name represents k, k laps count as one over the complete list."""
+    """Finish a pass over the member list. If each name represents k members, k passes count as one."""
     prober = pool.members[member]
     prober.probe_at = 0
     prober.laps = (prober.laps + 1) % pool.setting[0].times
@@ -93,7 +93,7 @@ def _ping(pool: Arrays, member: int) -> None:
 
 @compiled
 def handle_head(pool: Arrays, slot: int, member: int) -> None:
-    """The member reads a packet that is more than plain gossip."""
+    """Handle the ping, ack or nack at the start of a packet."""
     kind = pool.packets[slot, 0, 0]
     if kind == PING:
         _handle_ping(pool, slot, member)
@@ -107,7 +107,7 @@ def handle_head(pool: Arrays, slot: int, member: int) -> None:
 
 @compiled
 def _handle_ping(pool: Arrays, slot: int, member: int) -> None:
-    """A ping arrived: ack first, then read the gossip that came with it."""
+    """Answer a ping with an ack, and then read the gossip that came with it."""
     sender, origin, relay, serial = pool.packets[slot, 0, 1], pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
     other = 1 - slot
     open_packet(pool, other, ACK, member, origin, relay, serial)
@@ -119,7 +119,7 @@ def _handle_ping(pool: Arrays, slot: int, member: int) -> None:
 
 @compiled
 def _handle_ack(pool: Arrays, slot: int, member: int) -> None:
-    """An ack arrived: at the prober, or at a relay, which passes it on."""
+    """Handle an ack at the prober, or at a relay, which passes it on."""
     origin, relay, serial = pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
     read(pool, slot, member)
     if relay == NONE:
@@ -138,7 +138,7 @@ def _handle_ack(pool: Arrays, slot: int, member: int) -> None:
 
 @compiled
 def _complete(pool: Arrays, member: int, serial: int) -> None:
-    """The probe was answered in time."""
+    """End a probe that was answered in time."""
     prober = pool.members[member]
     if prober.serial == serial and prober.phase >= PINGED and pool.clock[0].now <= prober.deadline_ms:
         change_score(pool, member, -1)
@@ -157,7 +157,7 @@ def _finish(pool: Arrays, member: int) -> None:
 
 @compiled
 def step(pool: Arrays, member: int) -> None:
-    """The loop's own timer fired: a kept tick, the ping's timeout, or the deadline."""
+    """Handle the probe loop's timer, which stands for a kept tick, the ping's timeout, or the deadline."""
     prober = pool.members[member]
     if prober.phase == IDLE and prober.tick_waits:
         prober.tick_waits = 0
@@ -172,7 +172,7 @@ def step(pool: Arrays, member: int) -> None:
 
 @compiled
 def wake(pool: Arrays, member: int) -> None:
-    """The blocked window is over: send what was about to be sent."""
+    """Send what a member was about to send when it was blocked."""
     phase = pool.members[member].phase
     if phase == PING_WAITS:
         _ping(pool, member)
@@ -182,7 +182,7 @@ def wake(pool: Arrays, member: int) -> None:
 
 @compiled
 def _ask_relays(pool: Arrays, member: int) -> None:
-    """Indirect pings through random members that seem alive, and a direct ping over TCP."""
+    """Send indirect pings through random members that seem alive, and a direct ping over TCP."""
     prober, setting, count = pool.members[member], pool.setting[0], 0
     prober.phase = RELAYED
     prober.indirect_ms = pool.clock[0].now
@@ -217,7 +217,7 @@ def _is_asked(pool: Arrays, member: int, relay: int, count: int) -> bool:
 
 @compiled
 def _relay_ping(pool: Arrays, slot: int, member: int) -> None:
-    """An indirect ping arrived: ping the target for the asker, and say so if it does not answer."""
+    """Ping the target on behalf of another member, and report back if it does not answer."""
     asker, number, target, serial = pool.packets[slot, 0, 1], pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
     setting, job, other = pool.setting[0], pool.relays[asker, number], 1 - slot
     open_packet(pool, other, PING, member, asker, number, serial)
@@ -231,7 +231,7 @@ def _relay_ping(pool: Arrays, slot: int, member: int) -> None:
 
 @compiled
 def send_nack(pool: Arrays, asker: int, number: int) -> None:
-    """The target did not answer the relay in time: tell the asker, so that it knows that at least the relay works."""
+    """Tell the prober that the target did not answer the relay in time, so that it knows that at least the relay works."""
     job = pool.relays[asker, number]
     relay = pool.members[job.relay]
     if not relay.running or job.done:

@@ -64,7 +64,7 @@ def change_score(pool: Arrays, member: int, delta: int) -> None:
 
 @compiled
 def announce(pool: Arrays, member: int, inc: int) -> None:
-    """The member announces itself as alive, at a new incarnation."""
+    """Broadcast that a member is alive, with a new incarnation number."""
     pool.members[member].inc = inc
     pool.heard[member, member] = inc << INC_SHIFT | pool.heard[member, member] & STATE_BITS
     enqueue(pool, member, member, ALIVE, inc, member)
@@ -109,7 +109,7 @@ def _declare(pool: Arrays, member: int, subject: int, inc: int, kind: int) -> No
 
 @compiled
 def expire_suspicion(pool: Arrays, place: int) -> None:
-    """Nobody refuted the suspicion in time, so this member declares the suspect dead."""
+    """Declare a suspect dead, because nobody refuted the suspicion in time."""
     member, subject = pool.suspicions[place, SUSPECTING], pool.suspicions[place, SUSPECTED]
     _drop_suspicion(pool, member, subject)
     if pool.members[member].running:

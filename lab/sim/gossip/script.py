@@ -19,7 +19,7 @@ again, as after a change of its tags."""
 
 @compiled
 def apply_due_actions(pool: Arrays) -> None:
-    """Carry out what the script has for this millisecond."""
+    """Apply the scripted actions that are due in this millisecond."""
     clock = pool.clock[0]
     while clock.script_at < len(pool.script) and pool.script[clock.script_at, 0] <= clock.now:
         line = pool.script[clock.script_at]
@@ -98,7 +98,7 @@ def start_steady_pool(pool: Arrays, count: int) -> None:
 
 @compiled
 def wake(pool: Arrays, member: int) -> None:
-    """The member wakes up: its loops continue, then it reads its socket."""
+    """Unblock a member: its loops continue, and then it reads its socket."""
     process = pool.members[member]
     process.blocked = 0
     process.woke_ms = pool.clock[0].now
@@ -115,7 +115,7 @@ def wake(pool: Arrays, member: int) -> None:
 
 @compiled
 def gossip_tick(pool: Arrays, member: int) -> None:
-    """The ticker fired. A blocked loop has stopped before its first packet, and keeps one more tick."""
+    """Handle a tick of a member's gossip loop. A blocked loop has stopped before its first packet, and keeps one more tick."""
     if pool.members[member].blocked:
         pool.members[member].gossip_waits = min(2, pool.members[member].gossip_waits + 1)
     else:

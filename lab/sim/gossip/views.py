@@ -47,7 +47,7 @@ def keys_match(pool: Arrays, member: int, other: int) -> bool:
 
 @compiled
 def set_view(pool: Arrays, member: int, subject: int, state: int, inc: int) -> None:
-    """Change a view."""
+    """Change what one member knows about the state of another."""
     if state_of(pool, member, subject) != state:
         pool.pairs[member, subject].changed_ms = pool.clock[0].now
     pool.heard[member, subject] = inc << INC_SHIFT | state
@@ -55,7 +55,7 @@ def set_view(pool: Arrays, member: int, subject: int, state: int, inc: int) -> N
 
 @compiled
 def add_to_list(pool: Arrays, member: int, subject: int) -> None:
-    """Append, then swap with a random place, so that a new member is probed soon on average.
+    """Insert a name at a random position of a member's probe list, so that a new member is probed soon on average.
 
     Source: memberlist state.go aliveNode, util.go randomOffset.
     """
@@ -69,7 +69,7 @@ def add_to_list(pool: Arrays, member: int, subject: int) -> None:
 
 @compiled
 def reset_list(pool: Arrays, member: int) -> None:
-    """At the end of a lap, forget who has been dead for long, and shuffle the rest.
+    """Remove long-dead members from a member's probe list after each pass, and shuffle the rest.
 
     Source: memberlist state.go:565 resetNodes, util.go moveDeadNodes and shuffleNodes.
     """

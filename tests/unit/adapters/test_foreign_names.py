@@ -1,4 +1,4 @@
-"""What others have in the engine under the lab's names is neither used nor removed."""
+"""Tests that foreign Docker objects with the lab's names are neither used nor removed."""
 
 import pytest
 

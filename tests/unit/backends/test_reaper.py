@@ -1,4 +1,4 @@
-"""The cluster that a pytest session made goes with it, however it ends."""
+"""Tests that a cluster that a pytest session created is removed however the session ends."""
 
 import signal
 import subprocess

@@ -1,4 +1,4 @@
-"""`lab down` and `lab calibrate` without a container engine."""
+"""Tests `lab down` and `lab calibrate` without a container engine."""
 
 import shutil
 from pathlib import Path
@@ -16,7 +16,7 @@ from tests.command_line import Lab
 
 @pytest.fixture
 def no_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
-    """Nobody answers, nothing of an engine of the lab's own is left; the folder that holds the lab's state."""
+    """Fake a machine without a running engine or leftovers of one, and return the lab's state folder."""
     state = tmp_path / "state"
     state.mkdir()
     for name, place in {"STATE": state, "LOCK": state / "run.lock", "KUBECONFIG": state / "kubeconfig"}.items():

@@ -1,4 +1,4 @@
-"""`lab run --dry-run`: what would be done and undone, and nothing touched."""
+"""Tests that `lab run --dry-run` prints what would be done and undone, and changes nothing."""
 
 import json
 from pathlib import Path
@@ -15,7 +15,7 @@ from tests.command_line import Lab
 
 @pytest.fixture(autouse=True)
 def _measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A machine that has measured the workload of the cascade."""
+    """Fake a machine that has a calibration for the workload of `cascade`."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     calibrate.remember(calibrate.Calibration(25, 10.0, 0.124, 0.13, 20.0, "2026-11-25T09:00:00+00:00"))
 

@@ -10,7 +10,7 @@ from lab.core import paths
 
 @pytest.fixture(autouse=True)
 def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The state folder of a test."""
+    """Give the test its own state folder."""
     before, folder = paths.STATE, tmp_path / "state"
     for name, place in vars(paths).copy().items():
         if isinstance(place, Path) and place.is_relative_to(before):
@@ -21,7 +21,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture(autouse=True)
 def docker_socket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Docker's default socket of a test, at which nobody answers, and a home without Docker's settings."""
+    """Give the test a default Docker socket at which nothing listens, and a home folder without Docker's settings."""
     place = tmp_path / "docker.sock"
     for name in ("DOCKER_HOST", "DOCKER_CONTEXT"):
         monkeypatch.delenv(name, raising=False)

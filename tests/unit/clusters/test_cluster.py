@@ -1,4 +1,4 @@
-"""Kind clusters beside each other: their routes, and that nothing of a removed one stays."""
+"""Tests the routes between several kind clusters, and that a removed cluster leaves nothing behind."""
 
 import contextlib
 import signal
@@ -22,7 +22,7 @@ SMALL_NODES = [f"container {SMALL}-control-plane", f"container {SMALL}-worker"]
 
 @pytest.fixture
 def docker(monkeypatch):
-    """An engine with all three clusters, which can remove their nodes; kind fails to create one after its first node."""
+    """Return an engine with all three clusters. It can remove nodes, and kind fails after creating the first node of a cluster."""
     docker = FakeDocker(MAIN, SMALL, SECOND)
 
     def run(argv, **_):
@@ -106,7 +106,7 @@ def test_the_nodes_reach_each_other_without_the_user_s_proxy(docker, monkeypatch
 
 
 def test_a_creation_that_outlived_its_run_is_ended_and_what_only_looks_like_one_is_not(docker, monkeypatch, tmp_path):
-    """It has made no node yet."""
+    """The orphaned kind process has not created a node yet."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     (tmp_path / "create").write_text("sleep 60; true")  # what a shell does with the command line of `kind create`
     docker.clusters = {MAIN: docker.clusters[MAIN]}

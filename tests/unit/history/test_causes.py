@@ -8,7 +8,7 @@ from lab.history.causes import Causes
 
 
 class Story:
-    """Writes events down as the recorder does; `cause` of the last."""
+    """Records events as the recorder does, and returns the cause of each."""
 
     def __init__(self) -> None:
         self.causes = Causes()

@@ -15,7 +15,7 @@ HUGE = 1 << 40
 
 @pytest.fixture
 def shim(tmp_path):
-    """Runs the shim with a runc that only tells its arguments."""
+    """Return a function that runs the shim with a fake runc that prints its arguments."""
     runc = tmp_path / "bin" / "runc"
     runc.parent.mkdir()
     runc.write_text('#!/bin/sh\necho "$@"\n')

@@ -9,7 +9,7 @@ from tests.fakes import FakeClock, FakeProgress
 
 
 class Workshop:
-    """Makes parts that write_stamp the order they were made in."""
+    """Creates parts that record the order in which they are built."""
 
     def __init__(self):
         self.made = []

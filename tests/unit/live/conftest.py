@@ -9,5 +9,5 @@ from tests import histories
 
 @pytest.fixture(scope="module")
 def stored(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The hand-written cascade as a run's folder."""
+    """Return a run's folder with the made-up cascade."""
     return histories.store(histories.cascade().history(), tmp_path_factory.mktemp("runs") / "20190115T000000Z-cascade")

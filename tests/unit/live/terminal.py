@@ -17,11 +17,11 @@ from contextlib import contextmanager
 import pyte
 
 WITHIN_S = 60.0
-"""Chosen: an upper bound for a machine that measures at the same time; what is waited for takes a second."""
+"""Each awaited change takes a second; this limit leaves room for a busy machine."""
 
 
 class Terminal:
-    """One program, one screen."""
+    """Controls one program in a pseudo-terminal."""
 
     def __init__(self, child: "subprocess.Popen[bytes]", master: int, columns: int, lines: int, before: list[object]) -> None:
         self.before = before
@@ -32,40 +32,40 @@ class Terminal:
         self.raw = b""
 
     def lines(self) -> list[str]:
-        """What stands on the screen."""
+        """Return the lines on the screen."""
         self._read(0)
         return [line.rstrip() for line in self._screen.display]
 
     def press(self, keys: str) -> None:
-        """As a keyboard would."""
+        """Send key presses to the program."""
         os.write(self._master, keys.encode())
 
     def resize(self, columns: int, lines: int) -> None:
-        """As the window would."""
+        """Change the size of the terminal."""
         self._screen.resize(lines, columns)
         fcntl.ioctl(self._master, termios.TIOCSWINSZ, struct.pack("HHHH", lines, columns, 0, 0))
         os.killpg(self._child.pid, signal.SIGWINCH)
 
     def until(self, seen: Callable[[list[str]], bool]) -> list[str]:
-        """The screen once it shows that."""
+        """Wait until the screen meets the condition, and return its lines."""
         return self._until(lambda: seen(self.lines()), "not seen in time")
 
     def until_text(self, text: str) -> list[str]:
-        """The screen once it shows that text."""
+        """Wait until the screen shows this text, and return its lines."""
         return self.until(lambda lines: text in "\n".join(lines))
 
     def end(self) -> int:
-        """Its exit code."""
+        """Wait for the program to exit, and return its exit code."""
         self._until(lambda: self._child.poll() is not None, "no end in time")
         self._read(0)
         return int(self._child.returncode)
 
     def ended(self) -> bool:
-        """Has it?"""
+        """Return whether the program has exited."""
         return self._child.poll() is not None
 
     def restored(self) -> bool:
-        """Does the terminal have the settings from before the program?"""
+        """Return whether the terminal has the settings from before the program."""
         return _settings(self._master) == self.before
 
     def _until(self, done: Callable[[], bool], failed: str) -> list[str]:
@@ -92,7 +92,7 @@ class Terminal:
 def terminal(
     command: Sequence[str], *, columns: int = 80, lines: int = 24, env: Mapping[str, str] | None = None, cwd: str | None = None
 ) -> Iterator[Terminal]:
-    """Run `command` in a terminal of that size; ended with the block."""
+    """Run `command` in a terminal of this size, and end it on exit."""
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", lines, columns, 0, 0))
     before = _settings(master)
@@ -118,7 +118,7 @@ def terminal(
 
 
 def _settings(master: int) -> list[object]:
-    """The settings of a terminal without its control characters."""
+    """Return the settings of a terminal without its control characters."""
     return list(termios.tcgetattr(master)[:6])
 
 

@@ -28,7 +28,7 @@ def events(run: Path) -> int:
 
 @pytest.fixture
 def run(tmp_path: Path) -> Iterator[Terminal]:
-    """A run in its outage."""
+    """Provide a run that has reached its outage."""
     command = [sys.executable, str(HERE / "viewed_run.py"), str(tmp_path / "state"), str(tmp_path / "run")]
     with terminal(command, env=ENV) as shown:
         shown.until(lambda lines: "viewed · outage" in "\n".join(lines) and "pause-broker" in "\n".join(lines))
@@ -37,7 +37,7 @@ def run(tmp_path: Path) -> Iterator[Terminal]:
 
 
 def head(lines: list[str]) -> str:
-    """The first line of the picture, which stands below what the run has said."""
+    """Return the first line of the live view, which follows the run's own output."""
     return next((line for line in lines if line.startswith("viewed")), "")
 
 

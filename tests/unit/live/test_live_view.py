@@ -89,7 +89,7 @@ def test_drawing_error_is_shown_and_not_raised(monkeypatch: pytest.MonkeyPatch) 
 
 
 class Closed(io.StringIO):
-    """A pipe that nobody reads any more."""
+    """Fakes a pipe whose reader has exited."""
 
     def write(self, _: str) -> int:
         raise BrokenPipeError

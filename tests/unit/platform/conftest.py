@@ -1,4 +1,4 @@
-"""One fake cluster for the platform: its API, kubectl, its nodes, and what Consul and the balancer say of its pods."""
+"""Provides a fake cluster for the platform's tests: its API, kubectl, nodes, Consul and balancer."""
 
 import json
 from pathlib import Path
@@ -22,7 +22,7 @@ CHANGES = {"no-kafka": {"kafka": 0}, "vault-raft": {"vault": 3}, "shippers": {"c
 
 
 def merged(old, change):
-    """RFC 7386."""
+    """Apply a JSON merge patch (RFC 7386)."""
     if not isinstance(change, dict):
         return change
     new = dict(old) if isinstance(old, dict) else {}
@@ -35,7 +35,7 @@ def merged(old, change):
 
 
 class FakeKube:
-    """Its controllers make pods at once. They are ready unless `status` says otherwise for their set; the next `busy` deletions fail."""
+    """Fakes an API whose controllers create pods at once. Pods are ready unless `status` says otherwise; the next `busy` deletions fail."""
 
     def __init__(self, clock):
         self.clock = clock
@@ -99,7 +99,7 @@ class FakeKube:
 
 
 class FakePlatform(ManagedCluster):
-    """Also its own Consul and balancer. Until its servers restart, the pool has the members of `stale` too."""
+    """Fakes the cluster with its Consul and balancer. The pool also has the `stale` members until its servers restart."""
 
     def __init__(self):
         roles = {"core": "core", "one": "app", "two": "app"}

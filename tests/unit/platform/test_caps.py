@@ -1,4 +1,4 @@
-"""CPU caps from the measured use, refused if the machine has not enough cores."""
+"""Tests that CPU caps follow the measured use, and are refused if the machine has too few cores."""
 
 import pytest
 

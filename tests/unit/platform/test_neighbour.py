@@ -1,4 +1,4 @@
-"""The neighbour: its objects, and when its agents are in the wanted gossip pool."""
+"""Tests the neighbour's objects, and waiting for its agents to join the wanted gossip pool."""
 
 import pytest
 from ruamel.yaml import YAML
@@ -11,7 +11,7 @@ from tests.fakes import FakeClock, FakeProgress
 
 
 class Pool:
-    """Members, and a leader."""
+    """Fakes a Consul client that knows members and a leader."""
 
     def __init__(self, alive, leader="198.19.1.2:8300"):
         self._alive = alive.split()

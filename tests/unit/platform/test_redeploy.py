@@ -1,4 +1,4 @@
-"""The remedy in the middle of a run: servers first, then the pods a share at a time, and stopped where it stands."""
+"""Tests the rolling redeployment: servers restart first, pods follow a share at a time, and stopping it keeps the replaced pods."""
 
 import hashlib
 import json
@@ -20,7 +20,7 @@ REDEPLOY = RedeployAgents(remedy="redeploy-agents")
 
 @pytest.fixture(autouse=True)
 def restarts(cluster, kube):
-    """The signals to the servers. Their kubelet writes the new key only after their pods have changed for the second time."""
+    """Record the signals to the servers. Their kubelet writes the new key only after their pods have changed for the second time."""
 
     def sha256sum(node, argv, timeout_s):
         nudged = kube.objects.get(f"{PODS}/consul-2", {}).get("metadata", {}).get("annotations") == {MARK: "1.2"}

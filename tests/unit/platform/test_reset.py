@@ -1,4 +1,4 @@
-"""Before each run all pods are new, and as its arm says."""
+"""Tests that all pods are replaced before each run, with the run's overlay."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from tests.fakes import FakeProgress, silent
 
 
 def fresh(cluster, pods=2, **arm):
-    """Reset it; returns the number of old pods that are still there."""
+    """Reset the cluster, and return the number of old pods that are still there."""
     before = set(map(reset.uid_of, cluster.api.pods()))
     reset.reset_platform(cluster, cluster.api, FakeProgress(), pods, Overlay(**arm))
     assert overlays.is_applied(cluster.api, Overlay(**arm))

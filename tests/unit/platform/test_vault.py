@@ -1,4 +1,4 @@
-"""Vault's operator, on instances that are new, sealed, open, and somebody else's."""
+"""Tests the setup of Vault instances that are new, sealed, unsealed, or initialised with other keys."""
 
 from dataclasses import dataclass
 from uuid import uuid4
@@ -15,7 +15,7 @@ from tests.fakes import FakeClock, FakeProgress
 
 @dataclass
 class FakeVault:
-    """As with raft: an instance without storage refuses a key, and joins the `others` if one of them is open."""
+    """Fakes an instance with Raft storage: without storage it refuses a key, and joins the `others` if one of them is unsealed."""
 
     name: str
     others: list

@@ -1,4 +1,4 @@
-"""Nodes and their machine: CPU from counters, leases by age, Ready by watch, runtimes in turn."""
+"""Tests the probes of nodes: CPU use, lease age, the Ready condition and the runtime's latency."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""Kafka, Consul, Vault and the balancer, when they answer and when they do not."""
+"""Tests the probes of Kafka, Consul, Vault and the balancer, with and without an answer."""
 
 from types import SimpleNamespace
 

@@ -47,7 +47,7 @@ VALUES = st.one_of(
 
 @st.composite
 def damages(draw: st.DrawFn) -> list[dict[str, Any]]:
-    """The history with a few events changed, taken out or put elsewhere."""
+    """Generate the history with a few events changed, removed or moved."""
     events = json.loads(json.dumps(LINES))
     kinds = sorted({line["kind"] for line in LINES})
     for _ in range(draw(st.integers(1, 3))):
@@ -70,7 +70,7 @@ def damages(draw: st.DrawFn) -> list[dict[str, Any]]:
 
 
 def use(folder: Path) -> None:
-    """All that the lab does with a stored run."""
+    """Do everything that the lab does with a stored run."""
     watch.print_state(folder, Console(file=io.StringIO(), width=100), None)
     history, verdict = read(folder)
     newest = LiveMetrics("run")

@@ -26,13 +26,13 @@ PAGE_BYTES_MAX = 2_000_000
 
 @cache
 def rendered(name: str) -> tuple[History, Verdict, str]:
-    """A story, its verdict and its page."""
+    """Provide a story with its verdict and its page."""
     history, verdict = getattr(histories, name)().judged()
     return history, verdict, render(history, verdict)
 
 
 def drawn(page: str) -> dict:
-    """What the script gets."""
+    """Return the data that the page's script draws."""
     found = re.search(r'<script type="application/json" id="chart-data">(.*?)</script>', page, re.DOTALL)
     assert found
     return json.loads(found[1])

@@ -35,7 +35,7 @@ def two_runs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def runs(two_runs: Path, tmp_path: Path) -> Path:
-    """Two runs that the test may change."""
+    """Provide two runs that the test may change."""
     return Path(shutil.copytree(two_runs, tmp_path / "runs"))
 
 
@@ -45,14 +45,14 @@ def site(runs: Path) -> Site:
 
 
 def begun(runs: Path, until_s: float = 200.0, age_s: float = 1.0) -> Path:
-    """A run that goes on: its history has no end yet."""
+    """Store a run in progress, whose history has no end yet."""
     folder = histories.store(cascade().stop(until_s).drop_kind("end").history(), runs / "20260112T000000Z-cascade")
     os.utime(folder / HISTORY_FILE, (NOW_S - age_s, NOW_S - age_s))
     return folder
 
 
 def metrics(site: Site) -> dict[str, dict[str, float]]:
-    """Name -> the labels that differ between the samples of a metric, joined -> value."""
+    """Return the values of each metric by name, keyed by the labels that differ between its samples."""
     text = site.answer("/metrics").body.decode()
     return {
         sample.name: {

@@ -27,7 +27,7 @@ P99 = next(figure for figure in FIGURES if figure.name == "requests_ms_p99")
 
 @pytest.fixture(scope="module")
 def arms(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """The folder of a run of each arm. In the last one every other request is refused at once."""
+    """Return a run's folder for each arm. In the last arm every other request is refused at once."""
     answers = {"fast": ["5,200,"], "slow": ["800,200,"], "refusing": ["5,200,", "1,0,connection refused"]}
     found = {}
     for arm, rows in answers.items():

@@ -1,4 +1,4 @@
-"""The gate in front of the fault."""
+"""Tests the check of the steady state before the fault."""
 
 import pytest
 

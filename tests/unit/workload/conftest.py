@@ -11,11 +11,11 @@ PROGRAMS = Path(__file__).parents[3] / "images" / "workload"
 
 
 class Away(Exception):
-    """What the fake Kafka client raises."""
+    """The fake Kafka client raises this error."""
 
 
 class FakeKafka:
-    """Takes messages; refuses the next `refusals` of them, as a broker that comes and goes would."""
+    """Stores messages, but refuses the next `refusals` of them, like an unstable broker."""
 
     def __init__(self) -> None:
         self.taken: list[bytes] = []
@@ -38,7 +38,7 @@ def kafka() -> FakeKafka:
 
 @pytest.fixture
 def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kafka: FakeKafka) -> Iterator[SimpleNamespace]:
-    """The pod's programs, imported afresh with folders of their own and a fake Kafka client."""
+    """Import the pod's programs anew, with their own folders and a fake Kafka client."""
     monkeypatch.syspath_prepend(str(PROGRAMS))
     for name, value in {"POD_NAME": "app-1", "NODE_NAME": "node-1", "LOG_DIR": str(tmp_path), "TALLY_DIR": str(tmp_path / "tally")}.items():
         monkeypatch.setenv(name, value)

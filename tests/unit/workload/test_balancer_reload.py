@@ -25,7 +25,7 @@ while True:
 
 @pytest.fixture
 def reload(tmp_path: Path) -> Callable[[], subprocess.Popen[bytes]]:
-    """Begins the script in a folder of the test's own."""
+    """Return a function that starts the script in the test's own folder."""
     text = YAML(typ="safe").load(CONFIG.read_text())["data"]["reload.sh"]
     assert "-lt 200" in text
     (tmp_path / "reload.sh").write_text(text.replace("/run/balancer", str(tmp_path)).replace("-lt 200", "-lt ${TRIES:-1000}"))
@@ -34,7 +34,7 @@ def reload(tmp_path: Path) -> Callable[[], subprocess.Popen[bytes]]:
 
 @pytest.fixture
 def master(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
-    """One that does not serve yet."""
+    """Start a fake HAProxy master that does not serve yet."""
     with subprocess.Popen([sys.executable, "-c", MASTER], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         process.stdout.readline()
         yield process

@@ -20,7 +20,7 @@ from tests.fakes import eventually, has_ended
 
 
 class Handler(BaseHTTPRequestHandler):
-    """A page, or a blocking query: `server.later` has the next index for each, and a query for any other one gets no answer."""
+    """Answers page requests and blocking queries. `server.later` maps each index to the next one; other queries get no answer."""
 
     def do_GET(self):
         index = parse_qs(urlsplit(self.path).query).get("index", [None])[0]

@@ -18,7 +18,7 @@ from lab.workload.locust import LoadSettings
 
 @pytest.fixture
 def app():
-    """Its address, and an event for its 60th request."""
+    """Start a fake app, and yield its address and an event that is set at its 60th request."""
     enough, asked = threading.Event(), []
 
     class Page(BaseHTTPRequestHandler):

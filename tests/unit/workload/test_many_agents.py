@@ -18,7 +18,7 @@ WITHIN_S = 30.0
 
 
 class Pod:
-    """A running script; `calls` are the command lines of all agents so far."""
+    """Represents the running script."""
 
     def __init__(self, folder: Path, agents: int) -> None:
         self.folder = folder
@@ -48,7 +48,7 @@ class Pod:
         self.process = subprocess.Popen(argv, env=env, start_new_session=True)
 
     def calls(self, least: int) -> list[list[str]]:
-        """All calls, once there are so many."""
+        """Wait for this number of agent starts, and return their command lines."""
         path = self.folder / "calls"
         eventually(lambda: path.exists() and path.read_text().count("\n") >= least)
         return [line.split() for line in path.read_text().splitlines()]
@@ -64,7 +64,7 @@ def pod(tmp_path: Path) -> Iterator[Pod]:
 
 
 def last(call: list[str], flag: str) -> str:
-    """The value of a flag; of several the last one counts, as for the agent."""
+    """Return the value of a flag. As in Consul, the last occurrence counts."""
     return [word.partition("=")[2] for word in call if word.startswith(f"-{flag}=")][-1]
 
 
