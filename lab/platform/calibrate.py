@@ -123,7 +123,7 @@ def await_idle(cluster: PlatformCluster, progress: Progress, plan: Plan | None =
     means: list[float] = []
     back = LEVEL_WINDOWS if plan is None else PERIOD_WINDOWS
 
-    def busy() -> str:
+    def busy() -> str | None:
         before = read_cpu(cluster, cluster.app_nodes)
         cluster.clock.sleep(WINDOW_S)
         uses = use_between(before, read_cpu(cluster, cluster.app_nodes))
@@ -131,6 +131,6 @@ def await_idle(cluster: PlatformCluster, progress: Progress, plan: Plan | None =
         if plan is not None and (full := {name: use for name, use in uses.items() if use > IDLE_SHARE_OF_CAP * plan.app_cap_cores}):
             return ", ".join(f"{name} uses {use:.3f} of {plan.app_cap_cores:.3f} cores" for name, use in full.items())
         level = len(means) > back and means[-1] >= LEVEL_SHARE * means[-1 - back]
-        return "" if level else f"a node uses {means[-1]:.3f} cores, and this may still be falling"
+        return None if level else f"a node uses {means[-1]:.3f} cores, and this may still be falling"
 
     wait_until(progress, cluster.clock, "the nodes' CPU use to settle", busy, SETTLE_ALLOWED_S)

@@ -88,7 +88,7 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
     """
     members = wanted.pods * wanted.clusters if wanted.pool == "shared" else wanted.pods + OWN_SERVERS
 
-    def check() -> str:
+    def check() -> str | None:
         seen = _alive(own)
         near, there = sum(map(is_neighbour, seen)), sum(map(is_neighbour, _alive(first)))
         others = len(seen) - near
@@ -98,7 +98,7 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
             return (
                 f"the neighbour's agents see {near} of {members} neighbours and {others} others; the first cluster sees {there} neighbours"
             )
-        return "" if own.leader() else "its agents know no leader"
+        return None if own.leader() else "its agents know no leader"
 
     wait_until(progress, clock, f"{members} agents of the neighbour in {POOLS[wanted.pool]}", check, READY_ALLOWED_S)
 

@@ -23,8 +23,8 @@ ORPHANS_MAX = 12
 """Waiting for more deleted, still running pods than this takes longer than `RECOVERS_WITHIN_S`."""
 
 
-def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool) -> str:
-    """Remove the last run's CPU caps and return why the cluster must be recreated, or "" if it can be reused.
+def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool) -> str | None:
+    """Remove the last run's CPU caps and return why the cluster must be recreated, or None if it can be reused.
 
     After a cascade, nodes may still run dozens of deleted pods, which overload them again as soon as they get CPU. Cleaning that up takes
     longer than a new cluster. So this only waits for nodes that were short of CPU, not for lost nodes or dozens of such pods. Without
@@ -48,7 +48,7 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
         return "its API server does not answer"
     except Aborted as late:
         return late.cause
-    return ""
+    return None
 
 
 def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
@@ -58,32 +58,32 @@ def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
             cluster.freeze(cluster.app_nodes)
 
 
-def _unrecoverable(cluster: ManagedCluster, kube: Kube) -> str:
-    """Return why the cluster cannot recover quickly, or "" if it can."""
+def _unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
+    """Return why the cluster cannot recover quickly, or None if it can."""
     lost, orphans = unready_nodes(kube), _orphaned_pods(cluster, kube)
     if lost and orphans:
         return f"not Ready: {lost}"
     return _too_many_orphans(orphans)
 
 
-def _too_many_orphans(orphans: int) -> str:
-    return _describe_orphans(orphans) if orphans > ORPHANS_MAX else ""
+def _too_many_orphans(orphans: int) -> str | None:
+    return _describe_orphans(orphans) if orphans > ORPHANS_MAX else None
 
 
-def _not_recovered(cluster: ManagedCluster, kube: Kube) -> str:
+def _not_recovered(cluster: ManagedCluster, kube: Kube) -> str | None:
     lost = unready_nodes(kube)
     return f"not Ready: {lost}" if lost else _unready_pods(kube, cluster.clock.utc()) or _describe_orphans(_orphaned_pods(cluster, kube))
 
 
-def _describe_orphans(orphans: int) -> str:
-    return f"{orphans} deleted pods are still running" if orphans else ""
+def _describe_orphans(orphans: int) -> str | None:
+    return f"{orphans} deleted pods are still running" if orphans else None
 
 
-def _unready_pods(kube: Kube, now: datetime) -> str:
+def _unready_pods(kube: Kube, now: datetime) -> str | None:
     """Describe how many pods are not ready. New pods do not count, because `lab up` does not wait for all of them."""
     pods = kube.pods()
     unready = sum(not pod_ready(pod) and now - _created_at(pod) > STARTS_WITHIN for pod in pods)
-    return f"{unready} of {len(pods)} pods not ready" if unready else ""
+    return f"{unready} of {len(pods)} pods not ready" if unready else None
 
 
 def _orphaned_pods(cluster: ManagedCluster, kube: Kube) -> int:

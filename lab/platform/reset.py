@@ -116,11 +116,11 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
         Aborted: the pool stays busy; its pods are deleted, to free the CPU.
     """
 
-    def check() -> str:
+    def check() -> str | None:
         if missing := _missing_agents(cluster, agents):
             return missing
         idle = cluster.idle_share(IDLE_WINDOW_S)
-        return "" if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
+        return None if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
 
     try:
         wait_until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_ALLOWED_S)
@@ -152,10 +152,10 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         Aborted: the time is up.
     """
     if overlay.logging:
-        wait_until(progress, cluster.clock, "Kafka", lambda: "" if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
+        wait_until(progress, cluster.clock, "Kafka", lambda: None if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
     if overlay.consul_and_vault:
         wait_until(
-            progress, cluster.clock, "a Consul leader", lambda: "" if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S
+            progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S
         )
         cluster.open_vault(progress, overlay.vault)
     wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: _missing_pods(kube, pods), SETTLE_ALLOWED_S)
@@ -163,9 +163,9 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         return
     stale: list[str] = []
 
-    def check() -> str:
+    def check() -> str | None:
         missing, stale[:] = _membership_differences(cluster, kube, overlay.agents_per_pod)
-        return "" if stale else missing
+        return None if stale else missing
 
     title = f"one pool of {pods * overlay.agents_per_pod + SERVERS} members"
     wait_until(progress, cluster.clock, title, check, SETTLE_ALLOWED_S)
@@ -174,12 +174,12 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
     wait_until(progress, cluster.clock, "the load balancer", lambda: _missing_backends(cluster, 0), SETTLE_ALLOWED_S)
 
 
-def unready_nodes(kube: Kube) -> str:
-    """Return the names of the nodes that are not Ready, separated by commas."""
-    return ", ".join(node["metadata"]["name"] for node in kube.nodes() if not is_ready(node))
+def unready_nodes(kube: Kube) -> str | None:
+    """Return the names of the nodes that are not Ready, separated by commas, or None if all are."""
+    return ", ".join(node["metadata"]["name"] for node in kube.nodes() if not is_ready(node)) or None
 
 
-def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tuple[str, list[str]]:
+def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tuple[str | None, list[str]]:
     """Describe how the pool differs from the expected members, and list its members that no longer exist.
 
     In a pod with several agents, an agent that died during the start counts as gone once its replacement is a member; until then there may
@@ -197,7 +197,7 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
     foreign = {name for name, state in members.items() if pod_of(name) not in wanted or (state != "alive" and name in replaced)}
     surplus = sum(max(0, alive[pod] - agents) for pod, agents in wanted.items())
     if not absent and not foreign and not surplus:
-        return "", []
+        return None, []
     text = f"{alive.total()} alive, {absent} missing, {len(foreign) + surplus} unexpected"
     return text, sorted(name for name in foreign if members[name] in GONE)
 
@@ -218,7 +218,7 @@ def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overl
     )
 
 
-def _await_service(cluster: PlatformCluster, progress: Progress, title: str, check: Callable[[], str], allowed_s: float) -> None:
+def _await_service(cluster: PlatformCluster, progress: Progress, title: str, check: Callable[[], str | None], allowed_s: float) -> None:
     """Wait for something that healthy services provide quickly.
 
     Raises:
@@ -251,9 +251,9 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
     create some from the old template.
     """
 
-    def left() -> str:
+    def left() -> str | None:
         pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(label_selector(name))])
-        return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods())
+        return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
 
     overlays.record_applied(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
     kube.delete(COLLECTORS)  # applying an overlay does not delete objects
@@ -266,14 +266,14 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
         overlays.apply(overlay, kube, cluster.apply)
 
 
-def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str:
+def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str | None:
     missing = []
     for name, number in wanted.items():
         new = [pod for pod in kube.pods(label_selector(name)) if uid_of(pod) not in old]
         refuse_crashing_shipper(new)
         if (ready := sum(map(pod_ready, new))) != number:
             missing.append(f"{ready} of {number} {name} ready{waiting_reasons(new)}")
-    return ", ".join(missing)
+    return ", ".join(missing) or None
 
 
 def waiting_reasons(pods: Sequence[Object]) -> str:
@@ -283,28 +283,28 @@ def waiting_reasons(pods: Sequence[Object]) -> str:
     return f" ({', '.join(sorted(reasons))})" if reasons else ""
 
 
-def _missing_pods(kube: Kube, pods: int) -> str:
+def _missing_pods(kube: Kube, pods: int) -> str | None:
     existing = kube.pods(label_selector("app"))
     refuse_crashing_shipper(existing)
     ready = sum(pod_ready(pod) for pod in existing)
-    return "" if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
+    return None if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
 
 
-def _missing_agents(cluster: PlatformCluster, agents: int) -> str:
+def _missing_agents(cluster: PlatformCluster, agents: int) -> str | None:
     alive = sum(state == "alive" for state in cluster.consul().members().values()) - SERVERS
-    return "" if alive >= agents else f"{alive} of {agents} are members"
+    return None if alive >= agents else f"{alive} of {agents} are members"
 
 
-def _missing_backends(cluster: PlatformCluster, pods: int) -> str:
+def _missing_backends(cluster: PlatformCluster, pods: int) -> str | None:
     """Describe how many pods the balancer lacks. Consul's health check passes within 10 s of a pod's start, and the balancer follows 1
     to 3 s later.
     """
     live = sum(cluster.balancer().backends().values())
-    return "" if live >= pods else f"{live} of {pods} backends are healthy"
+    return None if live >= pods else f"{live} of {pods} backends are healthy"
 
 
-def _remaining(pods: Sequence[Object]) -> str:
-    return f"{len(pods)} left" if pods else ""
+def _remaining(pods: Sequence[Object]) -> str | None:
+    return f"{len(pods)} left" if pods else None
 
 
 def uid_of(pod: Object) -> str:

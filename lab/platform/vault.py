@@ -43,7 +43,7 @@ def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file:
     wait_until(progress, clock, "Vault", lambda: _advance(vaults, keys_file), ALLOWED_S)
 
 
-def _advance(vaults: Sequence[Vault], keys_file: Path) -> str:
+def _advance(vaults: Sequence[Vault], keys_file: Path) -> str | None:
     """Take the next step of Vault's setup, and return what is still missing, if anything."""
     keys = _keys(vaults, keys_file)
     sealed: list[str] = []
@@ -61,7 +61,7 @@ def _advance(vaults: Sequence[Vault], keys_file: Path) -> str:
         return "no active instance yet"
     if keys.deployer is None:
         keys.model_copy(update={"deployer": active.make_deployer(keys.root_token)}).save(keys_file)
-    return ""
+    return None
 
 
 def _keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:

@@ -10,14 +10,16 @@ POLL_S = 0.5
 """Each check costs the API server one cheap read, so two a second are harmless."""
 
 
-def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[], str], allowed_s: float, poll_s: float = POLL_S) -> None:
+def wait_until(
+    progress: Progress, clock: Clock, title: str, check: Callable[[], str | None], allowed_s: float, poll_s: float = POLL_S
+) -> None:
     """Call `check` until it reports that nothing is missing.
 
     Args:
         progress: shows what is missing.
         clock: for the time between two checks.
         title: what to wait for, such as "25 workload pods".
-        check: returns what is still missing, or "". An `Unavailable` service counts as missing; `Refused` is raised at once.
+        check: returns what is still missing, or None. An `Unavailable` service counts as missing; `Refused` is raised at once.
         allowed_s: time limit in seconds.
         poll_s: time between two checks in seconds.
 
@@ -34,7 +36,7 @@ def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[],
         step.say("")
 
 
-def _missing(check: Callable[[], str]) -> str:
+def _missing(check: Callable[[], str | None]) -> str | None:
     try:
         return check()
     except Refused:

@@ -79,14 +79,14 @@ class Load:
             self._watchers.end(GRACE_S)
             self._watchers = None
 
-    def unanswered(self) -> str:
-        """Describe the failed requests so far, or return an empty string once one has succeeded."""
+    def unanswered(self) -> str | None:
+        """Describe the failed requests so far, or return None once one has succeeded."""
         try:
             with self._settings.csv.open(encoding="utf-8", newline="") as lines:
                 answers = [row["status"] for row in csv.DictReader(lines)]
         except FileNotFoundError:
             return "no request yet"
-        return "" if "200" in answers else f"{len(answers)} requests, none successful"
+        return None if "200" in answers else f"{len(answers)} requests, none successful"
 
     def problem(self) -> str | None:
         """Return why Locust or the watchers stopped early, with the end of the log, or None."""

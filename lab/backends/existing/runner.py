@@ -77,7 +77,7 @@ class ExistingWorld:
         reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
         ready = f"{workers} pods for Locust"
         wait_until(
-            self._progress, cluster.clock, ready, lambda: "" if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S
+            self._progress, cluster.clock, ready, lambda: None if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S
         )
         calibrate.await_idle(cluster, self._progress)
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
@@ -136,6 +136,6 @@ class ExistingWorld:
     def _load_pods(self) -> Mapping[str, str]:
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(label_selector("load")) if reset.pod_ready(pod)}
 
-    def _orphaned_pods(self) -> str:
+    def _orphaned_pods(self) -> str | None:
         orphans = self.cluster.nodes.pods(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))
-        return f"{len(orphans)} still run" if orphans else ""
+        return f"{len(orphans)} still run" if orphans else None

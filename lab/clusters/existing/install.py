@@ -52,7 +52,7 @@ def ensure_namespace(progress: Progress, kube: ScopedKube, installation: Install
         raise Refused(f"use the namespace {NAMESPACE}", "it exists and is not the lab's", "run the command again to see the checks")
     account = f"{NAMESPACE_PATH}/serviceaccounts/default"  # No pod is admitted until this service account exists.
     wait_until(
-        progress, CLOCK, f"the namespace {NAMESPACE}", lambda: "" if kube.find(account) else "no service account yet", POD_END_TIMEOUT_S
+        progress, CLOCK, f"the namespace {NAMESPACE}", lambda: None if kube.find(account) else "no service account yet", POD_END_TIMEOUT_S
     )
 
 
@@ -94,9 +94,8 @@ def await_agents(progress: Progress, cluster: ExistingCluster) -> None:
         Aborted: an agent did not answer in time.
     """
 
-    def call_all_agents() -> str:
+    def call_all_agents() -> None:
         cluster.nodes.consul_agents()  # This command goes to every node.
-        return ""
 
     wait_until(progress, CLOCK, "an answer from every agent", call_all_agents, DELETE_TIMEOUT_S)
 
@@ -144,7 +143,7 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
             kube.merge(NAMESPACE_PATH, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
             for kind in KINDS:
                 kube.delete_collection(kind, RUN_LABEL)
-        wait_until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)), DELETE_TIMEOUT_S)
+        wait_until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)) or None, DELETE_TIMEOUT_S)
     return warnings
 
 
@@ -158,13 +157,13 @@ def _delete_workloads(progress: Progress, kube: ScopedKube, title: str, selector
     for kind in ("Deployment", "StatefulSet", "DaemonSet", "Pod"):
         kube.delete_collection(kind, selector)
     try:
-        wait_until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else "", POD_END_TIMEOUT_S)
+        wait_until(progress, CLOCK, title, lambda: f"{len(pods)} left" if (pods := kube.pods(selector)) else None, POD_END_TIMEOUT_S)
     except Aborted:
         kube.delete_pods(selector)
 
 
-def _unready_agents(kube: ScopedKube, expected: int) -> str:
-    """Say why the agents and the coordinator are not ready, or return an empty string when they are.
+def _unready_agents(kube: ScopedKube, expected: int) -> str | None:
+    """Say why the agents and the coordinator are not ready, or return None when they are.
 
     Raises:
         Refused: a pod has an IPv6 address.
@@ -174,7 +173,7 @@ def _unready_agents(kube: ScopedKube, expected: int) -> str:
         raise Refused("use this cluster", network.finding, network.fix)
     ready = sum(map(pod_ready, pods))
     if ready == expected == len(pods):
-        return ""
+        return None
     # A policy may admit the user's trial pod and still refuse a controller's pod, as OpenShift does. Only an event reports that.
     events = kube.get(f"{NAMESPACE_PATH}/events", {"fieldSelector": "reason=FailedCreate"})["items"] if len(pods) < expected else []
     latest = max(events, key=lambda event: event.get("lastTimestamp") or "", default=None)

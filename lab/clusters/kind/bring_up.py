@@ -96,11 +96,11 @@ def is_up() -> bool:
     return engine.find() is not None and bool(Docker().nodes())
 
 
-def why_unusable(cluster: KindCluster) -> str:
-    """Return why the lab's current cluster cannot be reused, or "" if it can or there is none."""
+def why_unusable(cluster: KindCluster) -> str | None:
+    """Return why the lab's current cluster cannot be reused, or None if it can or there is none."""
     nodes = cluster.docker.nodes()
     if not nodes:
-        return ""
+        return None
     if stopped := [node.name for node in nodes if node.state != "running"]:
         return f"{len(stopped)} of {len(nodes)} nodes are not running"
     if len(nodes) != len(cluster.roles):
@@ -108,15 +108,13 @@ def why_unusable(cluster: KindCluster) -> str:
     if not cluster.kubeconfig.exists():
         return f"{cluster.kubeconfig} is gone"
     complete = paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text(encoding="ascii") == _cluster_stamp(cluster)
-    if complete:
-        return ""
-    return "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
+    return None if complete else "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
 
 
-def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str:
-    """Return how the app nodes' container runtime differs from the wanted one, or "" if it does not."""
+def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | None:
+    """Return how the app nodes' container runtime differs from the wanted one, or None if it does not."""
     if wanted is None or not cluster.exists() or (here := cluster.runtime) == wanted:
-        return ""
+        return None
     return f"its app nodes have {here.display_name} instead of {wanted.display_name}"
 
 
@@ -215,9 +213,9 @@ def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str
     """Wait until the first workload pod is scheduled, and return its node."""
     nodes: set[str] = set()
 
-    def look() -> str:
+    def check() -> str | None:
         nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(label_selector("app")) if "nodeName" in pod["spec"])
-        return "" if nodes else "none yet"
+        return None if nodes else "none yet"
 
-    wait_until(progress, cluster.clock, "a node for the first workload pod", look, READY_ALLOWED_S)
+    wait_until(progress, cluster.clock, "a node for the first workload pod", check, READY_ALLOWED_S)
     return nodes.pop()

@@ -23,13 +23,13 @@ def cluster():
 
 
 def test_a_complete_cluster_is_used(cluster):
-    assert bring_up.why_unusable(cluster) == ""
+    assert bring_up.why_unusable(cluster) is None
     cluster.docker.started = "after the reboot"
     assert "restarted" in bring_up.why_unusable(cluster)
     paths.CLUSTER_STAMP.unlink()
     assert "creation was interrupted" in bring_up.why_unusable(cluster)
     cluster.docker.clusters = {}
-    assert bring_up.why_unusable(cluster) == "", "there is nothing to remove"
+    assert bring_up.why_unusable(cluster) is None, "there is nothing to remove"
 
 
 def test_a_cluster_without_its_credentials_is_not_used(cluster):
@@ -48,9 +48,9 @@ def test_a_cluster_that_lost_nodes_is_not_used(cluster):
 @pytest.mark.parametrize(
     ("image", "wanted", "why"),
     [
-        ("cascade-lab/node-app:v1", None, ""),
-        ("cascade-lab/node-dockerd:v1", None, ""),
-        ("cascade-lab/node-dockerd:v1", DOCKERD, ""),
+        ("cascade-lab/node-app:v1", None, None),
+        ("cascade-lab/node-dockerd:v1", None, None),
+        ("cascade-lab/node-dockerd:v1", DOCKERD, None),
         ("cascade-lab/node-app:v1", DOCKERD, "its app nodes have containerd instead of dockerd 20.10.24 and cri-dockerd"),
         ("cascade-lab/node-dockerd:v1", CONTAINERD, "its app nodes have dockerd 20.10.24 and cri-dockerd instead of containerd"),
     ],
@@ -63,10 +63,10 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
 @pytest.mark.parametrize(
     ("carried", "why", "done"),
     [
-        ("", "", "consul"),
-        ('{"vault": "raft"}', "", "raft"),
+        ("", None, "consul"),
+        ('{"vault": "raft"}', None, "raft"),
         ("", "12 of 40 pods not ready", "renew: 12 of 40 pods not ready"),
-        (overlays.UNFINISHED, "", "renew: a change of its manifests was interrupted"),
+        (overlays.UNFINISHED, None, "renew: a change of its manifests was interrupted"),
     ],
 )
 def test_vault_is_unsealed_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):

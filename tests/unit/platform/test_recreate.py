@@ -6,7 +6,7 @@ from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from tests.fakes import FakeProgress, silent
 
 
-@pytest.mark.parametrize(("age_s", "keep", "why"), [(10, True, ""), (100, True, "1 of 8 pods not ready"), (100, False, "")])
+@pytest.mark.parametrize(("age_s", "keep", "why"), [(10, True, None), (100, True, "1 of 8 pods not ready"), (100, False, None)])
 def test_a_pod_that_is_not_ready_counts_unless_it_is_new_or_may_be_deleted(cluster, kube, age_s, keep, why):
     kube.status["app"] = {}
     cluster.clock.sleep(age_s)
@@ -17,11 +17,11 @@ def test_a_pod_that_is_not_ready_counts_unless_it_is_new_or_may_be_deleted(clust
 @pytest.mark.parametrize(
     ("lost_s", "strays", "stay_s", "why", "waited_s"),
     [
-        (0, 0, 0, "", 0),
-        (5, 0, 0, "", 5),
+        (0, 0, 0, None, 0),
+        (5, 0, 0, None, 5),
         (500, 0, 0, "not Ready: one", 40),
         (5, 1, 20, "not Ready: one", 0),
-        (0, 2, 20, "", 20),
+        (0, 2, 20, None, 20),
         (0, 2, 500, "2 deleted pods are still running", 40),
         (0, 98, 20, "98 deleted pods are still running", 0),
     ],

@@ -74,7 +74,7 @@ def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, s
     load = start("flood")
     eventually(lambda: {row["name"] for row in rows(tmp_path)} == {"page", "log"})
     assert server.pages == {("/", "close"), ("/log?lines=200", "close")}
-    assert (load.problem(), load.unanswered(), list(tmp_path.glob("mine*"))) == (None, "", [])
+    assert (load.problem(), load.unanswered(), list(tmp_path.glob("mine*"))) == (None, None, [])
     row = rows(tmp_path)[0]
     assert (row["profile"], row["status"], row["error"]) == ("flood", "200", "")
     assert 0 < float(row["at_s"]) < time.monotonic()
