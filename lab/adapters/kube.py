@@ -200,14 +200,14 @@ def _retry_after_s(state: RetryCallState) -> float:
 
 
 class Kube:
-    """Reads and changes the objects of one cluster.
+    """Reads and changes the objects of one cluster, through a kind cluster's kubeconfig or through a given transport.
 
     Raises:
         Refused: the kubeconfig is missing or invalid.
     """
 
-    def __init__(self, kubeconfig: Path = KUBECONFIG) -> None:
-        self._transport: Transport = DirectTransport(kubeconfig)
+    def __init__(self, source: Path | Transport = KUBECONFIG) -> None:
+        self._transport = DirectTransport(source) if isinstance(source, Path) else source
 
     def get(self, path: str, query: Mapping[str, str] | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> Object:
         """Return the object or list at `path`.

@@ -39,7 +39,7 @@ class ScopedKube(Kube):
     """
 
     def __init__(self, context: Context) -> None:
-        self._transport = KubectlProxy.shared(context)
+        super().__init__(KubectlProxy.shared(context))
         self._closed = False
 
     def close(self) -> None:

@@ -4,22 +4,21 @@ import json
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, NoReturn
 
 from lab.adapters import capabilities
 from lab.adapters.clock import SystemClock
-from lab.adapters.docker import Docker
 from lab.adapters.kube import Kube
 from lab.backends import observation
 from lab.backends.kind import prepare
 from lab.clusters.kind import config
-from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.faults.fault import Fault
 from lab.platform import caps, components, overlays, sizing
+from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import OVERDUE_S, undo_commands
@@ -35,12 +34,14 @@ def lines(experiment: Experiment) -> Iterator[str]:
     Raises:
         Refused: this machine has not enough cores for the nodes' CPU caps.
     """
-    cluster = _offline_cluster()
+    kind = config.main_config()
+    nodes = Nodes(_Offline().request, lambda: {name: name for name in kind.roles})
+    cluster = PlatformCluster(kind.name, paths.KUBECONFIG, kind.roles, nodes, SystemClock())
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
     yield from _platform(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
-    context = observation.probe_context(unchanged, cluster, Kube.__new__(Kube))  # It has no address, so it sends nothing.
+    context = observation.probe_context(unchanged, cluster, Kube(_Offline()))
     for probe in standard_probes(context):
         yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
     yield f"watches: {', '.join(watch.name for watch in standard_watches(context))}"
@@ -48,18 +49,17 @@ def lines(experiment: Experiment) -> Iterator[str]:
     yield f"heal everything, and check it; write history, verdict and report in {FOLDER}"
 
 
-def _offline_cluster() -> KindCluster:
-    """Return the cluster as its configuration describes it. Without an engine, it can only name its nodes."""
-    cluster = KindCluster(cast("Docker", None), _refuse, SystemClock(), config.main_config())
-    cluster.nodes = Nodes(_refuse, lambda: {name: name for name in cluster.roles})
-    return cluster
+class _Offline:
+    """Stands in for the transports to the API server and the node agent, and refuses every request."""
+
+    def request(self, *args: Any, **_: Any) -> NoReturn:
+        raise LabError(f"plan a run without a cluster ({args})", "a bug in the lab", "report it")
+
+    def close(self) -> None:
+        pass
 
 
-def _refuse(command: str, /, **_: Any) -> Any:
-    raise LabError(f"plan a run without asking a node ({command})", "a bug in the lab", "report it")
-
-
-def _platform(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
+def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     overlay, neighbour = Overlay.of(experiment), experiment.neighbour
     if neighbour.pods:
         yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {neighbour.pods} pods each, {neighbour.pool} gossip pool"
@@ -93,7 +93,7 @@ def _images(overlay: Overlay) -> Iterator[str]:
         yield f"image {image}: {source}; loaded into the {' and '.join(to_load[image])} nodes that lack it"
 
 
-def _phases(experiment: Experiment, cluster: KindCluster) -> Iterator[str]:
+def _phases(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
     yield f"    {_load(experiment, 'steady', experiment.steady_s + end_s(experiment))}"
