@@ -6,6 +6,10 @@ EXPERIMENT ?= cascade
 RUN   ?= $(lastword $(sort $(wildcard runs/*)))
 # The shell reads both from its environment, so that a name may hold spaces.
 export EXPERIMENT RUN
+# Scripts are found by their first line, because many have no extension.
+SOURCES      := lab tests images loadtests manifests scripts .ci
+PYTHON_FILES  = $(SOURCES) $(shell grep -rIlE '^.!/usr/bin/env python' scripts)
+SHELL_FILES   = $(shell grep -rIlE '^.!.*[/ ](ba)?sh$$' $(SOURCES) --exclude='*.py' --exclude='*.yaml')
 
 .DEFAULT_GOAL := help
 .PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-cluster timing lint check
@@ -101,16 +105,16 @@ docs: setup
 
 ## lint: format the code and check its style and import rules, in seconds
 lint: setup
-	@.venv/bin/ruff format lab tests images loadtests
-	@.venv/bin/ruff check lab tests images loadtests scripts
+	@.venv/bin/ruff format $(PYTHON_FILES)
+	@.venv/bin/ruff check $(PYTHON_FILES)
 	@.venv/bin/lint-imports
 
 ## check: check style, types, import rules and shell scripts, then run the tests and build the documentation
 check: setup
-	@.venv/bin/ruff check lab tests images loadtests scripts
-	@.venv/bin/ruff format --check lab tests images loadtests
+	@.venv/bin/ruff check $(PYTHON_FILES)
+	@.venv/bin/ruff format --check $(PYTHON_FILES)
 	@.venv/bin/mypy
 	@.venv/bin/mypy --platform darwin
 	@.venv/bin/lint-imports
-	@.venv/bin/shellcheck scripts/bootstrap scripts/compare-up scripts/newer-engine scripts/programs scripts/readers tests/cluster/engine-apart .ci/run manifests/factors/many-agents/agents.sh images/rsyslog/ship.sh
+	@.venv/bin/shellcheck $(SHELL_FILES)
 	@$(MAKE) --no-print-directory test docs

@@ -16,7 +16,7 @@ _OWN_NAMES = {HOST, "localhost"}
 
 
 class ServedPage(Protocol):
-    """Declares the parts of an HTTP reply that the server needs."""
+    """The server needs these parts of a reply."""
 
     @property
     def status(self) -> int: ...

@@ -133,7 +133,10 @@ def _wrong_weights(history: History) -> list[str]:
     if ratio >= WEIGHT_SHARE_MIN * wanted:
         return []
     return [
-        f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet instead of {wanted:g} times: run `lab down`, then run again"
+        (
+            f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet instead of {wanted:g} times: run `lab "
+            "down`, then run again"
+        )
     ]
 
 
@@ -185,7 +188,10 @@ def _wrong_cap(history: History, times: RunTimes) -> list[str]:
     if 1 / CAP_FACTOR_MAX <= multiple / asked <= CAP_FACTOR_MAX:
         return []
     return [
-        f"an app node used {fmean(used):.3f} cores in the steady phase; its cap of {cap:g} cores is {multiple:.1f} times that instead of {asked:g} times"
+        (
+            f"an app node used {fmean(used):.3f} cores in the steady phase; its cap of {cap:g} cores is {multiple:.1f} times that "
+            f"instead of {asked:g} times"
+        )
     ]
 
 

@@ -145,7 +145,9 @@ class Shape(Strict):
         10,
         ge=1,
         le=10,
-        description="interval at which a kubelet collects its containers' statistics; a shorter one gives it the periodic work of more pods",
+        description=(
+            "interval at which a kubelet collects its containers' statistics; a shorter one gives it the periodic work of more pods"
+        ),
     )
     runtime: Annotated[Runtime, Traits(simulated=False, needs_kind="it replaces the nodes")] = Field(
         DEFAULT_RUNTIME,

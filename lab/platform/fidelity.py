@@ -31,9 +31,19 @@ _CONSULS = {
 }
 _FIDELITY = (
     "Real programs: Kubernetes 1.34.3 in kind, {runtime}, Kafka 4.3.1, Consul {consul} ({which}), {shipper} shippers, Locust.",
-    "Scaled down: 5 app nodes and some dozens of pods on one machine; Target had about 2,000 workloads in its largest development cluster and about 41,000 agents in one gossip pool.",
-    "A node is a container with a CPU cap, a multiple of its steady use. Its pods have {pods_weight:g} times the CPU weight of kubelet and runtime, as on a host with {pods_weight:.0f} cores (cgroup v1) or {cores_v2:.0f} (cgroup v2). Timers are shortened (see the settings).",
-    "{vault}; the load balancer is HAProxy, configured by a current consul-template; a canary deploy registers an instance in Consul, but starts no pod.",
+    (
+        "Scaled down: 5 app nodes and some dozens of pods on one machine; Target had about 2,000 workloads in its largest "
+        "development cluster and about 41,000 agents in one gossip pool."
+    ),
+    (
+        "A node is a container with a CPU cap, a multiple of its steady use. Its pods have {pods_weight:g} times the CPU weight of "
+        "kubelet and runtime, as on a host with {pods_weight:.0f} cores (cgroup v1) or {cores_v2:.0f} (cgroup v2). Timers are "
+        "shortened (see the settings)."
+    ),
+    (
+        "{vault}; the load balancer is HAProxy, configured by a current consul-template; a canary deploy registers an instance in "
+        "Consul, but starts no pod."
+    ),
     "Different from Target: {not_theirs}Kubernetes of 2025, one Kafka broker, an outage of minutes instead of hours.",
     "Not published by Target, and so not compared: node counts, CPU figures, Consul latencies, a minute-level timeline.",
 )
@@ -55,7 +65,8 @@ _UNCAPPED = "In this run the nodes have no CPU caps and keep their default weigh
 _NO_CONSUL = "This run has no Consul, no Vault and no load balancer, unlike described above."
 _SHARED_POD = "In this run each pod has {agents} Consul agents in one container. Each is a member with its own name and port."
 _SLOW_GOSSIP = (
-    "In this run gossip is slowed down: its intervals and time-outs are {times:g} times their defaults (0.2, 1 and 0.5 s), so that a small machine can "
+    "In this run gossip is slowed down: its intervals and time-outs are {times:g} times their defaults (0.2, 1 and 0.5 s), so "
+    "that a small machine can "
     "carry a large pool; push/pull keeps its interval of 30 s or more."
 )
 _LOG_BURST = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
@@ -66,9 +77,16 @@ _NEIGHBOUR = (
 )
 _POOLS = {"shared": "the gossip pool of the first cluster and ask its Consul servers", "own": "their own pool, with one Consul server"}
 _EXISTING = (
-    "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is not used. Kubernetes marks a node NotReady after 40 or 50 s by default; only the lab's pods leave it 10 s later instead of 300 s.",
+    (
+        "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is "
+        "not used. Kubernetes marks a node NotReady after 40 or 50 s by default; only the lab's pods leave it 10 s later instead "
+        "of 300 s."
+    ),
     "Not your workload: the lab's {pods} pods with {shipper} shippers, one Kafka broker and Consul {consul}, changed by your components.",
-    "Probes reach Consul, Vault and Kafka through the API server, so their latencies include the way from where `lab` runs. Locust runs in pods.",
+    (
+        "Probes reach Consul, Vault and Kafka through the API server, so their latencies include the way from where `lab` runs. "
+        "Locust runs in pods."
+    ),
 )
 
 

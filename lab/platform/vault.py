@@ -1,7 +1,7 @@
 """Operates Vault: initialises it once per storage, unseals every instance, and creates a role for deploys.
 
-This happens in `lab up` and before each run, never during one: a Vault that seals itself stays sealed, as in the incident. The keys are in one
-file of mode 0600, which `lab down` removes.
+This happens in `lab up` and before each run, never during one: a Vault that seals itself stays sealed, as in the incident. The keys are
+in one file of mode 0600, which `lab down` removes.
 """
 
 from collections.abc import Sequence

@@ -12,7 +12,7 @@ ALLOWED = (
     "lab/clusters/kind/firewall.py",
     "lab/clusters/kind/obstacles.py",
 )
-"""The agent; what looks for the lab's own processes where `lab` runs; what starts the lab's own engine as root, or finds that it must not."""
+"""These modules are the agent, the search for the lab's local processes, and the checks and start of the lab's own engine."""
 KERNEL = re.compile(r"/(proc|sys)(/[^:]*)?")
 """A path in the kernel's file systems; one with a colon is a mount of a container."""
 

@@ -62,7 +62,8 @@ class _Offline:
 def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     overlay, neighbour = Overlay.of(experiment), experiment.neighbour
     if neighbour.pods:
-        yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {neighbour.pods} pods each, {neighbour.pool} gossip pool"
+        each = f"{neighbour.pods} pods each, {neighbour.pool} gossip pool"
+        yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {each}"
     yield from _images(overlay)
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
     manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)

@@ -76,7 +76,8 @@ def flood_at_s(history: History, times: RunTimes) -> float | None:
 def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:
     """Return the backlog in bytes that fires the link.
 
-    It uses the means of the steady state, because loggers that send at the same time make single samples vary between nothing and twice the usual.
+    It uses the means of the steady state, because loggers that send at the same time make single samples vary between nothing and twice
+    the usual.
     """
     return max(BACKLOG_TIMES * steady_bytes, BACKLOG_S * shipped_lines_per_s * LINE_BYTES, BACKLOG_BYTES_MIN)
 

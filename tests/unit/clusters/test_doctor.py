@@ -96,7 +96,10 @@ def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: 
         ),
         (
             DEBIAN_13,
-            "sudo apt-get install --yes --no-install-recommends apparmor ca-certificates docker-cli docker.io && sudo systemctl start docker",
+            (
+                "sudo apt-get install --yes --no-install-recommends apparmor ca-certificates docker-cli docker.io && sudo "
+                "systemctl start docker"
+            ),
             "sudo apt-get install --yes --no-install-recommends iproute2 maven",
         ),
         (FEDORA, "sudo dnf install docker-cli moby-engine && sudo systemctl start docker", "sudo dnf install iproute maven"),

@@ -24,7 +24,8 @@ class Pod:
         self.folder = folder
         consul = folder / "consul"
         consul.write_text(
-            f'#!/bin/sh\nsleep 600 &\ntrap "echo farewell >> {folder}/farewells; kill $!; exit 0" TERM\necho "$$ $@" >> {folder}/calls\nwait\n'
+            f'#!/bin/sh\nsleep 600 &\ntrap "echo farewell >> {folder}/farewells; kill $!; exit 0" TERM\necho "$$ $@" >> '
+            f"{folder}/calls\nwait\n"
         )
         consul.chmod(0o755)
         (folder / "data").mkdir()
