@@ -5,7 +5,9 @@ The standard library is enough for that, and saves a dependency. It is not harde
 
 import socket
 import sys
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Protocol
 
@@ -52,7 +54,9 @@ class LocalSite:
     """
 
     def __init__(self, answer: Callable[[str], ServedPage], listener: socket.socket) -> None:
-        handler = type("Handler", (_Handler,), {"answer": staticmethod(answer)})
+        self._replying: set[object] = set()
+        self._replied = threading.Condition()
+        handler = type("Handler", (_Handler,), {"answer": staticmethod(answer), "reply": self._reply})
         self._server = _Server(listener.getsockname(), handler, bind_and_activate=False)
         self._server.socket.close()
         self._server.socket = listener
@@ -61,6 +65,21 @@ class LocalSite:
     def serve(self, close_within_s: float | None = 0.2) -> None:
         """Serve requests until `close` or Ctrl-C. With None the server never wakes up to check for `close`."""
         self._server.serve_forever(poll_interval=close_within_s or 3600)
+
+    def finish_replies(self, within_s: float) -> None:
+        """Wait until the replies in progress have been sent, so that the process can exit without cutting one off."""
+        with self._replied:
+            self._replied.wait_for(lambda: not self._replying, within_s)
+
+    @contextmanager
+    def _reply(self) -> Iterator[None]:
+        self._replying.add(token := object())
+        try:
+            yield
+        finally:
+            with self._replied:
+                self._replying.remove(token)
+                self._replied.notify_all()
 
     def close(self) -> None:
         """Stop the server and free the port."""
@@ -77,6 +96,7 @@ class _Server(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     answer: Callable[[str], ServedPage]
+    reply: Callable[[], AbstractContextManager[None]]
     protocol_version = "HTTP/1.1"
     wbufsize = -1
     """Buffering sends the headers and a short body in one packet."""
@@ -95,7 +115,10 @@ class _Handler(BaseHTTPRequestHandler):
         if not self._has_local_host_header():
             self.send_error(403, "only for this machine")
             return
-        page = self.answer(self.path)
+        with self.reply():
+            self._send(self.answer(self.path))
+
+    def _send(self, page: ServedPage) -> None:
         self.send_response_only(page.status)
         self.send_header("Content-Type", page.kind)
         self.send_header("Content-Length", str(len(page.body)))
@@ -104,6 +127,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
         if self.command == "GET":
             self.wfile.write(page.body)
+        self.wfile.flush()
 
     do_HEAD = do_GET  # noqa: N815  # The base class calls this name.
 

@@ -37,8 +37,8 @@ NICENESS = 19
 """The monitor has the lowest priority, so that probes, nodes and load go first."""
 END_WITHIN_S = 10.0
 """At the lowest priority, a process needs seconds to end on a busy machine."""
-LINGER_S = 4.0
-"""If the page has viewers, the monitor serves for this long after the run, so that each of them gets the final report."""
+LINGER_S = 15.0
+"""After the run, the monitor serves until each viewer has the final report, but at most for this long."""
 
 _serving: ContextVar["Monitor | None"] = ContextVar("serving", default=None)
 
@@ -70,7 +70,7 @@ class Monitor:
     def close(self) -> None:
         """End the process. If it has followed a run, it first gets the time to hand the report to its viewers."""
         if self._reader:
-            self._child.close_stdin_and_wait(END_WITHIN_S)
+            self._child.close_stdin_and_wait(LINGER_S + END_WITHIN_S)
         self._child.end(END_WITHIN_S)
         if self._reader:
             self._reader.join(END_WITHIN_S)
@@ -140,8 +140,11 @@ class _Child:
                 self._run.update(force=True)
                 os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # The parent waits for the end of this output.
             commands.read()
-        if self._page.polled_at_s is not None and self._clock.now_s() - self._page.polled_at_s < LINGER_S:
-            self._clock.sleep(LINGER_S)
+        deadline_s = self._clock.now_s() + LINGER_S
+        while self._page.viewers() and self._final_report() and self._clock.now_s() < deadline_s:
+            self._clock.sleep(0.5)
+        if arguments:
+            site.finish_replies(END_WITHIN_S / 2)
 
     def _answer(self, address: str) -> Reply:
         parts = urlsplit(address)

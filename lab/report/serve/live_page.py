@@ -1,7 +1,7 @@
 """Serves the report of a growing run. All work is done once for all viewers, and only when one of them asks.
 
 A viewer loads the page and then long-polls for updates, which come every second or two. An update has the board, the timeline and the
-samples since the page was last rendered in full. It also has that page, if the viewer's is older. So the server keeps nothing per viewer,
+samples since the page was last rendered in full. It also has that page, if the viewer's is older. So the server only counts its viewers,
 and a viewer that comes late or reconnects needs one request to catch up. The last update is the stored report.
 """
 
@@ -19,6 +19,8 @@ RENDERING_CPU_SHARE = 0.003
 """Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""
 FAST_VIEWERS_MAX = 4
 """With more viewers than this, a run in progress is updated every two seconds instead of every second, to stay below 2 % of a core."""
+VIEWER_GONE_S = 20.0
+"""A viewer that has not polled for this long has left. A browser on a saturated machine can stall for several seconds."""
 HTML = "text/html; charset=utf-8"
 JSON = "application/json"
 
@@ -53,8 +55,7 @@ class LivePage:
         self._render_at_s = 0.0
         self._charted_events = 0
         self._batches: list[str] = []
-        self._polls = self._polls_before = 0
-        self.polled_at_s: float | None = None
+        self._polled_at_s: dict[str, float] = {}
 
     def answer(self, query: Mapping[str, str]) -> Reply:
         """Return the page, or an update if the query has `have`, the viewer's version. With `wait`, wait for the next update.
@@ -64,16 +65,25 @@ class LivePage:
         """
         clock = self._run.clock
         if "wait" in query:
-            interval_s = 2 if max(self._polls, self._polls_before) > FAST_VIEWERS_MAX * self._run.cpu_factor else 1
+            interval_s = 2 if self.viewers() > FAST_VIEWERS_MAX * self._run.cpu_factor else 1
             clock.sleep(interval_s - clock.now_s() % interval_s)
         with self._run.lock:
             self._refresh(clock.now_s())
             if "have" not in query:
                 return Reply(200, HTML, self._report or self._page)
-            self.polled_at_s = clock.now_s()
-            self._polls += 1
+            if self._report:
+                self._polled_at_s.pop(query.get("viewer", ""), None)
+            else:
+                self._polled_at_s[query.get("viewer", "")] = clock.now_s()
             full_page = b"null" if query["have"] == self._version and not self._report else self._page_json
             return Reply(200, JSON, b'{"page":%b,%b}' % (full_page, self._update))
+
+    def viewers(self) -> int:
+        """Return the number of viewers that are still following the run, and so do not have the final report yet."""
+        with self._run.lock:
+            since_s = self._run.clock.now_s() - VIEWER_GONE_S
+            self._polled_at_s = {viewer: at_s for viewer, at_s in self._polled_at_s.items() if at_s >= since_s}
+            return len(self._polled_at_s)
 
     def _refresh(self, now_s: float) -> None:
         """Bring the page and the update up to date, at most once a second."""
@@ -92,7 +102,7 @@ class LivePage:
             self._append_samples(view)
         parts, shades = json.dumps(page.render_live_parts(view)), json.dumps(view.shades)
         self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
-        self._second, self._polls_before, self._polls = int(now_s), self._polls, 0
+        self._second = int(now_s)
 
     def _render(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()

@@ -4,6 +4,7 @@
   const RETRY_MS = 1000;
   const TIMEOUT_MS = 20000;
   const root = document.documentElement;
+  const viewer = Math.random().toString(36).slice(2);
   let version = root.dataset.version;
   let appliedBatches = 0;
 
@@ -67,6 +68,7 @@
     for (let wait = false, current = true; current;) {
       const address = new URL(location.href);
       address.searchParams.set("have", version);
+      address.searchParams.set("viewer", viewer);
       if (wait) address.searchParams.set("wait", "1");
       const update = await fetch(address, { signal: AbortSignal.timeout(TIMEOUT_MS) }).then((reply) => reply.json()).catch(() => null);
       wait = update !== null;

@@ -11,7 +11,7 @@ import pytest
 from lab.history.history import HISTORY_FILE
 from lab.report.run import page
 from lab.report.serve.growing_run import JUDGING_CPU_SHARE, GrowingRun, Replay
-from lab.report.serve.live_page import LivePage
+from lab.report.serve.live_page import VIEWER_GONE_S, LivePage
 from lab.report.serve.routes import Site
 from lab.report.serve.run_index import FRESH_S, RunIndex
 from tests import histories
@@ -75,11 +75,24 @@ def test_ten_viewers_share_one_rendering_and_charts_grow_between_renderings(monk
 def test_many_viewers_get_an_update_every_two_seconds(viewers: int, interval_s: int) -> None:
     live, clock = replayed()
     clock.sleep(10 - clock.now_s() % 2)
-    for _ in range(viewers):
-        update(live)
+    for viewer in range(viewers):
+        live.answer({"have": "none", "viewer": str(viewer)})
     before_s = clock.now_s()
     live.answer({"have": "none", "wait": "1"})
     assert clock.now_s() - before_s == pytest.approx(interval_s)
+
+
+def test_viewer_counts_until_it_has_the_report_or_stops_polling() -> None:
+    clock, reports = FakeClock(), [None]
+    live = LivePage(GrowingRun(tuple, clock), lambda: reports[-1])
+    for viewer in ("stays", "leaves"):
+        live.answer({"have": "none", "viewer": viewer})
+    reports.append(b"the report")
+    assert live.viewers() == 2
+    live.answer({"have": "none", "viewer": "stays", "wait": "1"})
+    assert live.viewers() == 1
+    clock.sleep(VIEWER_GONE_S)
+    assert live.viewers() == 0
 
 
 def test_judging_is_paced_by_its_cost() -> None:
