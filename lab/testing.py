@@ -64,7 +64,7 @@ class Lab:
         except LabError as error:
             raise error.with_traceback(None) from None  # the message is complete, so pytest need not print the lab's code
         if not run.verdict.as_expected:
-            chain = judging.chain(run.verdict, run.steady_start_s)
+            chain = judging.link_lines(run.verdict, run.steady_start_s)
             pytest.fail("\n".join([*_failure_reasons(run, quiet), *chain, f"report: {run.report.absolute()}"]), pytrace=False)
         return run
 

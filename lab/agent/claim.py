@@ -9,7 +9,7 @@ from typing import IO
 from .undo import FOLDER
 
 
-class Claim:
+class ClientLock:
     """Locks the lab on this Docker daemon. All sessions of one owner share the lock.
 
     Args:

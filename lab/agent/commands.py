@@ -14,8 +14,8 @@ from dataclasses import asdict, is_dataclass
 from typing import Any
 
 from . import machine, nodes, processes, runtimes
-from .claim import Claim
-from .failure import Failed
+from .claim import ClientLock
+from .failure import CommandFailed
 from .logs import AgentLogs
 from .loops import Loops
 from .machine import MachineCpu
@@ -57,23 +57,23 @@ class Handlers:
         self._usage = CgroupUsage()
         self._agents = processes.ConsulAgents()
         self.undo = Undo(self.dispatch, owner)
-        self.claimed = Claim(owner)
+        self.claimed = ClientLock(owner)
 
     def dispatch(self, request: Request) -> object:
         """Execute one command and return its reply as a JSON value.
 
         Raises:
-            Failed: the command is unknown, not allowed, or unsuccessful.
+            CommandFailed: the command is unknown, not allowed, or unsuccessful.
         """
         params = dict(request)
         name = params.pop(COMMAND_KEY)
         if name not in COMMANDS:
-            raise Failed("send a command to the node agent", f"it does not know {name!r}; it may be of another version")
+            raise CommandFailed("send a command to the node agent", f"it does not know {name!r}; it may be of another version")
         self._authorize(name, [*params.get("nodes", ()), *([params["node"]] if "node" in params else ())])
         try:
             reply = getattr(self, name)(**params)
         except (OSError, ValueError, KeyError) as error:
-            raise Failed(f"{name.replace('_', ' ')} on a node", f"{type(error).__name__}: {error}") from error
+            raise CommandFailed(f"{name.replace('_', ' ')} on a node", f"{type(error).__name__}: {error}") from error
         return asdict(reply) if is_dataclass(reply) and not isinstance(reply, type) else reply
 
     # These commands read or set the CPU of nodes.
@@ -87,7 +87,7 @@ class Handlers:
         """Return the fields of `CpuCounters` for each of these nodes that can be read."""
         counters = {}
         for node in nodes:
-            with contextlib.suppress(Failed):
+            with contextlib.suppress(CommandFailed):
                 counters[node] = asdict(self.cpu(node))
         return counters
 
@@ -106,7 +106,7 @@ class Handlers:
     @command(on_existing=True)
     def cpu_left(self, node: str) -> dict[str, float]:
         """Return the node's `cores`, and the `kept_cores` that kubelet and runtime keep when the pods want all of them."""
-        raise Failed(f"compute the spare CPU of {node[:12]}", "only the agents of an existing cluster do that")
+        raise CommandFailed(f"compute the spare CPU of {node[:12]}", "only the agents of an existing cluster do that")
 
     @command()
     def cpu_settings(self, node: str) -> CpuSettings:
@@ -128,7 +128,7 @@ class Handlers:
 
     @command(on_existing=True, wait_s=1.0, skip_on_exit=True)
     def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
-        return runtimes.check(self._node(node).root / socket, timeout_s, container)
+        return runtimes.time_runtime_call(self._node(node).root / socket, timeout_s, container)
 
     @command(on_existing=True)
     def dropped_messages(self, node: str) -> int:
@@ -150,7 +150,7 @@ class Handlers:
     @command(on_existing=True, merge=_concatenate)
     def states(self, nodes: Sequence[str], program: str) -> list[str]:
         """Return the state, as in proc(5), of every process of a program in these nodes."""
-        return [process.state for process in processes.of_program(self._cgroup_markers(nodes), program)]
+        return [process.state for process in processes.find_by_program(self._cgroup_markers(nodes), program)]
 
     @command(on_existing=True, merge=_union)
     def counters(self) -> dict[str, str]:
@@ -186,14 +186,14 @@ class Handlers:
     @command(on_existing=True, merge=sum)
     def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
         """Send a signal to every process of a program in these nodes, and return the number of processes."""
-        targets = processes.of_program(self._cgroup_markers(nodes), program)
+        targets = processes.find_by_program(self._cgroup_markers(nodes), program)
         processes.send_signal(targets, number)
         return len(targets)
 
     @command(on_existing=True, merge=sum)
     def kill_shippers(self, nodes: Sequence[str]) -> int:
         """Kill the processes of all log shippers in these nodes, and return their number."""
-        targets = processes.with_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")
+        targets = processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")
         processes.send_signal(targets, signal.SIGKILL)
         return len(targets)
 
@@ -204,7 +204,7 @@ class Handlers:
     @command(on_existing=True, wait_s=REPLY_TIMEOUT_S + 2)
     def end_loop(self, name: str) -> None:
         if left := self._loops.end(name):
-            raise Failed(f"end {name}", f"processes {', '.join(map(str, left))} are still running after SIGKILL")
+            raise CommandFailed(f"end {name}", f"processes {', '.join(map(str, left))} are still running after SIGKILL")
 
     @command(on_existing=True, merge=_sum_by_key)
     def loop(self, name: str) -> dict[str, float]:
@@ -272,7 +272,7 @@ class Handlers:
         return file.read_text(encoding="utf-8") if file.exists() else ""
 
     def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # Subclasses use `name` to deny commands.
-        """Raise `Failed` unless the command is allowed for these nodes."""
+        """Raise `CommandFailed` unless the command is allowed for these nodes."""
         for container in containers:
             nodes.require_lab_node(container)
 

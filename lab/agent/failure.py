@@ -1,7 +1,7 @@
 """Defines the errors of commands."""
 
 
-class Failed(Exception):
+class CommandFailed(Exception):
     """Reports what a command tried to do, and why it failed."""
 
     def __init__(self, tried: str, cause: str) -> None:
@@ -10,5 +10,5 @@ class Failed(Exception):
         self.cause = cause
 
 
-class Gone(Failed):
+class NodeGone(CommandFailed):
     """The node is not running, so nothing of a fault is left in it."""

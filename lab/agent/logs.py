@@ -11,7 +11,7 @@ from pathlib import Path
 from stat import S_ISLNK
 from typing import Final
 
-from .failure import Failed
+from .failure import CommandFailed
 
 LOGS: Final = "var/log/pods"
 _AGENT_LOGS: Final = "lab_*/consul*/*.log*"
@@ -36,11 +36,11 @@ class AgentLogs:
             root: is the root of the node's file system.
 
         Raises:
-            Failed: the node has no logs.
+            CommandFailed: the node has no logs.
         """
         logs = root / LOGS
         if not logs.is_dir():
-            raise Failed("read the logs of a node", f"no {logs}")
+            raise CommandFailed("read the logs of a node", f"no {logs}")
         with self._lock:
             for file in glob.iglob(f"{glob.escape(str(logs))}/{_AGENT_LOGS}"):  # noqa: PTH207  # `Path.glob` costs several times as much.
                 if not file.endswith(_COMPRESSED):

@@ -7,9 +7,9 @@ import subprocess
 import time
 from collections.abc import Sequence
 
-from .failure import Failed
+from .failure import CommandFailed
 from .nodes import Node
-from .processes import POLL_INTERVAL_S, Process, in_sessions, kill_all, shells
+from .processes import POLL_INTERVAL_S, Process, find_by_session, kill_all, loop_shells
 
 TIMEOUT_S = 8.0
 """A killed process outside its node's cap exits within milliseconds, and healing a fault may take 10 s in all."""
@@ -39,15 +39,15 @@ class Loops:
     def pids(self, name: str) -> list[int]:
         """Return the running processes of a loop."""
         self._started = [shell for shell in self._started if shell.poll() is None]
-        return [process.pid for process in in_sessions(shells(name).values())]
+        return [process.pid for process in find_by_session(loop_shells(name).values())]
 
     def end(self, name: str) -> list[int]:
         """End a loop on all nodes, and return the pids that are left after `TIMEOUT_S`."""
         sessions: set[int] = set()
 
         def find() -> list[Process]:
-            sessions.update(shells(name).values())
-            return in_sessions(sessions)
+            sessions.update(loop_shells(name).values())
+            return find_by_session(sessions)
 
         return [process.pid for process in kill_all(find, TIMEOUT_S)]
 
@@ -58,9 +58,9 @@ def _charge(name: str, pid: int, node: Node, group: str) -> None:
     The loop must not wait by SIGSTOP, because `nsenter` would then stop for good and never reap the shell.
     """
     until_s = time.monotonic() + TIMEOUT_S
-    while not (waiting := [shell for shell, session in shells(name).items() if session == pid]):
+    while not (waiting := [shell for shell, session in loop_shells(name).items() if session == pid]):
         if time.monotonic() >= until_s:
-            raise Failed(f"start {name}", "its shell does not start")
+            raise CommandFailed(f"start {name}", "its shell does not start")
         time.sleep(POLL_INTERVAL_S)
     for process in waiting:
         node.charge(process, group)

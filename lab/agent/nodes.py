@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from .failure import Failed, Gone
+from .failure import CommandFailed, NodeGone
 from .processes import CGROUPS, PROC, all_pids, used_s
 
 PODS = "kubelet.slice/kubelet-kubepods.slice"
@@ -72,23 +72,23 @@ def require_lab_node(container: str, containers: Path = CONTAINERS) -> None:
     """Check kind's label to make sure that a container is a node of the lab. An unknown container passes, as it has no processes.
 
     Raises:
-        Failed: the container is not a node of the lab, or the id is not a full container id.
+        CommandFailed: the container is not a node of the lab, or the id is not a full container id.
     """
     if not FULL_ID.fullmatch(container):
-        raise Failed(f"reach the container {container!r}", "this is not a full id")
+        raise CommandFailed(f"reach the container {container!r}", "this is not a full id")
     try:
         settings = json.loads((containers / container / "config.v2.json").read_text(encoding="utf-8"))
     except FileNotFoundError:
         return
     if not str((settings["Config"]["Labels"] or {}).get(CLUSTER_LABEL, "")).startswith(CLUSTER_PREFIX):
-        raise Failed(f"reach the container {container[:12]}", "it is not a node of the lab")
+        raise CommandFailed(f"reach the container {container[:12]}", "it is not a node of the lab")
 
 
 class Node:
     """Represents one node on cgroup v1 or v2, found by the full id of its container.
 
     Raises:
-        Gone: the node is not running.
+        NodeGone: the node is not running.
     """
 
     _pods = PODS
@@ -117,7 +117,7 @@ class Node:
 
     def cpu(self) -> CpuCounters:
         pods_used_s = None
-        with contextlib.suppress(Failed):
+        with contextlib.suppress(CommandFailed):
             pods_used_s = self._accounted_s(self._pods)  # Reading this first keeps it below the node's total.
         stat = dict(line.split() for line in _read(self._folder / "cpu.stat").splitlines())
         used_s = self._accounted_s() if self._v1 else int(stat["usage_usec"]) / 1e6
@@ -174,12 +174,12 @@ class Node:
     def cgroup_memory_bytes(self, group: str) -> int | None:
         """Return the anonymous memory of a cgroup within the node, or None if the kernel does not count it."""
         folder = Path(*("memory" if self._v1 and part == "cpu" else part for part in self._folder.parts), group)
-        with contextlib.suppress(Failed):
+        with contextlib.suppress(CommandFailed):
             return int(dict(line.split() for line in _read(folder / "memory.stat").splitlines())["total_rss" if self._v1 else "anon"])
         return None
 
     def cgroup_pids(self, group: str) -> list[int]:
-        """Return the processes of a cgroup within the node. Raise `Failed` if the cgroup is gone."""
+        """Return the processes of a cgroup within the node. Raise `CommandFailed` if the cgroup is gone."""
         folder = self._folder / group
         return [int(pid) for file in (folder / "cgroup.procs", *folder.glob("*/**/cgroup.procs")) for pid in _read(file).split()]
 
@@ -226,14 +226,14 @@ class Node:
         """Run a program in the node, and return its exit code and combined output.
 
         Raises:
-            Failed: the program did not exit in time and was killed.
+            CommandFailed: the program did not exit in time and was killed.
         """
         bounded = ["timeout", "-s", "KILL", f"{timeout_s:g}", *argv]
         result = subprocess.run(
             self.command(bounded), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
         )
         if result.returncode in (KILLED, -9):
-            raise Failed(f"run {' '.join(argv)[:300]}", f"timed out after {timeout_s:g} s")
+            raise CommandFailed(f"run {' '.join(argv)[:300]}", f"timed out after {timeout_s:g} s")
         return result.returncode, result.stdout.decode(errors="replace")
 
 
@@ -267,7 +267,7 @@ def _init_pid(container: str, proc: Path) -> int:
                 pids = next(line.split()[1:] for line in status.splitlines() if line.startswith("NSpid:"))
                 if len(pids) == 2 and pids[1] == "1":
                     return int(name)
-    raise Gone(f"find the node {container[:12]}", "it is not running")
+    raise NodeGone(f"find the node {container[:12]}", "it is not running")
 
 
 def _container_cgroup(path: str, container: str) -> str:
@@ -281,4 +281,4 @@ def _read(file: Path) -> str:
     try:
         return file.read_text(encoding="ascii")
     except OSError as error:
-        raise Failed(f"read {file}", error.strerror or str(error)) from error
+        raise CommandFailed(f"read {file}", error.strerror or str(error)) from error

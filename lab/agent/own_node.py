@@ -16,7 +16,7 @@ from pathlib import Path
 
 from . import processes
 from .commands import Handlers
-from .failure import Failed
+from .failure import CommandFailed
 from .logs import LOGS
 from .nodes import KUBELET, PODS, RUNTIME, CpuCounters, Node
 from .processes import PROC
@@ -45,7 +45,7 @@ class OwnNode(Node):
     """Represents the agent's own node on cgroup v1 or v2. Its cgroups are found through the processes in them.
 
     Raises:
-        Failed: the node has no cgroup of pods, no kubelet, or no listening runtime.
+        CommandFailed: the node has no cgroup of pods, no kubelet, or no listening runtime.
     """
 
     def __init__(self, host: Path = HOST, proc: Path = PROC) -> None:
@@ -56,10 +56,10 @@ class OwnNode(Node):
         self._folder = groups / "cpu" if self._v1 else groups
         self._usage = groups / "cpuacct/cpuacct.usage"
         self._proc = proc
-        self._kubelet = next((pid for name in KUBELETS for pid in processes.named(name, proc)), 0)
+        self._kubelet = next((pid for name in KUBELETS for pid in processes.pids_named(name, proc)), 0)
         pods = next((folder for depth in ("", "*/", "*/*/") for folder in self._folder.glob(f"{depth}*kubepods*")), None)
         if pods is None or not self._kubelet:
-            raise Failed("look at this node", f"found no {'kubelet' if pods else 'control group of pods'}")
+            raise CommandFailed("look at this node", f"found no {'kubelet' if pods else 'control group of pods'}")
         self._pods = str(pods.relative_to(self._folder))
         self.socket, runtime = self._runtime()
         self._cgroups = {PODS: self._pods, KUBELET: self._cgroup_of(self._kubelet), RUNTIME: self._cgroup_of(runtime)}
@@ -71,7 +71,7 @@ class OwnNode(Node):
     def cpu(self) -> CpuCounters:
         """Return the counters, with kubelet and runtime measured directly: the root cgroup also counts interrupts and other daemons."""
         services_used_s = None
-        with contextlib.suppress(Failed):
+        with contextlib.suppress(CommandFailed):
             services_used_s = self._services_used_s()
         return replace(super().cpu(), services_used_s=services_used_s)
 
@@ -107,7 +107,7 @@ class OwnNode(Node):
         """Return the node's CPU cap, or 0. Only a node that is itself a container can have one."""
         try:
             return self._cap()[0]
-        except Failed:  # The root cgroup of a real machine has no cpu.max.
+        except CommandFailed:  # The root cgroup of a real machine has no cpu.max.
             return 0.0
 
     def _runtime(self) -> tuple[str, int]:
@@ -121,7 +121,7 @@ class OwnNode(Node):
                 connection.connect(str(self.root / path))
                 peer = connection.getsockopt(socket.SOL_SOCKET, getattr(socket, "SO_PEERCRED", 0), struct.calcsize("3i"))
                 return path, struct.unpack("3i", peer)[0]
-        raise Failed("find the container runtime", "nothing listens where the kubelet's settings say, nor in the usual places")
+        raise CommandFailed("find the container runtime", "nothing listens where the kubelet's settings say, nor in the usual places")
 
     def _cgroup_of(self, pid: int) -> str:
         """Search the cgroups for a process, because the path in /proc/PID/cgroup depends on the reader's cgroup namespace."""
@@ -130,7 +130,7 @@ class OwnNode(Node):
             with contextlib.suppress(OSError):
                 if str(pid) in Path(folder, "cgroup.procs").read_text(encoding="ascii").split():
                     return str(Path(folder).relative_to(self._folder))
-        raise Failed("look at this node", f"process {pid} is in no control group")
+        raise CommandFailed("look at this node", f"process {pid} is in no control group")
 
 
 class OwnNodeHandlers(Handlers):
@@ -147,14 +147,14 @@ class OwnNodeHandlers(Handlers):
 
     def consul_agents(self) -> list[str]:
         """Return the names of the Consul agents in the lab's pods."""
-        return [name for process in processes.of_program(lab_pods(), "consul") if (name := processes.agent_name(process.pid))]
+        return [name for process in processes.find_by_program(lab_pods(), "consul") if (name := processes.agent_name(process.pid))]
 
     def remove_files(self) -> None:
         shutil.rmtree(HOST / FILES, ignore_errors=True)
 
     def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # The base class defines the signature.
         if not COMMANDS[name].on_existing:
-            raise Failed(f"{name.replace('_', ' ')} on a node", "this command is not allowed on the nodes of an existing cluster")
+            raise CommandFailed(f"{name.replace('_', ' ')} on a node", "this command is not allowed on the nodes of an existing cluster")
 
     def _cgroup_markers(self, nodes: Sequence[str]) -> Sequence[str]:  # noqa: ARG002  # The base class defines the signature.
         return lab_pods()

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from .failure import Failed
+from .failure import CommandFailed
 
 PROC = Path("/proc")
 CGROUPS = Path("/sys/fs/cgroup")
@@ -24,7 +24,7 @@ RECHECK_FOR_S = 10.0
 POD_CGROUP = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
 """This matches the uid in a pod's cgroup, where systemd replaces `-` by `_`."""
 LOOP_PREFIX = "lab-"
-ENDED = ("Z", "X")
+ENDED_STATES = ("Z", "X")
 """A process in one of these states (proc(5)) has exited. A zombie stays until its parent reaps it."""
 _PARENT, _SESSION, _USER, _SYSTEM, _STARTED = 1, 3, 11, 12, 19
 """These are indexes into /proc/PID/stat, counted from the state."""
@@ -39,18 +39,18 @@ class Process:
     pod: str = ""
 
 
-def of_program(containers: Collection[str], program: str, proc: Path = PROC) -> list[Process]:
+def find_by_program(containers: Collection[str], program: str, proc: Path = PROC) -> list[Process]:
     """Return the running processes of `program` whose cgroup contains one of these ids."""
-    return list(_in_containers(named(program, proc), containers, proc))
+    return list(_in_containers(pids_named(program, proc), containers, proc))
 
 
-def with_variable(containers: Collection[str], variable: str, proc: Path = PROC) -> list[Process]:
+def find_by_variable(containers: Collection[str], variable: str, proc: Path = PROC) -> list[Process]:
     """Return the running processes in these containers that have this environment variable."""
     inside = _in_containers(all_pids(proc), containers, proc)
     return [process for process in inside if f"\0{variable}=" in "\0" + _read(proc, process.pid, "environ")]
 
 
-def named(program: str, proc: Path = PROC) -> list[int]:
+def pids_named(program: str, proc: Path = PROC) -> list[int]:
     """Return the pids of all processes of `program`, lowest first."""
     return sorted(pid for pid in all_pids(proc) if _read(proc, pid, "comm") == program)
 
@@ -70,22 +70,24 @@ def agent_name(pid: int, proc: Path = PROC) -> str | None:
     return next((arg.split("=", 1)[1] for arg in reversed(cmdline(pid, proc)) if arg.lstrip("-").startswith("node=")), None)
 
 
-def shells(name: str, proc: Path = PROC) -> dict[int, int]:
+def loop_shells(name: str, proc: Path = PROC) -> dict[int, int]:
     """Map the pid of each shell of a background script (`loops.py`) to its session id, which its children share.
 
     Raises:
-        Failed: the name lacks the lab's prefix. Many other programs start a shell as `sh -c SCRIPT NAME` too.
+        CommandFailed: the name lacks the lab's prefix. Many other programs start a shell as `sh -c SCRIPT NAME` too.
     """
     if not name.startswith(LOOP_PREFIX):
-        raise Failed(f"look for the loop {name!r}", f"names of loops begin with {LOOP_PREFIX}")
+        raise CommandFailed(f"look for the loop {name!r}", f"names of loops begin with {LOOP_PREFIX}")
     pids = (pid for pid in all_pids(proc) if (argv := cmdline(pid, proc))[3:] == [name] and argv[1] == "-c")
     return {pid: int(fields[_SESSION]) for pid in pids if (fields := _stat(pid, proc))}
 
 
-def in_sessions(sessions: Collection[int], proc: Path = PROC) -> list[Process]:
+def find_by_session(sessions: Collection[int], proc: Path = PROC) -> list[Process]:
     """Return the running processes in these sessions, including orphans."""
     stats = ((pid, _stat(pid, proc)) for pid in all_pids(proc)) if sessions else ()
-    return [Process(pid, fields[0]) for pid, fields in stats if fields and int(fields[_SESSION]) in sessions and fields[0] not in ENDED]
+    return [
+        Process(pid, fields[0]) for pid, fields in stats if fields and int(fields[_SESSION]) in sessions and fields[0] not in ENDED_STATES
+    ]
 
 
 def pods(containers: Collection[str], proc: Path = PROC) -> set[str]:
@@ -186,7 +188,7 @@ def _move_to_root_cgroup(pid: int, groups: Path = CGROUPS) -> None:
 def _in_containers(pids: Iterable[int], containers: Collection[str], proc: Path) -> Iterator[Process]:
     for pid in pids:
         cgroups = _read(proc, pid, "cgroup")
-        if any(container in cgroups for container in containers) and (fields := _stat(pid, proc)) and fields[0] not in ENDED:
+        if any(container in cgroups for container in containers) and (fields := _stat(pid, proc)) and fields[0] not in ENDED_STATES:
             pod = POD_CGROUP.search(cgroups)
             yield Process(pid, fields[0], pod[1].replace("_", "-") if pod else "")
 

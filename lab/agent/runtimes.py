@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from .failure import Failed
+from .failure import CommandFailed
 
 _VERSION: Final = b"/runtime.v1.RuntimeService/Version"
 _STATUS: Final = b"/runtime.v1.RuntimeService/ContainerStatus"
@@ -25,23 +25,23 @@ _PREFIX_BYTES: Final = 5
 """gRPC prefixes each message with a compression flag and the length."""
 
 
-def check(path: Path, timeout_s: float, container: str = "") -> float:
+def time_runtime_call(path: Path, timeout_s: float, container: str = "") -> float:
     """Ask the runtime for its version, or for the status of a container by id, and return how many seconds the call took.
 
     Raises:
-        Failed: the runtime returned an error, or did not reply within `timeout_s`.
+        CommandFailed: the runtime returned an error, or did not reply within `timeout_s`.
     """
     began_s = time.monotonic()
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(timeout_s)
             connection.connect(str(path))
-            connection.sendall(request(container))
+            connection.sendall(encode_request(container))
             _await_reply(connection, began_s + timeout_s)
     except TimeoutError as error:
-        raise Failed("ask the runtime", f"timed out after {timeout_s:g} s") from error
+        raise CommandFailed("ask the runtime", f"timed out after {timeout_s:g} s") from error
     except OSError as error:
-        raise Failed("ask the runtime", f"{type(error).__name__}: {error}") from error
+        raise CommandFailed("ask the runtime", f"{type(error).__name__}: {error}") from error
     return time.monotonic() - began_s
 
 
@@ -53,12 +53,12 @@ def _await_reply(connection: socket.socket, until_s: float) -> None:
         if not more:
             raise ConnectionResetError("the runtime closed the connection")
         received += more
-        if answered(received):
+        if has_complete_reply(received):
             return
     raise TimeoutError
 
 
-def request(container: str = "") -> bytes:
+def encode_request(container: str = "") -> bytes:
     """Encode the complete call: preface, settings, headers, and a message that is empty or holds the container's id."""
     method, body = (_STATUS, b"\x0a" + _length_prefixed(container.encode())) if container else (_VERSION, b"")
     headers = b"".join(
@@ -75,7 +75,7 @@ def request(container: str = "") -> bytes:
     return _PREFACE + _frame(_SETTINGS, 0, 0, b"") + _frame(_HEADERS, _END_HEADERS, 1, headers) + message
 
 
-def answered(received: bytes) -> bool:
+def has_complete_reply(received: bytes) -> bool:
     """Return whether `received` contains a complete reply.
 
     Raises:

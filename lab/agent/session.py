@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from .commands import Handlers
-from .failure import Failed
+from .failure import CommandFailed
 from .protocol import COMMAND_KEY, COMMANDS
 
 WORKERS = 64
@@ -52,7 +52,7 @@ class Session:
         reply: dict[str, Any] = {"id": request_id}
         try:
             reply["answer"] = self._handlers.dispatch(request)
-        except Failed as error:
+        except CommandFailed as error:
             reply["failed"] = [error.tried, error.cause]
         except Exception as error:  # noqa: BLE001  # The client must get a reply in any case.
             reply["failed"] = [f"execute {request[COMMAND_KEY]}", f"{type(error).__name__}: {error}"]

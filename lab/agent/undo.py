@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import IO, Any
 from urllib.parse import quote
 
-from .failure import Failed, Gone
+from .failure import CommandFailed, NodeGone
 from .protocol import COMMAND_KEY, Request
 
 FOLDER = Path(os.environ.get("LAB_AGENT_FOLDER", "/var/lib/lab-agent"))
@@ -119,7 +119,7 @@ class Undo:
         pending = list(registered.commands) if registered else []
         while pending and name in self._registered:  # The lab may heal the fault in the meantime.
             try:
-                with contextlib.suppress(Gone):
+                with contextlib.suppress(NodeGone):
                     _check_exit_code(pending[0], self._dispatch(pending[0]))
             except Exception:  # noqa: BLE001  # A starved node can fail in any way, so every error is retried.
                 if time.monotonic() >= until_s:
@@ -137,4 +137,4 @@ class Undo:
 def _check_exit_code(command: Request, reply: Any) -> None:
     """Raise if a `run` command reports a non-zero exit code, which it returns as a normal reply."""
     if command[COMMAND_KEY] == "run" and reply[0]:
-        raise Failed(f"run {command['argv']}", f"exit {reply[0]}: {reply[1]}")
+        raise CommandFailed(f"run {command['argv']}", f"exit {reply[0]}: {reply[1]}")

@@ -5,7 +5,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from .failure import Failed
+from .failure import CommandFailed
 from .nodes import Node
 from .processes import PROC
 
@@ -26,7 +26,7 @@ class CgroupUsage:
             self._paths |= node.find_cgroups(unknown)
         usage = {}
         for name in names:
-            with contextlib.suppress(Failed):  # The container has ended.
+            with contextlib.suppress(CommandFailed):  # The container has ended.
                 if (path := self._paths.get(name)) and (pids := node.cgroup_pids(path)):
                     state = self._proc / str(pids[0]) / "root" / STATE_DIR
                     usage[name] = (node.cgroup_used_s(path), node.cgroup_memory_bytes(path), _disk_bytes(state))

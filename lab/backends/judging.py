@@ -77,7 +77,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield summarize_run(history, verdict)
     yield from extra_sentences(verdict)
     yield from shippers.text_table(verdict.shippers)
-    yield from chain(verdict, history.origin_s)
+    yield from link_lines(verdict, history.origin_s)
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.
         yield f"  limit {limit.name}: {limit.status}{why}"
@@ -88,7 +88,7 @@ def lines(history: History, verdict: Verdict) -> Iterator[str]:
         yield f"  warning: {warning}"
 
 
-def chain(verdict: Verdict, origin_s: float) -> Iterator[str]:
+def link_lines(verdict: Verdict, origin_s: float) -> Iterator[str]:
     """Yield one line for each link. Times count from `origin_s` on the run clock."""
     for link in verdict.links:
         when = f"fired at {link.fired_at_s - origin_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status

@@ -59,10 +59,10 @@ def topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicF
         counted = tallies(cluster.nodes.counters()).values() if experiment.components else None
         if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
             return None
-    return _follower(experiment, cluster)
+    return _topic_follower(experiment, cluster)
 
 
-def _follower(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower:
+def _topic_follower(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower:
     return TopicFollower(experiment.workload.shippers, TopicReader(cluster.clock, port=cluster.endpoints.kafka), cluster.clock)
 
 
@@ -82,7 +82,7 @@ def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, top
     counted = tallies(cluster.nodes.counters())
     if not experiment.workload.logging:
         return asdict(account(counted, Arrivals(), running, acks=True, settled=False))
-    follower = topics or _follower(experiment, cluster)
+    follower = topics or _topic_follower(experiment, cluster)
     try:
         return (count_arrived if topics else count_acknowledged)(follower, counted, running, cluster.clock)
     finally:

@@ -11,7 +11,7 @@ from lab.core import paths
 from lab.core.errors import LabError
 
 
-def git() -> dict[str, object]:
+def git_state() -> dict[str, object]:
     """Return the commit, and whether the checkout has changes.
 
     An installed package has a commit only if it was installed from git.
@@ -28,7 +28,7 @@ def git() -> dict[str, object]:
 
 
 @cache
-def code() -> str:
+def code_digest() -> str:
     """Return a digest of all that determines a simulated history: the lab's sources and the versions of NumPy and Numba."""
     digest = hashlib.sha256(f"numpy {version('numpy')} numba {version('numba')}".encode())
     root = Path(__file__).parents[1]

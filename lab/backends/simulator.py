@@ -58,7 +58,7 @@ class Job:
     Args:
         experiment: with its seed.
         costs, header: parameters, and facts for the history, from the machine that creates the job.
-        code: `provenance.code` of that machine.
+        code: `provenance.code_digest` of that machine.
     """
 
     experiment: Experiment
@@ -131,7 +131,7 @@ def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
     """Create a job for each experiment, with the user's own calibration if there is one, otherwise the lab's."""
     calibration, place = newest(paths.cache())
     fitted = {"file": place.name, "runs": [run.name for run in calibration.runs], **calibration.made_with}
-    header = {"git": provenance.git(), "calibration": fitted}
+    header = {"git": provenance.git_state(), "calibration": fitted}
     return {key: _job(experiment, calibration.costs(), header) for key, experiment in experiments.items()}
 
 
@@ -153,8 +153,8 @@ def simulate_for_sweep(job: Job, settings: tuple[str, ...]) -> SimulatedRun | La
     Raises:
         Refused: this machine has different code.
     """
-    if job.code != provenance.code():
-        cause = f"they have different code ({job.code} and {provenance.code()})"
+    if job.code != provenance.code_digest():
+        cause = f"they have different code ({job.code} and {provenance.code_digest()})"
         raise Refused(
             "simulate the same on two machines", cause, "install the same versions of the lab, NumPy and Numba on the Dask workers"
         )
@@ -184,7 +184,9 @@ def _job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> 
     """Create a job with the command that repeats the run, and with the CPU limit that its components set on the logging sidecars."""
     command = f"lab run {experiment.name} --world sim --seed {experiment.seed}"
     limits = [cores for component in experiment.components if (cores := sidecar_cores(component)) is not None]
-    return Job(experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code())
+    return Job(
+        experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code_digest()
+    )
 
 
 def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None = None) -> None:

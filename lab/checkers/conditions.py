@@ -18,7 +18,7 @@ class Condition:
         series: samples after the steady phase.
         bound: the condition is met at or above this threshold.
         calm: the condition is over at or below this value.
-        said: description, with `{peak}` for the largest value.
+        description: description, with `{peak}` for the largest value.
         sustained_s: minimum duration in seconds.
         since: the values are the seconds since the condition started, so its start is computed from them.
     """
@@ -26,7 +26,7 @@ class Condition:
     series: Series
     bound: float
     calm: float
-    said: str
+    description: str
     sustained_s: float = 0.0
     since: bool = False
 
@@ -43,10 +43,10 @@ class Condition:
 
     def describe(self) -> str:
         """Describe what happened."""
-        return self.said.format(peak=f"{peak(self.series) or 0:,.0f}")
+        return self.description.format(peak=f"{peak(self.series) or 0:,.0f}")
 
 
-def judged(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
+def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
     """Return the result of a link that fires when one of `conditions` is met. `calm` is the reason if none is met, and `fields` go into
     the result.
     """

@@ -19,11 +19,11 @@ def waves(history: History, times: RunTimes) -> dict[str, object]:
     `returns` counts how often members came back after they were gone, and `waves` is the most returns of one member. `phantoms` counts
     returns of members without a running process. `false_positive_events` counts how often a running member was declared failed.
     """
-    returned = Counter(str(event["member"]) for event in _returns(history) if times.covers(event.at_s))
+    returned = Counter(str(event["member"]) for event in _rejoin_events(history) if times.covers(event.at_s))
     changes = [event for event in history.of("member_change") if times.covers(event.at_s)]
     recorded = any("living" in event.fields for event in history.of("member_change"))
     wrong = [event for event in changes if event["state"] == "failed" and event.get("living")]
-    dead = [event for event in _returns(history) if times.covers(event.at_s) and event.get("living") is False]
+    dead = [event for event in _rejoin_events(history) if times.covers(event.at_s) and event.get("living") is False]
     return {
         "returns": returned.total(),
         "members_returned": len(returned),
@@ -36,7 +36,7 @@ def waves(history: History, times: RunTimes) -> dict[str, object]:
     }
 
 
-def _returns(history: History) -> Iterator[Event]:
+def _rejoin_events(history: History) -> Iterator[Event]:
     gone: set[str] = set()
     for event in history.of("member_change"):
         if event["state"] in GONE:

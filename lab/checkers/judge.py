@@ -40,13 +40,15 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited)]
     broken = limits.broken_reasons(limited)
     wrong_order = out_of_order(links)
-    answer = merge(hypothesis_links(links, header["experiment"]), doubts, conclusive=not trust.why_inconclusive(history))
+    answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts, conclusive=not trust.why_inconclusive(history))
     cost = trust.lab_cost(history)
     status, _ = trust.end(history)
     neighbour = judge_neighbour(history, times) if times else None
     sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
     findings = (
-        [*_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed(history, links, expected)] if times else []
+        [*_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed_links(history, links, expected)]
+        if times
+        else []
     )
     return Verdict.model_validate(
         {
@@ -97,7 +99,7 @@ def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any])
     return [result for result in links if result.link in named]
 
 
-def merge(links: Sequence[LinkResult], doubts: Sequence[str], *, conclusive: bool) -> Answer:
+def merge_verdicts(links: Sequence[LinkResult], doubts: Sequence[str], *, conclusive: bool) -> Answer:
     """Return the worst verdict of the links: deviated, then unknown, then held. It is unknown if the run proves nothing
     (`trust.why_inconclusive`).
     """
@@ -133,7 +135,7 @@ def _reasons(links: Sequence[LinkResult]) -> list[str]:
     return [f"link {r.link} ({r.title}) {words[r.status]}: {r.reason}" for r in links if r.status in words] or ["no link fired"]
 
 
-def _missed(history: History, links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
+def _missed_links(history: History, links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
     words = {"quiet": "did not", "unmeasured": "was not measured"}
     why = {nodes_not_ready.LINK.number: "".join(f": {reason}" for reason in trust.why_not_starved(history))}
     return [

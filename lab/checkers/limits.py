@@ -11,7 +11,7 @@ from lab.checkers import shippers
 from lab.checkers.requests import samples, span
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, between, has_enough_samples, percentile, values, waits
+from lab.checkers.series import attempted_samples, between, has_enough_samples, latencies_ms, percentile, values
 from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
@@ -64,17 +64,19 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     points = between(_points(series, history, requests), *when)
     numbers = values(points)
     if not numbers:
-        return result("unknown", None, f"there is no value of {series} {_when(limit)}")
+        return result("unknown", None, f"there is no value of {series} {_describe_period(limit)}")
     if series == "requests_failed_ratio":
         statistic = "mean"
-    value = _worst(limit, numbers) if statistic is None else _statistic(numbers, statistic)
+    value = _worst_sample(limit, numbers) if statistic is None else _statistic(numbers, statistic)
     unanswered = " (no answer)" if value >= TIMED_OUT_MS.get(series, math.inf) else ""
-    sentence = f"{limit.series} was {value:g}{unanswered} {_when(limit)}; allowed is {_allowed(limit)}"
-    if _breaks(limit, value):
-        first = next((point.at_s for point in points if point.value is not None and _breaks(limit, point.value)), None)
+    sentence = f"{limit.series} was {value:g}{unanswered} {_describe_period(limit)}; allowed is {_describe_bounds(limit)}"
+    if _breaks_limit(limit, value):
+        first = next((point.at_s for point in points if point.value is not None and _breaks_limit(limit, point.value)), None)
         return result("broken", value, sentence if statistic or first is None else f"{sentence}; first at {first - history.origin_s:.0f} s")
     if not has_enough_samples(points):
-        return result("unknown", value, f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_when(limit)}")
+        return result(
+            "unknown", value, f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_describe_period(limit)}"
+        )
     return result("kept", value, sentence)
 
 
@@ -82,8 +84,8 @@ def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Litera
     if total is None:
         return "unknown", None, f"there is no value of {limit.series}"
     value, is_final = total
-    sentence = f"{limit.series} was {'' if is_final else 'at least '}{value:.12g}; allowed is {_allowed(limit)}"
-    if _breaks(limit, value):
+    sentence = f"{limit.series} was {'' if is_final else 'at least '}{value:.12g}; allowed is {_describe_bounds(limit)}"
+    if _breaks_limit(limit, value):
         return "broken", value, sentence
     return ("kept", value, sentence) if is_final else ("unknown", value, f"{sentence}, but a shipper had not caught up")
 
@@ -102,7 +104,7 @@ def _points(series: str, history: History, requests: Sequence[LoadRequest]) -> l
     """Return the samples of all targets in order of time, without skipped requests."""
     if series in REQUESTS:
         return [Sample(event.at_s, event["value"]) for event in samples(requests) if event["series"] == series]
-    return waits(history, series) if series in TIMED_OUT_MS else attempted_samples(history, series)
+    return latencies_ms(history, series) if series in TIMED_OUT_MS else attempted_samples(history, series)
 
 
 def _statistic(numbers: Sequence[float], statistic: str) -> float:
@@ -110,7 +112,7 @@ def _statistic(numbers: Sequence[float], statistic: str) -> float:
     return fmean(numbers) if share is None else percentile(numbers, share)
 
 
-def _worst(limit: Limit, numbers: Sequence[float]) -> float:
+def _worst_sample(limit: Limit, numbers: Sequence[float]) -> float:
     """Return the sample that breaks the limit or is closest to it."""
     low, high = min(numbers), max(numbers)
     if limit.max is None or (limit.min is not None and low < limit.min):
@@ -118,16 +120,16 @@ def _worst(limit: Limit, numbers: Sequence[float]) -> float:
     return high
 
 
-def _breaks(limit: Limit, value: float) -> bool:
+def _breaks_limit(limit: Limit, value: float) -> bool:
     return (limit.max is not None and value > limit.max) or (limit.min is not None and value < limit.min)
 
 
-def _allowed(limit: Limit) -> str:
+def _describe_bounds(limit: Limit) -> str:
     most, least = f"at most {limit.max:g}" if limit.max is not None else "", f"at least {limit.min:g}" if limit.min is not None else ""
     return " and ".join(filter(None, (least, most)))
 
 
-def _when(limit: Limit) -> str:
+def _describe_period(limit: Limit) -> str:
     if limit.during is not None:
         return f"in the {limit.during} phase"
     if limit.from_s is None and limit.to_s is None:

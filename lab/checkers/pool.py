@@ -11,7 +11,7 @@ from pydantic import Field
 from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, WRONGLY_FAILED, members_changed, steady_pool
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, between, by_target, percentile, read, values, waits
+from lab.checkers.series import attempted_samples, between, by_target, latencies_ms, percentile, read, values
 from lab.core.agents import member
 from lab.history.history import Event, History
 
@@ -112,14 +112,14 @@ def measure(history: History, times: RunTimes) -> Pool | None:
         false_positives_at_any=_member_time(history, AT_ANY, killed_s, times.end_s),
         false_positives_at_healthy=_member_time(history, AT_HEALTHY, killed_s, times.end_s),
         missing=_member_time(history, MISSING, killed_s, times.end_s),
-        handoff_dropped=_dropped(history, times),
+        handoff_dropped=_dropped_messages(history, times),
         agent_reads_steady=_latency(history, "agent_read_ms", times.settled_s, times.steady_end_s),
         agent_reads_after=_latency(history, "agent_read_ms", killed_s, times.end_s),
         agent_reads_at_end=_latency(history, "agent_read_ms", max(killed_s, times.end_s - LAST_S), times.end_s),
         server_reads_steady=_latency(history, "consul_read_ms", times.settled_s, times.steady_end_s),
         server_reads_after=_latency(history, "consul_read_ms", killed_s, times.end_s),
-        throttled_steady=_throttled(history, times.settled_s, times.steady_end_s),
-        throttled_at_end=_throttled(history, max(killed_s, times.end_s - LAST_S), times.end_s),
+        throttled_steady=_mean_throttled_ratio(history, times.settled_s, times.steady_end_s),
+        throttled_at_end=_mean_throttled_ratio(history, max(killed_s, times.end_s - LAST_S), times.end_s),
     )
 
 
@@ -182,7 +182,7 @@ def _member_time(history: History, series: str, begin_s: float, end_s: float) ->
     return MemberTime(peak=max(value for _, value in counts), member_s=round(total, 1), at_end=round(fmean(last), 1) if last else None)
 
 
-def _dropped(history: History, times: RunTimes) -> int | None:
+def _dropped_messages(history: History, times: RunTimes) -> int | None:
     """Return how much the nodes' counters of dropped messages grew since the steady phase."""
     grown: list[float] = []
     for points in by_target(read(history, HANDOFF)).values():
@@ -192,7 +192,7 @@ def _dropped(history: History, times: RunTimes) -> int | None:
     return round(sum(grown)) if grown else None
 
 
-def _throttled(history: History, begin_s: float, end_s: float) -> float | None:
+def _mean_throttled_ratio(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the mean throttled share of the nodes that run agents, which are those with samples from agents' logs."""
     nodes = set(history.targets(HANDOFF))
     shares = values(point for point in between(read(history, "node_throttled_ratio"), begin_s, end_s) if point.target in nodes)
@@ -200,7 +200,7 @@ def _throttled(history: History, begin_s: float, end_s: float) -> float | None:
 
 
 def _latency(history: History, series: str, begin_s: float, end_s: float) -> Latency | None:
-    numbers = values(between(waits(history, series), begin_s, end_s))
+    numbers = values(between(latencies_ms(history, series), begin_s, end_s))
     if not numbers:
         return None
     failed = sum(point.value is None and not point.timed_out for point in between(attempted_samples(history, series), begin_s, end_s))

@@ -46,7 +46,7 @@ def by_target(series: Series) -> defaultdict[str, list[Sample]]:
     return defaultdict(list, {name: list(points) for name, points in groupby(sorted(series, key=_TARGET), key=_TARGET)})
 
 
-def censored(points: Iterable[Sample], timeout_ms: float, *, refused: bool = False) -> list[Sample]:
+def with_timeouts_as_values(points: Iterable[Sample], timeout_ms: float, *, refused: bool = False) -> list[Sample]:
     """Give timed-out samples their time-out as the value, because they took at least as long.
 
     Args:
@@ -64,9 +64,9 @@ def censored(points: Iterable[Sample], timeout_ms: float, *, refused: bool = Fal
     return list(map(counted, points))
 
 
-def waits(history: History, name: str) -> list[Sample]:
+def latencies_ms(history: History, name: str) -> list[Sample]:
     """Return the latencies of a series in ms; a request without an answer counts with the time-out of its probe."""
-    return censored(attempted_samples(history, name), TIMED_OUT_MS[name], refused=True)
+    return with_timeouts_as_values(attempted_samples(history, name), TIMED_OUT_MS[name], refused=True)
 
 
 def between(points: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:

@@ -90,14 +90,14 @@ def lab_cost(history: History) -> LabCost:
 
 def unknown_reasons(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[str]:
     """Return the reasons why the run cannot be judged, one sentence each."""
-    reasons = [*_unfinished(history), *why_inconclusive(history)]
+    reasons = [*_unfinished_reasons(history), *why_inconclusive(history)]
     if times is None:
         reasons.append("the steady phase never ended, so there is nothing to compare with")
     if history.first("sample") is None:
         reasons.append("no samples were taken")
     if requests is not None and not requests:
         reasons.append("no user requests were recorded")
-    return [*reasons, *_lines(logs(history))]
+    return [*reasons, *_accounting_problems(logs(history))]
 
 
 def why_inconclusive(history: History) -> list[str]:
@@ -105,7 +105,11 @@ def why_inconclusive(history: History) -> list[str]:
     missing = history.events_missing
     gap = [f"{missing:,} events are missing from the history: restore the file"] if missing else []
     cost = lab_cost(history)
-    busy = [f"this machine was busy with other work: {_late(cost)}; stop it, then run again"] if cost.late_share > LATE_SHARE_BUSY else []
+    busy = (
+        [f"this machine was busy with other work: {_describe_late_samples(cost)}; stop it, then run again"]
+        if cost.late_share > LATE_SHARE_BUSY
+        else []
+    )
     return [*gap, *without_effect(history), *busy, *_wrong_weights(history)]
 
 
@@ -119,13 +123,13 @@ def explain_surviving_nodes(share: float) -> str:
 
 def why_not_starved(history: History) -> list[str]:
     """Return what the check before the fault says about nodes that should have been lost and were not."""
-    share = _prepared(history).get("machine_check", {}).get("system_cpu_share", 0.0)
+    share = _prepared_settings(history).get("machine_check", {}).get("system_cpu_share", 0.0)
     return [explain_surviving_nodes(share)] if share > SYSTEM_SHARE_MAX else []
 
 
 def _wrong_weights(history: History) -> list[str]:
     """Check the pods' CPU weight. Unless it is much larger than the kubelet's, a flood of logs starves the pods and not the node."""
-    weights = _prepared(history).get("cpu_weights")
+    weights = _prepared_settings(history).get("cpu_weights")
     if weights is None:
         return []
     ratio = weights[PODS] / weights[KUBELET]
@@ -156,13 +160,13 @@ def warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[st
     """Return the warnings, which do not affect the verdict."""
     sentences = [*_wrong_cap(history, times), *_core_throttled(history, times)] if times else []
     if LATE_SHARE_MAX < cost.late_share <= LATE_SHARE_BUSY:
-        sentences.append(_late(cost))
+        sentences.append(_describe_late_samples(cost))
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > CPU_CORES_MAX:
             sentences.append(f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core")
-    return [*sentences, *_stolen(history)]
+    return [*sentences, *_steal_time_warnings(history)]
 
 
-def _stolen(history: History) -> list[str]:
+def _steal_time_warnings(history: History) -> list[str]:
     """Warn if the hypervisor gave CPU time to other virtual machines, because that changes all figures."""
     shares = values(read(history, "host_stolen_ratio"))
     if not shares or fmean(shares) <= STOLEN_SHARE_MAX:
@@ -170,13 +174,13 @@ def _stolen(history: History) -> list[str]:
     return [f"the hypervisor gave {fmean(shares):.0%} of this machine's CPU to other machines: run again at a quieter time"]
 
 
-def _late(cost: LabCost) -> str:
+def _describe_late_samples(cost: LabCost) -> str:
     return f"{100 * cost.late_share:.1f} % of the samples were late ({cost.samples_late} of {cost.samples})"
 
 
 def _wrong_cap(history: History, times: RunTimes) -> list[str]:
     """Warn if the app nodes' cap is not the intended multiple of their use, which means that the machine changed after the calibration."""
-    prepared = _prepared(history)
+    prepared = _prepared_settings(history)
     if "caps" not in prepared:
         return []
     cap, asked = prepared["caps"]["app_cap_cores"], history.header["experiment"]["shape"]["cap_multiple"]
@@ -195,7 +199,7 @@ def _wrong_cap(history: History, times: RunTimes) -> list[str]:
     ]
 
 
-def _prepared(history: History) -> dict[str, Any]:
+def _prepared_settings(history: History) -> dict[str, Any]:
     """Return the settings of the prepared system, which are empty if it was never prepared."""
     return next((dict(event["settings"]) for event in reversed(list(history.of("phase"))) if event.get("settings")), {})
 
@@ -217,12 +221,12 @@ def end(history: History) -> tuple[str, str]:
     return str(event["status"]), str(event.get("reason") or "")
 
 
-def _unfinished(history: History) -> list[str]:
+def _unfinished_reasons(history: History) -> list[str]:
     status, reason = end(history)
     return [] if status == "completed" else [f"the run was {status}{': ' + reason if reason else ''}"]
 
 
-def _lines(lines: Logs | None) -> list[str]:
+def _accounting_problems(lines: Logs | None) -> list[str]:
     if lines is None:
         return ["the log lines were not accounted for"]
     reasons = []

@@ -71,7 +71,7 @@ def _measure_node(pods: int, requests_per_s: float) -> None:
 
     experiment = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"])
     console = terminal()
-    measured = runner.size(experiment, console).calibration
+    measured = runner.measure_sizing(experiment, console).calibration
     console.line(
         f"An app node uses {measured.use_cores:.3f} cores without faults "
         f"(maximum {measured.use_cores_max:.3f}, {measured.window_s:.0f} s, {pods} pods, {requests_per_s:g} requests/s)."

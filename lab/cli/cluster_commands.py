@@ -44,7 +44,7 @@ def doctor_command(as_json: AsJson = False) -> None:
 
     Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.
     """
-    findings = [*doctor.examine(local_lab.host()), *_registry(), _logs()]
+    findings = [*doctor.check_host(local_lab.host()), *_registry(), _logs()]
     console = terminal()
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
@@ -122,7 +122,7 @@ def _remove_images_and_cache(console: LabConsole) -> None:
     """Remove the images and the cache, except uv and a downloaded Python, which the checkout's .venv needs."""
     if (paths.cache() / "stamps").is_dir():
         engine.ensure(console)
-        build.clean(console)
+        build.remove_built_images(console)
     engine.stop(console)
     for name in CACHED:
         shutil.rmtree(paths.cache() / name, ignore_errors=True)
@@ -144,7 +144,7 @@ def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         ledger = Ledger(paths.LEDGER)
-        healed = healing.take_over(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
+        healed = healing.claim_and_heal(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
         alone = not prepare.remove_neighbours(console, clusters)
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 

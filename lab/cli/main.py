@@ -54,7 +54,7 @@ def _print_version(wanted: bool) -> None:  # called by Typer
     if wanted:
         from lab.backends import provenance  # noqa: PLC0415
 
-        commit = str(provenance.git().get("commit", ""))
+        commit = str(provenance.git_state().get("commit", ""))
         typer.echo(f"cascade-lab {__version__}" + (f", commit {commit[:12]}" if commit else ""))
         raise typer.Exit
 

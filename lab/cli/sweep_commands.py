@@ -14,7 +14,7 @@ from lab.cli.help import command
 from lab.cli.output import path_option
 from lab.cli.run_commands import UNKNOWN, Arms, World
 from lab.core.errors import Refused
-from lab.core.formatting import counted
+from lab.core.formatting import pluralize
 from lab.experiments.load import ExperimentSource, load_experiment, location, read
 from lab.live.console import LabConsole, terminal
 from lab.studies.study import Study
@@ -85,7 +85,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     runner = container_runner(study, source, console, target)
     study.open(console, dry_run=dry_run)
     if dry_run:
-        console.line(f"This would run {counted(repeat, 'round')} of {counted(len(variants), 'variant')} in {out}.")
+        console.line(f"This would run {pluralize(repeat, 'round')} of {pluralize(len(variants), 'variant')} in {out}.")
         if runner:
             runner.print_plan(list(study.experiments.values()), repeat)
         return
@@ -100,7 +100,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
 
         unknown = in_simulator.sweep(study, repeat, console, scheduler)
     if unknown:
-        console.line(f"Not counted: {counted(unknown, 'run')} whose verdict is still unknown after {ATTEMPTS_MAX} attempts.")
+        console.line(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {ATTEMPTS_MAX} attempts.")
         raise typer.Exit(UNKNOWN)
 
 

@@ -30,7 +30,7 @@ def number(value: float | None, unit: str = "") -> str:
             return f"{_short(value)}{GAP}{unit}".rstrip(GAP)
 
 
-def spread(low: float, high: float, unit: str) -> str:
+def format_range(low: float, high: float, unit: str) -> str:
     """Format a range as `2 ms to 33 ms`, or as a single value if both ends look the same."""
     first, last = number(low, unit), number(high, unit)
     return first if first == last else f"{first} to {last}"
@@ -41,12 +41,12 @@ def seconds(value: float | None) -> str:
     return "-" if value is None else f"{value:.1f}{GAP}s"
 
 
-def listed(parts: Sequence[str]) -> str:
+def join_with_and(parts: Sequence[str]) -> str:
     """Join parts as `a, b and c`."""
     return " and ".join([", ".join(parts[:-1]), parts[-1]]) if len(parts) > 1 else "".join(parts)
 
 
-def counted(count: int, noun: str) -> str:
+def pluralize(count: int, noun: str) -> str:
     """Format a count with its noun, as in `1 node` and `2 nodes`."""
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 

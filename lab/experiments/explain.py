@@ -21,17 +21,17 @@ def explain(error: ValidationError, written: Mapping[str, Any], tree: CommentedM
         tree: the same fields with their line numbers.
         changed: the fields that `--set` changed, with its argument.
     """
-    return [_sentence(detail, written, tree, changed) for detail in error.errors(include_url=False)]
+    return [_describe_error(detail, written, tree, changed) for detail in error.errors(include_url=False)]
 
 
-def _sentence(detail: Any, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> str:
+def _describe_error(detail: Any, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> str:
     message = str(detail["msg"]).removeprefix("Value error, ")
     location, kind = _file_location(detail["loc"], str(detail["type"]))
     location = location or tuple(int(key) if key.isdecimal() else key for key in message.split(" ", 1)[0].split("."))
     set_by = [text for keys, text in changed.items() if keys == location[: len(keys)]]
     if detail["type"] == "extra_forbidden":
         set_by += [text for keys, text in changed.items() if location == keys[: len(location)]]
-    where = f"--set {set_by[0]}" if set_by else f"line {_line(tree, location)}"
+    where = f"--set {set_by[0]}" if set_by else f"line {_line_number(tree, location)}"
     field = ".".join(str(key) for key in location)
     if detail["type"] == "extra_forbidden":
         names = sorted(schema_at(location[:-1], kind).get("properties", {}))
@@ -39,7 +39,7 @@ def _sentence(detail: Any, written: Mapping[str, Any], tree: CommentedMap, chang
     elif detail["type"] in {"missing", "union_tag_not_found"}:
         message = f"the field is missing{_allowed(location, kind)}"
     elif detail["type"] != "value_error":
-        given = _given(written, location)
+        given = _value_as_written(written, location)
         return f"{where}: {field} is {given}{_in_seconds(detail, given)}{_allowed(location, kind)}"
     return f"{where}: {message}" if message.startswith(field) else f"{where}: {field}: {message}"
 
@@ -51,7 +51,7 @@ def _suggestion(name: str, names: list[str]) -> str:
     return f", did you mean {near}?" if near else ""
 
 
-def _given(written: Any, location: Location) -> str:
+def _value_as_written(written: Any, location: Location) -> str:
     """Return the value as written in the file."""
     for key in location:
         try:
@@ -70,7 +70,7 @@ def _in_seconds(detail: Any, given: str) -> str:
     return f" ({detail['input']:g} seconds, {wrong})" if wrong and given[-1:].isalpha() else ""
 
 
-def _line(tree: Any, location: Location) -> int:
+def _line_number(tree: Any, location: Location) -> int:
     """Return the 1-based line of the deepest part of `location` that is in the file."""
     line = 1
     branch = tree

@@ -63,7 +63,7 @@ def allowed_at(location: Location, fault: str = "") -> str:
         location: path of the field.
         fault: the kind of fault, for a location within `faults`.
     """
-    return allowed(node) if (node := schema_at(location, fault)) else ""
+    return describe_allowed(node) if (node := schema_at(location, fault)) else ""
 
 
 def is_text(location: Location) -> bool:
@@ -71,18 +71,18 @@ def is_text(location: Location) -> bool:
     return allowed_at(location).startswith("text")
 
 
-def allowed(schema: Schema) -> str:
+def describe_allowed(schema: Schema) -> str:
     """Describe a schema in words: `a whole number, 1 to 110`."""
     if "enum" in schema or "const" in schema:
-        return _or([_yaml(value) for value in schema.get("enum", [schema.get("const")])])
+        return _join_with_or([_as_yaml(value) for value in schema.get("enum", [schema.get("const")])])
     if "anyOf" in schema:
-        return ", or ".join(allowed(resolved(part)) for part in schema["anyOf"])
+        return ", or ".join(describe_allowed(resolved(part)) for part in schema["anyOf"])
     kind = schema.get("type")
     if kind == "array":
         items = resolved(schema["items"])
         if "oneOf" in items:
             return "a list of faults, each after a dash: - fault: pause-broker"
-        return f"a list{', each with' if 'properties' in items else ' of'} {allowed(items)}"
+        return f"a list{', each with' if 'properties' in items else ' of'} {describe_allowed(items)}"
     plain = {
         "integer": f"a whole number{_bounds(schema)}",
         "number": f"a number{_bounds(schema)}",
@@ -108,9 +108,9 @@ def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> It
 
 def _describe(path: str, name: str, owner: Schema) -> FieldDoc:
     part = resolved(owner["properties"][name])
-    default = "" if name in owner.get("required", ()) else _yaml(part.get("default", []))
-    choices = [_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
-    return FieldDoc(path, allowed(part), default, tuple(choices), part.get("description", ""))
+    default = "" if name in owner.get("required", ()) else _as_yaml(part.get("default", []))
+    choices = [_as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
+    return FieldDoc(path, describe_allowed(part), default, tuple(choices), part.get("description", ""))
 
 
 def schema_at(location: Location, fault: str = "") -> Schema:
@@ -154,7 +154,7 @@ def _example_times(schema: Schema) -> str:
     """Return up to two times with units that are within the bounds of the field."""
     times_s = {"90s": 90, "5m": 300, "30s": 30, "5s": 5, "500ms": 0.5}
     fitting = [text for text, time_s in times_s.items() if schema.get("minimum", 0) <= time_s <= schema.get("maximum", time_s)]
-    return _or(fitting[:2])
+    return _join_with_or(fitting[:2])
 
 
 def _bounds(schema: Schema) -> str:
@@ -165,10 +165,10 @@ def _bounds(schema: Schema) -> str:
     return more + (f", at most {most:g}" if most is not None else "") + (f", at least {least:g}" if least is not None else "")
 
 
-def _or(words: Sequence[str]) -> str:
+def _join_with_or(words: Sequence[str]) -> str:
     return " or ".join([", ".join(words[:-1]), words[-1]]) if len(words) > 1 else "".join(words)
 
 
-def _yaml(value: object) -> str:
+def _as_yaml(value: object) -> str:
     """Return the value as written after `--set field=`: JSON, but plain words without quotes."""
     return value if isinstance(value, str) and value else json.dumps(value)

@@ -21,7 +21,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain
 from lab.experiments.fields import Location, allowed_at, is_text
 from lab.experiments.links import FILES
-from lab.experiments.yaml_source import PARSER_ERRORS, decode, parse, plain, text_parser
+from lab.experiments.yaml_source import PARSER_ERRORS, decode, parse, text_parser, to_plain_data
 
 FOLDER = Path(__file__).resolve().parent
 EXPERIMENTS = {path.stem: path for path in sorted((FOLDER / "builtin").glob("*.yaml"))}
@@ -105,7 +105,7 @@ def validate(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> 
     Raises:
         Refused: it is not a valid experiment; the message lists every error.
     """
-    written = plain(tree)
+    written = to_plain_data(tree)
     try:
         return Experiment.model_validate(coerce(written), context={"links": FILES})
     except ValidationError as error:
@@ -139,12 +139,12 @@ def read(name_or_path: str) -> ExperimentSource:
             raise Refused(what, "it is a folder", f"choose a file: {_first_few(files) or 'lab experiments new mine.yaml writes one'}")
         return ExperimentSource(name_or_path, decode(path.read_bytes(), what))
     except FileNotFoundError as error:
-        raise _unknown(name_or_path, path) from error
+        raise _unknown_name_error(name_or_path, path) from error
     except (OSError, ValueError) as error:
         raise Refused(what, getattr(error, "strerror", None) or str(error), "choose a file that you can read") from error
 
 
-def _unknown(name: str, path: Path) -> Refused:
+def _unknown_name_error(name: str, path: Path) -> Refused:
     """Return the error for an unknown name, with a suggestion from the built-in names and the files in that folder."""
     choices = f"one of {', '.join(sorted(EXPERIMENTS))}, or the path of a file"
     near = _most_similar(path.stem, [*EXPERIMENTS, *_experiment_files(path.parent)])
@@ -180,16 +180,16 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
     """
     changed: dict[Location, str] = {}
     named: set[Location] = set()
-    before = coerce(plain(tree))
+    before = coerce(to_plain_data(tree))
     for override in overrides:
         keys = _apply_override(tree, override)
-        for (group, index, name), value in dependent_changes(before, coerce(plain(tree))).items():
+        for (group, index, name), value in dependent_changes(before, coerce(to_plain_data(tree))).items():
             if (group, index, name) not in named or keys in named:
                 tree[group][index][name] = f"{value:.12g}"
                 changed[group, index, name] = override
         named.add(keys)
         changed[keys] = override
-        before = coerce(plain(tree))
+        before = coerce(to_plain_data(tree))
     return changed
 
 

@@ -92,14 +92,14 @@ def parse(text: str, what: str) -> CommentedMap:
     return trees[0]
 
 
-def plain(node: Any) -> Any:
+def to_plain_data(node: Any) -> Any:
     """Return a parsed file without its comments: dicts, lists, text and None. Surrogate pairs, as JSON writes them, are decoded."""
     if isinstance(node, Mapping):
-        return {str(plain(key)): plain(value) for key, value in node.items()}
+        return {str(to_plain_data(key)): to_plain_data(value) for key, value in node.items()}
     if isinstance(node, list | set | tuple):
-        return [plain(value) for value in node]
+        return [to_plain_data(value) for value in node]
     if isinstance(node, TaggedScalar):
-        return plain(node.value)
+        return to_plain_data(node.value)
     return None if node is None else str(node).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
@@ -111,11 +111,11 @@ def _refusal(error: MarkedYAMLError, text: str, what: str) -> Refused:
     if slashes := next((number for number, line in enumerate(lines[: mark.line + 1], 1) if line.lstrip().startswith("//")), None):
         return Refused(what, f"line {slashes}: comments start with #, not with //", "replace // by #")
     line = lines[min(mark.line, len(lines) - 1)]
-    cause, remedy = _cause(line, _one_line(error.problem or error.context), begins=not line[: mark.column].strip())
+    cause, remedy = _explain_parser_error(line, _one_line(error.problem or error.context), begins=not line[: mark.column].strip())
     return Refused(what, f"line {mark.line + 1}, column {mark.column + 1}: {cause}", remedy)
 
 
-def _cause(line: str, problem: str, *, begins: bool) -> tuple[str, str]:
+def _explain_parser_error(line: str, problem: str, *, begins: bool) -> tuple[str, str]:
     """Return why the parser stopped at this line, and what to do. The parser's own message describes its state, not the mistake."""
     if "\t" in line[: len(line) - len(line.lstrip())]:
         return (

@@ -9,8 +9,8 @@ from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
 from lab.images import golang, state, target
 from lab.images.build import build_all, build_missing, parts
-from lab.images.needs import Way, require_disk_space
-from lab.images.pull import OFFICIAL, NotPulled, pulled
+from lab.images.needs import ImageSource, require_disk_space
+from lab.images.pull import OFFICIAL, NotPulled, pulled_parts
 from lab.images.schedule import missing_parts
 from lab.images.table import by_part
 
@@ -24,7 +24,7 @@ REGISTRY_LONG_TIMEOUT_S = 60.0
 """This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
 
 
-def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
+def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> ImageSource:
     """Get every missing image, and return how the official ones were obtained.
 
     Args:
@@ -43,7 +43,7 @@ def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Way:
         build_all(progress)
         return "build"
     golang.prepare(progress)  # Consul is always compiled.
-    wanted = OFFICIAL if mode == "pull" else pulled()
+    wanted = OFFICIAL if mode == "pull" else pulled_parts()
     missing = OFFICIAL & set(missing_parts(parts(wanted)))
     if missing:
         refusal = _refusal(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else _registry_timeout_s())
@@ -86,7 +86,7 @@ def _refusal(progress: Progress, registry: str, timeout_s: float) -> str | None:
 
 def _registry_timeout_s() -> float:
     """Give up on the registry early only if this user can build the images on this machine instead."""
-    return REGISTRY_TIMEOUT_S if os.geteuid() == 0 and target.runs_here() else REGISTRY_LONG_TIMEOUT_S
+    return REGISTRY_TIMEOUT_S if os.geteuid() == 0 and target.is_native_platform() else REGISTRY_LONG_TIMEOUT_S
 
 
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:

@@ -45,7 +45,7 @@ def build_all(progress: Progress, *, from_scratch: bool = False) -> Made:
     """
     golang.prepare(progress)
     if from_scratch:
-        clean(progress)
+        remove_built_images(progress)
     return build_missing(progress, parts())
 
 
@@ -58,7 +58,7 @@ def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
     """
     running = [image.part for image in IMAGES if image.on != "build"]
     kubectl = [pull.kubectl()] if "kindest-node" in pulled else []
-    return [*with_needs(["go-kind", *running], pulled, registry), *kubectl]
+    return [*with_dependencies(["go-kind", *running], pulled, registry), *kubectl]
 
 
 def parts_on_request(
@@ -78,12 +78,12 @@ def parts_on_request(
     }
     if any(wanted.values()):
         golang.prepare(progress)
-    return with_needs([name for name in wanted if wanted[name]], pull.pulled())
+    return with_dependencies([name for name in wanted if wanted[name]], pull.pulled_parts())
 
 
 def parts_for_existing_cluster() -> list[Part]:
     """Return the parts of the images that only an existing cluster needs."""
-    return with_needs(["locust"], pull.pulled())
+    return with_dependencies(["locust"], pull.pulled_parts())
 
 
 def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
@@ -96,17 +96,17 @@ def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
     return make_all(wanted, progress, SystemClock(), nodes.clean_work)
 
 
-def with_needs(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
+def with_dependencies(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
     """Return these parts, each after those that it is made from."""
     needed: dict[str, Part] = {}
     for name in names:
-        part = pull.part(by_part(name), registry) if name in pulled else _built(name)
-        needed |= {need.name: need for need in with_needs(part.needs, pulled, registry)}
+        part = pull.part(by_part(name), registry) if name in pulled else _built_part(name)
+        needed |= {need.name: need for need in with_dependencies(part.needs, pulled, registry)}
         needed[name] = part
     return list(needed.values())
 
 
-def _built(name: str) -> Part:
+def _built_part(name: str) -> Part:
     """Return the variant of a part that is built from package registries."""
     if name.startswith("go-"):
         return programs.part(name)
@@ -116,19 +116,21 @@ def _built(name: str) -> Part:
     consuls = versions.CONSUL_RECIPES.values()
     table = (
         Part("jars", jars, files_present, files=_recipe("kafka", "pom.xml", "jars.lock"), expect_s=30, tools=("mvn",)),
-        replace(_image("debian", debian, 60), tools=("debootstrap",)),
-        _image("node-base", nodes.node_base, 60, _recipe("node-base")),
-        _image("kindest-node", nodes.kindest_node, 60, _recipe("kube-proxy"), (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER)),
-        _image("node-core", partial(nodes.bake, "node-core"), 25, _recipe("node-core"), NODE_SETTINGS),
-        _image("node-app", partial(nodes.bake, "node-app"), 20, settings=NODE_SETTINGS),
-        *(_image(part, partial(_with_pip, part), 20, _recipe(part)) for part in ("workload", "locust")),
+        replace(_image_part("debian", debian, 60), tools=("debootstrap",)),
+        _image_part("node-base", nodes.node_base, 60, _recipe("node-base")),
+        _image_part(
+            "kindest-node", nodes.kindest_node, 60, _recipe("kube-proxy"), (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER)
+        ),
+        _image_part("node-core", partial(nodes.build_node_image, "node-core"), 25, _recipe("node-core"), NODE_SETTINGS),
+        _image_part("node-app", partial(nodes.build_node_image, "node-app"), 20, settings=NODE_SETTINGS),
+        *(_image_part(part, partial(_build_with_pip, part), 20, _recipe(part)) for part in ("workload", "locust")),
         _from_dockerfile("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
         _from_dockerfile("consul-template", 3, {"consul-template": golang.binary("consul-template")}, "Dockerfile"),
         _from_dockerfile("otel-collector", 3, {"otelcol-contrib": golang.binary("otelcol-contrib")}, "Dockerfile"),
         _from_dockerfile(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary("fluentd-collector")}),
         *(_from_dockerfile(vault, 3, {"vault": golang.binary(vault)}, "Dockerfile") for vault in vaults),
         *(_from_dockerfile(part, expect_s, {}) for part, expect_s in PLAIN.items()),
-        *(_image(consul, partial(_consul, consul), 3, _recipe("consul", "Dockerfile"), (linked.LABEL,)) for consul in consuls),
+        *(_image_part(consul, partial(_build_consul, consul), 3, _recipe("consul", "Dockerfile"), (linked.LABEL,)) for consul in consuls),
     )
     return next(part for part in table if part.name == name)
 
@@ -139,12 +141,12 @@ def _node_dockerd() -> Part:
     made_from = containers.image_id(base)
     if made_from is None:
         raise Refused(f"make {by_part(DOCKERD.part).tag}", f"it is made from {base}, which is not here", "lab images ensure")
-    return _image(DOCKERD.part, node_dockerd, 60, _recipe(DOCKERD.part), (made_from,))
+    return _image_part(DOCKERD.part, node_dockerd, 60, _recipe(DOCKERD.part), (made_from,))
 
 
-def _image(part: str, make: Make, expect_s: float, files: tuple[Path, ...] = (), settings: tuple[str, ...] = ()) -> Part:
+def _image_part(part: str, make: Make, expect_s: float, files: tuple[Path, ...] = (), settings: tuple[str, ...] = ()) -> Part:
     image = by_part(part)
-    made = containers.replacing(image.stamp, make)
+    made = containers.removing_old_image(image.stamp, make)
     return Part(part, made, containers.present, image.needs, files, (image.tag, *settings), expect_s, stamp=image.stamp)
 
 
@@ -152,10 +154,10 @@ def _from_dockerfile(part: str, expect_s: float, extra: Mapping[str, Path], *fil
     """Return a part that builds an image from the `extra` files and its folder below images/, which all its versions share."""
     image = by_part(part)
     recipe = image.name or part
-    return _image(part, lambda context: containers.build(context, recipe, image.tag, extra), expect_s, _recipe(recipe, *files))
+    return _image_part(part, lambda context: containers.build(context, recipe, image.tag, extra), expect_s, _recipe(recipe, *files))
 
 
-def _consul(part: str, context: BuildContext) -> dict[str, Any]:
+def _build_consul(part: str, context: BuildContext) -> dict[str, Any]:
     """Build a Consul image with a label that lists the linked Go modules, for the history of a run."""
     program = golang.binary(part)
     return containers.build(context, "consul", by_part(part).tag, {"consul": program}, linked.label(program))
@@ -167,7 +169,7 @@ def _recipe(name: str, *files: str) -> tuple[Path, ...]:
     return tuple(folder / file for file in files) if files else (folder,)
 
 
-def _with_pip(part: str, context: BuildContext) -> dict[str, Any]:
+def _build_with_pip(part: str, context: BuildContext) -> dict[str, Any]:
     """Build an image whose pip trusts the host's certificates, because a proxy may intercept TLS. Only a temporary build stage contains
     them.
     """
@@ -176,7 +178,7 @@ def _with_pip(part: str, context: BuildContext) -> dict[str, Any]:
     return containers.build(context, part, by_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
 
 
-def clean(progress: Progress) -> None:
+def remove_built_images(progress: Progress) -> None:
     """Remove the images and files that the lab has built or pulled, and nothing else."""
     with progress.step("Deleting everything that was built") as step:
         nodes.clean_work()
@@ -188,10 +190,10 @@ def clean(progress: Progress) -> None:
         shell.attempt(["docker", "image", "prune", "--force", "--filter", f"label={containers.STAGE}"], timeout_s=600)
         for name in ("stamps", "bin", "jars", "maven", "go"):
             step.say(name)
-            _remove(cache() / name)
+            _empty_folder(cache() / name)
 
 
-def _remove(path: Path) -> None:
+def _empty_folder(path: Path) -> None:
     """Empty a folder, even Go's read-only module cache, except for the runtime shim that the lab's engine needs."""
     if not path.is_dir():
         return

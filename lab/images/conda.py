@@ -45,7 +45,7 @@ def download(context: BuildContext, recipe: str, names: Sequence[str]) -> list[P
     Raises:
         LabError: the channel does not answer, the programs differ from programs.lock, or they do not run on this host.
     """
-    if target.HOST_ARCH != "amd64" or not target.runs_here():
+    if target.HOST_ARCH != "amd64" or not target.is_native_platform():
         raise Unavailable(f"download {recipe} from conda-forge", "only its linux/amd64 build is pinned", "nothing: it is compiled instead")
     context.step.say(f"conda-forge, log {context.log}")
     work = cache() / "work" / f"{context.log.stem}-prebuilt"

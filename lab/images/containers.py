@@ -90,7 +90,7 @@ def build(
     return made_image(tag)
 
 
-def replacing(stamp: str, make: Make) -> Make:
+def removing_old_image(stamp: str, make: Make) -> Make:
     """Wrap `make` so that it removes the image that this part built before."""
 
     def replace(context: BuildContext) -> dict[str, Any]:

@@ -8,12 +8,12 @@ from lab.core.errors import Refused
 from lab.core.paths import cache
 
 GIB = 2**30
-Way = Literal["pull", "build", "compile"]
+ImageSource = Literal["pull", "build", "compile"]
 """"pull" pulls the official images, "build" builds all from package registries, and "compile" also compiles Kubernetes."""
 
 
 @dataclass(frozen=True, slots=True)
-class Needs:
+class BuildRequirements:
     """Holds the disk space and time that getting the images and running the cluster take.
 
     Args:
@@ -25,7 +25,11 @@ class Needs:
     minutes: int
 
 
-NEEDS: dict[Way, Needs] = {"pull": Needs(10 * GIB, 8), "build": Needs(12 * GIB, 6), "compile": Needs(15 * GIB, 12)}
+NEEDS: dict[ImageSource, BuildRequirements] = {
+    "pull": BuildRequirements(10 * GIB, 8),
+    "build": BuildRequirements(12 * GIB, 6),
+    "compile": BuildRequirements(15 * GIB, 12),
+}
 """A running cluster was measured at 8 GB with pulled images, 10 GiB with built ones, and 12 GiB with a compiled Kubernetes. The rest is
 room for runs."""
 
@@ -33,12 +37,12 @@ DISK_TO_RUN = 5 * GIB
 """The nodes' file systems and logs need this much, in addition to the images."""
 
 
-def disk_bytes(way: Way, missing: float) -> int:
+def disk_bytes(way: ImageSource, missing: float) -> int:
     """Return the disk space needed if this share (0 to 1) of the images is missing."""
     return round(DISK_TO_RUN + missing * (NEEDS[way].disk_bytes - DISK_TO_RUN))
 
 
-def require_disk_space(way: Way, missing: float) -> None:
+def require_disk_space(way: ImageSource, missing: float) -> None:
     """Check the free disk space.
 
     Raises:

@@ -96,14 +96,14 @@ def kindest_node(context: BuildContext) -> dict[str, Any]:
     return made
 
 
-def adapted(source: str, tag: str) -> dict[str, Any]:
+def adapt_published_node(source: str, tag: str) -> dict[str, Any]:
     """Apply the lab's changes to a published node image, and give it a name of the lab."""
     with containers.container(source) as container:
         containers.exec_in(container, ["sh", "-c", ADAPT_NODE])
         return commit(container, tag)
 
 
-def bake(part: str, context: BuildContext) -> dict[str, Any]:
+def build_node_image(part: str, context: BuildContext) -> dict[str, Any]:
     """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/PART."""
     with containers.container(by_part("kindest-node").tag) as container:
         containers.exec_in(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])

@@ -26,7 +26,7 @@ class NotPulled(Unavailable):
         self.source = source
 
 
-def pulled() -> frozenset[str]:
+def pulled_parts() -> frozenset[str]:
     """Return the parts whose images were last pulled, not built."""
     return frozenset(part for part in OFFICIAL if "pulled" in last_made(by_part(part).stamp))
 
@@ -36,7 +36,7 @@ def part(image: Image, registry: str = "") -> Part:
 
     It is up to date whichever registry it came from.
     """
-    make = containers.replacing(image.stamp, partial(_pull, image=image, registry=registry))
+    make = containers.removing_old_image(image.stamp, partial(_pull, image=image, registry=registry))
     adapted = (nodes.ADAPT_NODE,) if image.part == "kindest-node" else ()
     settings = ("pulled", str(image.pulled_from), image.tag, *adapted)
     return Part(image.part, make, containers.present, settings=settings, expect_s=60, stamp=image.stamp)
@@ -48,7 +48,7 @@ def kubectl() -> Part:
     def make(context: BuildContext) -> dict[str, Any]:
         program = golang.binary("kubectl")
         program.parent.mkdir(parents=True, exist_ok=True)
-        if not target.runs_here():
+        if not target.is_native_platform():
             if (own := shell.which("kubectl")) is None:
                 raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
             program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
@@ -74,7 +74,7 @@ def _pull(context: BuildContext, image: Image, registry: str) -> dict[str, Any]:
     except LabError as refused:
         raise NotPulled(image.part, asked, refused.cause) from refused
     if image.part == "kindest-node":
-        made = nodes.adapted(here, image.tag)
+        made = nodes.adapt_published_node(here, image.tag)
     else:
         shell.run(["docker", "tag", here, image.tag], timeout_s=60)
         made = containers.made_image(image.tag)

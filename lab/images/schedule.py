@@ -88,14 +88,14 @@ def missing_parts(parts: Sequence[Part]) -> list[str]:
 def critical_path_s(parts: Sequence[Part]) -> dict[str, float]:
     """Return the seconds from the start of each part to the end of the last part that depends on it."""
     critical_paths: dict[str, float] = {}
-    for part in reversed(in_order(parts)):
+    for part in reversed(in_dependency_order(parts)):
         critical_paths[part.name] = part.expect_s + max(
             (critical_paths[other.name] for other in parts if part.name in other.needs), default=0.0
         )
     return critical_paths
 
 
-def in_order(parts: Sequence[Part]) -> list[Part]:
+def in_dependency_order(parts: Sequence[Part]) -> list[Part]:
     """Return the parts in an order in which each follows those it needs."""
     by_name = {part.name: part for part in parts}
     return [by_name[name] for name in TopologicalSorter({part.name: part.needs for part in parts}).static_order()]
@@ -118,7 +118,7 @@ def _cache_lock() -> Iterator[None]:
 
 def _skip_present(parts: Sequence[Part], made: Made) -> list[Part]:
     left = []
-    for part in in_order(parts):
+    for part in in_dependency_order(parts):
         before = cached_result(part, made) if set(part.needs) <= made.keys() else None
         if before is None:
             left.append(part)

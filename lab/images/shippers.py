@@ -34,13 +34,13 @@ def provide(progress: Progress, shippers: Iterable[Shipper]) -> None:
             )
     for image in lab_images(shippers):
         made = last_made(image.stamp)
-        if image.pulled_from and ("pulled" in made or (not made and pull.pulled())):
+        if image.pulled_from and ("pulled" in made or (not made and pull.pulled_parts())):
             with contextlib.suppress(pull.NotPulled):
                 build.build_missing(progress, [pull.part(image)])
                 continue
         if any(need.startswith("go-") for need in image.needs):
             golang.prepare(progress)
-        build.build_missing(progress, build.with_needs([image.part], pull.pulled()))
+        build.build_missing(progress, build.with_dependencies([image.part], pull.pulled_parts()))
 
 
 def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Experiment, list[str]]:
@@ -68,7 +68,7 @@ def _is_available(progress: Progress, shipper: Shipper) -> bool:
     is_stock = any(shipper.image == stock.image for stock in SHIPPERS.values())
     if not shipper.image or (is_stock and shipper.image.startswith("cascade-lab/")) or containers.image_id(shipper.image):
         return True
-    if not is_stock or not pull.pulled():
+    if not is_stock or not pull.pulled_parts():
         return False
     with progress.step(f"Pulling {shipper.image}", pull.PULL_S_MAX):
         return shell.attempt(["docker", "pull", "--quiet", shipper.image], timeout_s=pull.PULL_S_MAX).code == 0

@@ -23,14 +23,14 @@ SEALS = "command/server/seal"
 CLOUD_SEAL = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault):\n.*\n\n")
 
 
-def copy(source: Path, target: Path) -> None:
+def copy_without_backends(source: Path, target: Path) -> None:
     """Copy Vault's module to a folder, without these backends."""
     shutil.copytree(source, target, ignore=shutil.ignore_patterns("ui", "website", "*_test.go"), copy_function=shutil.copyfile)
     for folder in (target, *(entry for entry in target.rglob("*") if entry.is_dir())):
         folder.chmod(0o755)  # The module cache is read-only.
     (target / "go.mod").write_text("module github.com/hashicorp/vault\n")
     for name in LISTS:
-        (target / name).write_text(without(target.joinpath(name).read_text(), USED))
+        (target / name).write_text(strip_backends(target.joinpath(name).read_text(), USED))
     for entry in (target / SEALS).glob("server_seal_*.go"):
         if entry.stem != "server_seal_transit":
             entry.unlink()
@@ -38,7 +38,7 @@ def copy(source: Path, target: Path) -> None:
     seals.write_text(CLOUD_SEAL.sub("", seals.read_text()))
 
 
-def without(text: str, used: Collection[str]) -> str:
+def strip_backends(text: str, used: Collection[str]) -> str:
     """Return a Go file without the imports of other backends, and without the lines that name them."""
     gone = []
 

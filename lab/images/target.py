@@ -15,7 +15,7 @@ def architecture() -> str:
     return (shell.which("docker") and shell.attempt(ask, timeout_s=60).out.strip()) or HOST_ARCH
 
 
-def runs_here() -> bool:
+def is_native_platform() -> bool:
     """Return whether the images' programs also run on this machine."""
     return sys.platform == "linux" and architecture() == HOST_ARCH
 
@@ -26,7 +26,7 @@ def require_same_platform() -> None:
     Raises:
         Refused: they do not run here.
     """
-    if not runs_here():
+    if not is_native_platform():
         raise Refused(
             f"build Debian and Kubernetes for linux/{architecture()}",
             f"this machine is {sys.platform}/{HOST_ARCH}, so their images must come from a container registry",

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
 from lab.core.formatting import GAP, number, short_node
-from lab.live.strips import Glyphs, Measure, Piece, Scale, joined, node_strip, ruler, sparkline
+from lab.live.strips import Glyphs, Measure, Piece, Scale, merge_pieces, node_strip, ruler, sparkline
 from lab.report.run.state import LinkStatus, OpenFault, RunState
 from lab.runner.injector import OVERDUE_S
 
@@ -59,7 +59,7 @@ class Canvas:
 def frame(snapshot: RunState, canvas: Canvas) -> list[Line]:
     """Return the state as lines that fit the canvas."""
     if canvas.help:
-        return _fitted(_help(canvas), canvas)
+        return _fit_to_canvas(_help(canvas), canvas)
     head, series, chain = _head(snapshot, canvas), _series(snapshot, canvas), _chain(snapshot, canvas)
     status = [*_pods(snapshot, canvas), *_faults(snapshot, canvas)]
     taken = len(head) + len(series) + len(chain) + len(status) + bool(canvas.keys)
@@ -67,7 +67,7 @@ def frame(snapshot: RunState, canvas: Canvas) -> list[Line]:
     room = canvas.height - bool(canvas.keys)
     while len(head) + len(nodes) + len(series) + len(status) + len(chain) > room and (series or nodes or status or chain):
         next(part for part in (series, nodes, status, chain) if part).pop()
-    return _fitted([*head, *nodes, *series, *status, *chain, *([[(canvas.keys, "dim")]] if canvas.keys else [])], canvas)
+    return _fit_to_canvas([*head, *nodes, *series, *status, *chain, *([[(canvas.keys, "dim")]] if canvas.keys else [])], canvas)
 
 
 def seconds(value: float) -> str:
@@ -173,12 +173,16 @@ def _series(snapshot: RunState, canvas: Canvas) -> list[Line]:
     lines = []
     for name, row in snapshot.rows.items():
         strip = sparkline(row, scale, canvas.glyphs, MEASURES[name])
-        label = name if canvas.width >= WIDE else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _short(texts[name])}"
+        label = (
+            name
+            if canvas.width >= WIDE
+            else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _shorten_figure(texts[name])}"
+        )
         lines.append(_row(label, strip, texts[name], canvas))
     return lines
 
 
-def _short(figure: str) -> str:
+def _shorten_figure(figure: str) -> str:
     """Shorten a figure to its number and unit."""
     return "".join(figure.split(" ")[:2]) if figure != "?" else figure
 
@@ -210,7 +214,7 @@ def _chain(snapshot: RunState, canvas: Canvas) -> list[Line]:
         return [[("chain".ljust(LABEL), "dim"), ("not judged yet", "dim")]]
     per_line = max((canvas.width + 1) // CELL, 1)
     cells = [_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
-    return [joined([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)]
+    return [merge_pieces([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)]
 
 
 def _cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> Line:
@@ -230,11 +234,11 @@ def _help(canvas: Canvas) -> list[Line]:
     return [[("keys", "bold")], *keys, [], [("signs", "bold")], *legend, *([[(canvas.keys, "dim")]] if canvas.keys else [])]
 
 
-def _fitted(lines: Sequence[Line], canvas: Canvas) -> list[Line]:
-    return [_cut(line, canvas.width) for line in lines[: canvas.height]]
+def _fit_to_canvas(lines: Sequence[Line], canvas: Canvas) -> list[Line]:
+    return [_truncate(line, canvas.width) for line in lines[: canvas.height]]
 
 
-def _cut(line: Line, width: int) -> Line:
+def _truncate(line: Line, width: int) -> Line:
     pieces: Line = []
     left = width
     for text, style in line:

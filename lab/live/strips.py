@@ -76,7 +76,7 @@ def node_strip(changes: Sequence[tuple[float, str]], scale: Scale, glyphs: Glyph
         first, last = scale.column(begin_s), scale.column(max(end_s - EPSILON_S, begin_s))
         glyph, style = RANKS[_rank(state)]
         pieces[first : last + 1] = [(getattr(glyphs, glyph), style)] * (last + 1 - first)
-    return joined(_ahead(pieces, scale, glyphs))
+    return merge_pieces(_future_columns(pieces, scale, glyphs))
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,10 +117,10 @@ def sparkline(row: Mapping[int, float], scale: Scale, glyphs: Glyphs, measure: M
         else (glyphs.levels[min(max(int((measure.height(value) - low) / (high - low) * (top + 1)), 0), top)], "cyan")
         for value in values
     ]
-    return joined(_ahead(pieces, scale, glyphs))
+    return merge_pieces(_future_columns(pieces, scale, glyphs))
 
 
-def joined(pieces: Sequence[Piece]) -> list[Piece]:
+def merge_pieces(pieces: Sequence[Piece]) -> list[Piece]:
     """Merge adjacent pieces of the same style, which makes drawing cheaper."""
     return [("".join(text for text, _ in alike), style) for style, alike in groupby(pieces, key=lambda piece: piece[1])]
 
@@ -138,7 +138,7 @@ def _columns(row: Mapping[int, float], scale: Scale, *, least: bool) -> list[flo
     return values
 
 
-def _ahead(pieces: list[Piece], scale: Scale, glyphs: Glyphs) -> list[Piece]:
+def _future_columns(pieces: list[Piece], scale: Scale, glyphs: Glyphs) -> list[Piece]:
     """Mark the columns that are still to come."""
     begun = scale.column(scale.now_s) + 1 if scale.now_s < scale.end_s else scale.columns
     return [*pieces[:begun], *[(glyphs.ahead, "dim")] * (scale.columns - begun)]

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from statistics import fmean
 
 from lab.core.progress import Progress
-from lab.platform.caps import Plan, Use
+from lab.platform.caps import CpuCaps, SteadyCpuUse
 from lab.platform.cluster import PlatformCluster
 from lab.platform.wait import wait_until
 
@@ -46,9 +46,9 @@ class Calibration:
     system_cores: float = 0.0
 
     @property
-    def use(self) -> Use:
+    def use(self) -> SteadyCpuUse:
         """Return the figures from which the caps are computed."""
-        return Use(self.use_cores, self.core_use_cores)
+        return SteadyCpuUse(self.use_cores, self.core_use_cores)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ def _settled(readings: Sequence[Mapping[str, CpuReading]], nodes: Sequence[str])
     return sum(later[node] for node in nodes) >= SETTLED_SHARE * sum(earlier[node] for node in nodes)
 
 
-def await_idle(cluster: PlatformCluster, progress: Progress, plan: Plan | None = None) -> None:
+def await_idle(cluster: PlatformCluster, progress: Progress, plan: CpuCaps | None = None) -> None:
     """Wait until the pods have finished starting. A large gossip pool that is capped before it has settled does not recover.
 
     Args:

@@ -35,7 +35,7 @@ CPU_WEIGHTS = cpu_weights(Shape().pods_weight)
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class CpuCaps:
     """Holds the CPU caps of a run, in cores. The neighbour's cap is 0 if there is no neighbour."""
 
     app_cap_cores: float
@@ -51,14 +51,14 @@ class Plan:
 
 
 @dataclass(frozen=True, slots=True)
-class Use:
+class SteadyCpuUse:
     """Holds the mean steady CPU use of an app node and of the core node, in cores. An unknown use is 0."""
 
     app_cores: float
     core_cores: float = 0.0
 
 
-def plan(use: Use, shape: Shape, app_nodes: int, host_cores: int, neighbour: Neighbour | None = None) -> Plan:
+def plan(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, neighbour: Neighbour | None = None) -> CpuCaps:
     """Compute the CPU caps from the measured steady use.
 
     Args:
@@ -72,7 +72,7 @@ def plan(use: Use, shape: Shape, app_nodes: int, host_cores: int, neighbour: Nei
         Refused: the host has not enough cores for all caps.
     """
     neighbour_cores = neighbour.cap_cores if neighbour is not None and neighbour.pods else 0.0
-    planned = Plan(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, neighbour_cores)
+    planned = CpuCaps(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, neighbour_cores)
     left_cores = host_cores - planned.total_cores
     if (more_cores := min(left_cores, CORE_ROOM * use.core_cores - planned.core_cap_cores)) > 0:
         planned = replace(planned, core_cap_cores=math.floor(1000 * (planned.core_cap_cores + more_cores) + 1e-6) / 1000)
@@ -86,16 +86,16 @@ def plan(use: Use, shape: Shape, app_nodes: int, host_cores: int, neighbour: Nei
     return planned
 
 
-def pods_that_fit(use: Use, shape: Shape, app_nodes: int, host_cores: int, pods: int) -> int:
+def pods_that_fit(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, pods: int) -> int:
     """Return `pods` if their caps fit this host, or else the largest multiple of `app_nodes` that is expected to fit."""
-    room_cores = host_cores - Plan(0.0, shape.core_cap_cores, app_nodes).total_cores
+    room_cores = host_cores - CpuCaps(0.0, shape.core_cap_cores, app_nodes).total_cores
     needed_cores = app_nodes * round(use.app_cores * shape.cap_multiple, 3)
     if needed_cores <= room_cores:
         return pods
     return min(pods, app_nodes * max(1, math.floor(FIT_SHARE * room_cores / needed_cores * pods / app_nodes)))
 
 
-def _smaller_multiple(planned: Plan, use: Use, host_cores: int) -> str:
+def _smaller_multiple(planned: CpuCaps, use: SteadyCpuUse, host_cores: int) -> str:
     """Suggest the largest multiple, in tenths, that fits this host, if there is one above 1."""
     room_cores = host_cores - (planned.total_cores - planned.app_nodes * planned.app_cap_cores)
     multiple = math.floor(round(10 * room_cores / (planned.app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.

@@ -22,7 +22,7 @@ from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
-from lab.platform.caps import CPU_WEIGHTS, Plan, cpu_weights
+from lab.platform.caps import CPU_WEIGHTS, CpuCaps, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
 
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
@@ -206,7 +206,7 @@ class ManagedCluster(PlatformCluster, ABC):
             image: looks up its id.
         """
 
-    def limit(self, plan: Plan, shape: Shape) -> None:
+    def limit(self, plan: CpuCaps, shape: Shape) -> None:
         """Set the weights, pinning and CPU caps of a run, until `uncap`."""
         self.set_weights(shape.pods_weight)
         if shape.pinned:

@@ -10,7 +10,7 @@ from lab.core.nodes import CAP_PERIOD_S, PODS, BackgroundScript, CpuSettings
 from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
 from lab.platform.calibrate import read_cpu
-from lab.platform.caps import Plan
+from lab.platform.caps import CpuCaps
 from lab.platform.cluster import PlatformCluster
 
 CAP_TOLERANCE = 0.01
@@ -28,7 +28,7 @@ def read_settings(cluster: PlatformCluster) -> dict[str, CpuSettings]:
     return {node: cluster.nodes.cpu_settings(node) for node in cluster.with_role("core", "app")}
 
 
-def differences(found: Mapping[str, CpuSettings], plan: Plan, shape: Shape, core_node: str) -> Iterator[str]:
+def differences(found: Mapping[str, CpuSettings], plan: CpuCaps, shape: Shape, core_node: str) -> Iterator[str]:
     """Yield a sentence for each CPU setting of a node that is not as planned."""
     for node, real in found.items():
         is_app = node != core_node

@@ -65,12 +65,12 @@ class RollingRedeployment:
     def is_under_way(self) -> bool:
         """Return whether Kubernetes is still replacing pods."""
         with contextlib.closing(self._open_kube()) as kube:
-            return under_way(kube.get(APP))
+            return rollout_in_progress(kube.get(APP))
 
     def stop(self) -> None:
         """Pause the rollout. Replaced pods stay. Idempotent."""
         with contextlib.closing(self._open_kube()) as kube:
-            if under_way(kube.get(APP)):
+            if rollout_in_progress(kube.get(APP)):
                 kube.merge(APP, {"spec": {"paused": True}})
 
     def replaced(self) -> int:
@@ -129,7 +129,7 @@ def restore_deployment(kube: Kube) -> None:
     kube.merge(APP, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {MARK: None}}}}})
 
 
-def under_way(deployment: Object) -> bool:
+def rollout_in_progress(deployment: Object) -> bool:
     """Return whether a redeployment is neither complete nor paused."""
     spec, status = deployment["spec"], deployment.get("status", {})
     if MARK not in _annotations(spec["template"]) or spec.get("paused"):

@@ -81,7 +81,9 @@ def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pod
 def remove_workload(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
     """Remove all workload pods and wait until they are gone. Idempotent."""
     delete_workload_pods(cluster, kube)
-    wait_until(progress, cluster.clock, "the old pods to end", lambda: _remaining(kube.pods(label_selector("app"))), SETTLE_ALLOWED_S)
+    wait_until(
+        progress, cluster.clock, "the old pods to end", lambda: _describe_remaining(kube.pods(label_selector("app"))), SETTLE_ALLOWED_S
+    )
 
 
 def delete_workload_pods(cluster: PlatformCluster, kube: Kube) -> None:
@@ -96,7 +98,7 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
     existing = cluster.pristine_pods() or 0
     cluster.mark_dirty()
     # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
-    for count in [*_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
+    for count in [*_scale_up_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
         kube.scale("app", count)
         wait_until(progress, cluster.clock, f"{count} of {pods} workload pods", partial(_missing_pods, kube, count), SETTLE_ALLOWED_S)
         _await_idle_pool(cluster, kube, progress, count * overlay.agents_per_pod)
@@ -135,7 +137,7 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
         ) from error
 
 
-def _steps(existing: int, pods: int, agents_per_pod: int) -> Sequence[int]:
+def _scale_up_steps(existing: int, pods: int, agents_per_pod: int) -> Sequence[int]:
     """Return the intermediate numbers of pods between `existing` and `pods`, excluding both."""
     more = max(1, AGENTS_AT_ONCE // agents_per_pod)
     return range(existing + more, pods, more)
@@ -252,7 +254,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
     """
 
     def left() -> str | None:
-        pods = _remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(label_selector(name))])
+        pods = _describe_remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(label_selector(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
 
     overlays.record_applied(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
@@ -303,7 +305,7 @@ def _missing_backends(cluster: PlatformCluster, pods: int) -> str | None:
     return None if live >= pods else f"{live} of {pods} backends are healthy"
 
 
-def _remaining(pods: Sequence[Object]) -> str | None:
+def _describe_remaining(pods: Sequence[Object]) -> str | None:
     return f"{len(pods)} left" if pods else None
 
 

@@ -40,7 +40,7 @@ class Sizing(BaseModel):
 
     def apply(self, experiment: Experiment) -> Experiment:
         """Return the experiment with the corrections."""
-        return corrected(experiment, self.corrections)
+        return with_corrections(experiment, self.corrections)
 
     def as_facts(self) -> dict[str, Any]:
         """Return the settings that a history stores, and `of_run` reads."""
@@ -57,7 +57,7 @@ class Sizing(BaseModel):
         return cls(calibration=settings["calibration"], corrections=corrections, reasons=reasons)
 
 
-def corrected(experiment: Experiment, values: Mapping[str, float]) -> Experiment:
+def with_corrections(experiment: Experiment, values: Mapping[str, float]) -> Experiment:
     """Return the experiment with these values for fields of `workload` and `shape`, except where the user has set the field."""
     for path, value in values.items():
         if path not in experiment.user_set:
@@ -66,7 +66,7 @@ def corrected(experiment: Experiment, values: Mapping[str, float]) -> Experiment
     return experiment
 
 
-def adapts(experiment: Experiment) -> bool:
+def may_correct(experiment: Experiment) -> bool:
     """Return whether the lab may correct the experiment. Only pinned nodes starve their kubelets by weight, as those of `cascade` do."""
     return experiment.shape.pinned or "shape.pinned" in experiment.user_set
 
@@ -88,7 +88,7 @@ def cache(experiment: Experiment, sizing: Sizing | None) -> None:
 def _key(experiment: Experiment) -> str:
     """Return the cache key, made of the fields that decide the CPU use and those that the user has set."""
     fixed = sorted(experiment.user_set & {"workload.pods", "shape.kubelet_housekeeping_s"})
-    return f"{calibration_key(experiment)} adapts={adapts(experiment)} fixed={fixed}"
+    return f"{calibration_key(experiment)} adapts={may_correct(experiment)} fixed={fixed}"
 
 
 def _read_cache() -> dict[str, Sizing]:

@@ -40,10 +40,10 @@ def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file:
         Refused: Vault has keys that are not in the file.
         Aborted: the time is up; the message has the last state.
     """
-    wait_until(progress, clock, "Vault", lambda: _advance(vaults, keys_file), ALLOWED_S)
+    wait_until(progress, clock, "Vault", lambda: _next_setup_step(vaults, keys_file), ALLOWED_S)
 
 
-def _advance(vaults: Sequence[Vault], keys_file: Path) -> str | None:
+def _next_setup_step(vaults: Sequence[Vault], keys_file: Path) -> str | None:
     """Take the next step of Vault's setup, and return what is still missing, if anything."""
     keys = _keys(vaults, keys_file)
     sealed: list[str] = []

@@ -7,7 +7,7 @@ from lab.checkers.judge import judge
 from lab.checkers.requests import samples
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.formatting import counted
+from lab.core.formatting import pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, folders_with
 from lab.history.history import HISTORY_FILE, History
@@ -41,7 +41,7 @@ def _refuse_folder_of_runs(folder: Path) -> None:
         if (folder / name).is_file():
             raise Refused(what, f"it is the folder of {study}", ", or ".join([f"open its page {quote(str(folder / name))}", *choose]))
     if runs:
-        raise Refused(what, f"it is not a run, but has {counted(len(runs), 'run')} in it", choose[0])
+        raise Refused(what, f"it is not a run, but has {pluralize(len(runs), 'run')} in it", choose[0])
 
 
 def _requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:

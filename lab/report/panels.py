@@ -11,11 +11,11 @@ from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, services_shares
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, attempted_samples, by_target, censored, peak, read, steady_range, waits
-from lab.core.formatting import number, short_node, spread
+from lab.checkers.series import Series, attempted_samples, by_target, latencies_ms, peak, read, steady_range, with_timeouts_as_values
+from lab.core.formatting import format_range, number, short_node
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
-from lab.report.thin import Column, column, thin
+from lab.report.thin import Column, column, downsample
 
 Style = Literal["line", "dash", "area", "dots", "rings"]
 
@@ -59,7 +59,7 @@ BOUNDS_ON_EXISTING_CLUSTER = {"lease_gap_s": (40.0, "default lease duration")}
 LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-out."
 
 
-def tone_of(node: str, nodes: Sequence[str]) -> str:
+def node_colour(node: str, nodes: Sequence[str]) -> str:
     """Return the colour of a node, which is the same in every chart."""
     app = sorted(name for name in nodes if not name.endswith(("-control-plane", "-worker")))
     return NODE_TONES[app.index(node) % len(NODE_TONES)] if node in app else "grey"
@@ -93,7 +93,7 @@ def figures(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
 def legend(line: Line, unit: str, times: RunTimes | None) -> dict[str, str]:
     """Return one row of `figures`."""
     shown = line.points if line.own is None else line.own
-    steady = spread(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
+    steady = format_range(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""
     return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak(shown), unit) + gaps}
 
@@ -102,7 +102,7 @@ def embedded_chart_data(panel: Panel, begin_s: float, end_s: float, origin_s: fl
     """Return the data that the page's script draws. A chart whose values never change is drawn small."""
     lines: list[dict[str, Any]] = []
     for line in panel.lines:
-        at_s, heights = thin(line.points, begin_s, end_s)
+        at_s, heights = downsample(line.points, begin_s, end_s)
         at_s = [round(time_s - origin_s, 2) for time_s in at_s]
         sampled = sum(begin_s <= point.at_s <= end_s for point in line.points)
         lines.append({"label": line.label, "tone": line.tone, "style": line.style, "n": sampled, "x": at_s, "y": heights})
@@ -144,13 +144,14 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
     """Return a chart with a line for each node. Latencies are drawn as dots on a logarithmic scale."""
     is_latency = series in TIMED_OUT_MS
     sampled: dict[str, list[Sample]] = by_target(
-        censored(read(history, series), TIMED_OUT_MS[series]) if is_latency else read(history, series)
+        with_timeouts_as_values(read(history, series), TIMED_OUT_MS[series]) if is_latency else read(history, series)
     )
-    if series == "sidecar_cpu_cores" and (cut := _within_nodes(history, sampled)) != sampled:
+    if series == "sidecar_cpu_cores" and (cut := _clip_to_node_peak(history, sampled)) != sampled:
         sampled, note = cut, f"{note} Counted in bursts in this run, so peaks are cut at that of the node."
     nodes = sorted({event["node"] for event in history.of("node")} | set(sampled))
     lines = [
-        Line(short_node(node), tone_of(node, nodes), points, "dots" if is_latency else _stroke(node)) for node, points in sampled.items()
+        Line(short_node(node), node_colour(node, nodes), points, "dots" if is_latency else _stroke(node))
+        for node, points in sampled.items()
     ]
     note = f"{note} Timed-out calls are shown at their time-out.".strip() if is_latency else note
     lines.sort(key=lambda line: (line.tone != "grey", line.label))
@@ -158,13 +159,13 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
     return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=bounds.get(series))
 
 
-def _within_nodes(history: History, cores: dict[str, list[Sample]]) -> dict[str, list[Sample]]:
+def _clip_to_node_peak(history: History, cores: dict[str, list[Sample]]) -> dict[str, list[Sample]]:
     """Clip the loggers' CPU use at the peak of their node. Some histories count it in bursts, which exceed that peak."""
     most = {node: peak(history.samples("node_cpu_cores", node)) or math.inf for node in cores}
     return {node: [replace(p, value=most[node]) if (p.value or 0) > most[node] else p for p in points] for node, points in cores.items()}
 
 
-def _answers(history: History, name: str, label: str) -> list[Line]:
+def _latency_lines(history: History, name: str, label: str) -> list[Line]:
     """Return a dot for each answer, and a ring at the time-out for each request without one."""
     requests = attempted_samples(history, name)
     failed = [Sample(point.at_s, TIMED_OUT_MS[name]) for point in requests if point.value is None]
@@ -287,10 +288,13 @@ def _gossip(history: History) -> list[Panel]:
 
 def _consul(history: History) -> list[Panel]:
     lines = [
-        *_answers(history, "agent_read_ms", "each read"),
-        Line("p99 over 20 s", "ink", sliding_p99(waits(history, "agent_read_ms")), windowed=True),
+        *_latency_lines(history, "agent_read_ms", "each read"),
+        Line("p99 over 20 s", "ink", sliding_p99(latencies_ms(history, "agent_read_ms")), windowed=True),
     ]
-    servers = [Line("consistent read", "n1", waits(history, "consul_read_ms")), Line("write", "n2", waits(history, "consul_write_ms"))]
+    servers = [
+        Line("consistent read", "n1", latencies_ms(history, "consul_read_ms")),
+        Line("write", "n2", latencies_ms(history, "consul_write_ms")),
+    ]
     return [
         Panel("agents", "Consul at the pods' agents", "ms", lines, LATENCY_NOTE, log=True, tall=True),
         Panel("servers", "Consul at the servers", "ms", servers, LATENCY_NOTE, log=True),
@@ -301,7 +305,7 @@ def _consul(history: History) -> list[Panel]:
 def _platform(history: History) -> list[Panel]:
     """Return the charts of Vault, the load balancer and the deploys."""
     codes = _per_target(history, "vault_health_code")[:2]
-    answers = waits(history, "lb_answer_ms")
+    answers = latencies_ms(history, "lb_answer_ms")
     backends = [
         line_of(history, "lb_backends_live", "healthy", "good"),
         line_of(history, "lb_config_differs", "different from the catalog", "bad"),
@@ -312,7 +316,7 @@ def _platform(history: History) -> list[Panel]:
             "logins",
             "Vault logins",
             "ms",
-            _answers(history, "vault_login_ms", "each login"),
+            _latency_lines(history, "vault_login_ms", "each login"),
             LATENCY_NOTE,
             log=True,
         ),

@@ -30,7 +30,7 @@ def fill(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
         chart_data=json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c"),
         css=_styles(),
         scripts=[] if chart_data is None else list(map(_text, SCRIPTS)),
-        **{name: getattr(formatting, name) for name in ("number", "seconds", "counted")},
+        **{name: getattr(formatting, name) for name in ("number", "seconds", "pluralize")},
         **context,
     )
 

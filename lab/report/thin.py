@@ -12,7 +12,7 @@ Column = tuple[list[float], list[float | None]]
 """A column holds times and values. A value of None is a gap."""
 
 
-def thin(points: Series, begin_s: float, end_s: float, buckets: int = BUCKETS) -> Column:
+def downsample(points: Series, begin_s: float, end_s: float, buckets: int = BUCKETS) -> Column:
     """Keep at most two values per bucket, and one gap if a sample is missing, in order of time."""
     within = [point for point in points if begin_s <= point.at_s <= end_s]
     if len(within) <= 2 * buckets:

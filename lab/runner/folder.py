@@ -49,12 +49,12 @@ def choose_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Path
     try:
         folder = _unused_name(default) if out is None else _require_empty(out)
     except OSError as error:
-        raise _unwritable(out or default, error) from error
+        raise _unwritable_error(out or default, error) from error
     require_free_space(folder)
     return folder
 
 
-def _unwritable(folder: Path, error: OSError) -> Refused:
+def _unwritable_error(folder: Path, error: OSError) -> Refused:
     return Refused(f"store the run in {folder}", error.strerror or str(error), "choose a folder that you can write to with --out")
 
 
@@ -101,7 +101,7 @@ def make_folder(folder: Path, *, new: bool = False) -> None:
     except OSError as error:
         if new and isinstance(error, FileExistsError):
             raise
-        raise _unwritable(folder, error) from error
+        raise _unwritable_error(folder, error) from error
 
 
 def write_experiment(folder: Path, experiment: Experiment) -> None:

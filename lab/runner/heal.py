@@ -45,7 +45,7 @@ def heal_entry(entry: Entry, cluster: Cluster) -> str | None:
     return problem and f"{problem}, after {HEAL_TIMEOUT_S:g} s"
 
 
-def take_over(ledger: Ledger, cluster: Cluster) -> list[str]:
+def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
     """Claim the lab for this process, heal the faults that dead processes left, and return their names.
 
     The ledger and the node agent know the same faults, unless one of their files is lost.
@@ -75,7 +75,7 @@ def heal_open(ledger: Ledger, cluster: Cluster) -> list[str]:
         else:
             failed.append(Failure(entry, why))
     if failed:
-        raise not_healed(failed)
+        raise not_healed_error(failed)
     return healed
 
 
@@ -88,7 +88,7 @@ def close(ledger: Ledger, entry: Entry) -> str | None:
     return None
 
 
-def not_healed(failed: list[Failure]) -> NotHealed:
+def not_healed_error(failed: list[Failure]) -> NotHealed:
     """Return one error that names all faults that are not healed."""
     names = ", ".join(failure.entry.fault for failure in failed)
     return NotHealed(f"heal {names}", "; ".join(failure.why for failure in failed), "lab heal; if that fails too: lab down && lab up")

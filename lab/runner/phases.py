@@ -12,7 +12,7 @@ from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
-from lab.runner.heal import Failure, not_healed
+from lab.runner.heal import Failure, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.sampling import Sampling
 from lab.runner.steady import WAIT_S, SteadyStateCheck
@@ -192,7 +192,7 @@ class Phases:
             planned_s = self.clock.now_s() + origin_s + spec.heal_at_s - self.recorder.now_s()
             self.injector.inject(step.fault, spec, planned_s, seq)
         elif step.fault is not None and (failure := self.injector.heal(step.fault, seq)):
-            raise not_healed([failure])
+            raise not_healed_error([failure])
         self.recorder.record("step", cause=seq, step=step.name, state="end")
 
     def _recover(self, until_s: float) -> None:

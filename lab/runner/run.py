@@ -17,7 +17,7 @@ from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
 from lab.history.recorder import Recorder
 from lab.runner.folder import EXPERIMENT_FILE, choose_folder, make_folder, require_free_space, write_experiment
-from lab.runner.heal import not_healed, take_over
+from lab.runner.heal import claim_and_heal, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
 from lab.runner.lock import run_lock
@@ -97,7 +97,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
             folder = choose_folder(request.experiment.name, request.out, Path("runs"), context.clock)
             require_free_space(request.state)
             with context.progress.step("Healing faults of earlier runs") as step:
-                step.say(", ".join(take_over(Ledger(request.state / LEDGER.name), context.world.cluster)) or "nothing to heal")
+                step.say(", ".join(claim_and_heal(Ledger(request.state / LEDGER.name), context.world.cluster)) or "nothing to heal")
             request = replace(request, experiment=context.world.provide() or request.experiment)
             facts = context.world.facts()
             make_folder(folder)
@@ -176,7 +176,7 @@ class _Run:
             failed = self._phases.heal()
             step.say("not healed" if failed else "all faults healed")
         problems = self._phases.end(completed=status == "completed")
-        failure = not_healed(failed) if failed else _as_lab_error(status, error)
+        failure = not_healed_error(failed) if failed else _as_lab_error(status, error)
         if failed and status == "completed":
             status = "aborted"
         reason = "; ".join([*([_reason(failure)] if failure else []), *problems])

@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 from lab.sim.chain.parameters import Costs
 from lab.sim.constants import PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import GossipPool, Size, is_exact, pool_of, times_of
+from lab.sim.gossip.pool import GossipPool, Size, create_pool, is_exact, thinning_factor
 
 CALM_S, CHURN_S, WATCH_S = 30, 180, 360
 CURE_AFTER_S = 60
@@ -78,10 +78,10 @@ def study(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
     among the members seen as alive; they are forgotten once they stay below `PHANTOMS_MAX`. Queued is the peak of waiting broadcasts.
     Came back: how often a member accepted an ended process as alive again.
     """
-    chance = np.random.default_rng(seed)
-    size, actions = _script(arm, arm.members(agents), chance, costs)
+    rng = np.random.default_rng(seed)
+    size, actions = _script(arm, arm.members(agents), rng, costs)
     end_s = CALM_S + CHURN_S + WATCH_S
-    pool = pool_of(size, Rules(push_pulls_max=arm.push_pulls_max), chance, actions)
+    pool = create_pool(size, Rules(push_pulls_max=arm.push_pulls_max), rng, actions)
     shares, queued, counts = [], [], []
     for at_s in range(1, end_s + 1):
         pool.run(at_s)
@@ -114,16 +114,16 @@ def _phantom_share(pool: GossipPool) -> float:
     return phantoms / max(1, int(members["alive_n"][running].sum()))
 
 
-def _script(arm: PoolArm, agents: int, chance: np.random.Generator, costs: Costs) -> tuple[Size, NDArray[np.int64]]:
+def _script(arm: PoolArm, agents: int, rng: np.random.Generator, costs: Costs) -> tuple[Size, NDArray[np.int64]]:
     """Return the size of the pool, and its (S, 4) script: ms, action, member, argument."""
     members = SERVERS + agents
     moves = 0 if arm.per_node else round(agents * MOVED_PER_MIN * CHURN_S / 60)
     alive, moved = list(range(SERVERS, members)), list[tuple[int, int, int, int]]()
-    moments_ms = np.sort(chance.uniform(1000 * CALM_S, 1000 * (CALM_S + CHURN_S), moves)).astype(int)
+    moments_ms = np.sort(rng.uniform(1000 * CALM_S, 1000 * (CALM_S + CHURN_S), moves)).astype(int)
     for number, at_ms in enumerate(moments_ms):
-        place = int(chance.integers(len(alive)))
+        place = int(rng.integers(len(alive)))
         gone, new = alive[place], members + number
-        if chance.random() >= UNMANAGED:
+        if rng.random() >= UNMANAGED:
             moved.append((int(at_ms), script.KILL, gone, 0))
         moved.append((int(at_ms), script.START, new, number % SERVERS))
         alive[place] = new
@@ -131,16 +131,16 @@ def _script(arm: PoolArm, agents: int, chance: np.random.Generator, costs: Costs
         cure_ms = 1000 * (CALM_S + CHURN_S + CURE_AFTER_S)
         for member in (*range(SERVERS), *alive):
             moved += [(cure_ms, script.KEY, member, KEYED), (cure_ms, script.ACCEPT, member, 1 << KEYED)]
-    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _block_actions(members + moves, chance, costs)])
+    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _block_actions(members + moves, rng, costs)])
     return Size(members, members + moves), actions
 
 
-def _block_actions(names: int, chance: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
+def _block_actions(names: int, rng: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
     """Return the script rows that block the agents on full nodes, starting each second until the churn ends."""
-    waiting = SERVERS + np.flatnonzero(chance.random(names - SERVERS) < WAITING)
+    waiting = SERVERS + np.flatnonzero(rng.random(names - SERVERS) < WAITING)
     at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_S), 1000 * (CALM_S + CHURN_S), list[NDArray[np.int64]]()
     while len(waiting):
-        waits_ms = np.ceil(costs.turn_ms * chance.lognormal(0, costs.turn_spread, len(waiting))).astype(np.int64)
+        waits_ms = np.ceil(costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(waiting))).astype(np.int64)
         windows.append(np.stack([at_ms, np.full(len(waiting), script.BLOCK), waiting, at_ms + waits_ms], axis=1))
         at_ms = at_ms + np.maximum(1000, waits_ms)
         waiting, at_ms = waiting[at_ms < end_ms], at_ms[at_ms < end_ms]
@@ -168,9 +168,8 @@ LIMITS = (
 def limits(agents: int) -> tuple[str, ...]:
     """Return `LIMITS`, with one more caveat if the largest pool was not simulated member by member."""
     members = SERVERS + agents
-    thinned = (
-        f"In the pool of {members:,} members one in {times_of(members)} is simulated, and represents the others (docs/reference/large.md)."
-    )
+    factor = thinning_factor(members)
+    thinned = f"In the pool of {members:,} members one in {factor} is simulated, and represents the others (docs/reference/large.md)."
     return LIMITS if is_exact(members) else (*LIMITS, thinned)
 
 

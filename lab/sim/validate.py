@@ -223,10 +223,10 @@ def windows(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
             yield Action(begin_ms, script.BLOCK, member, begin_ms + anomaly.blocked_ms)
 
 
-def interval_run(anomaly: Anomaly, lifeguard: Lifeguard, chance: np.random.Generator) -> Tally:
+def interval_run(anomaly: Anomaly, lifeguard: Lifeguard, rng: np.random.Generator) -> Tally:
     """Simulate one run of the paper's interval experiment."""
     size = Size(members=PAPER_MEMBERS, names=PAPER_MEMBERS)
-    pool = GossipPool(size, paper_rules(lifeguard), chance, windows(anomaly, PAPER_RUN_S))
+    pool = GossipPool(size, paper_rules(lifeguard), rng, windows(anomaly, PAPER_RUN_S))
     anomalous = np.arange(PAPER_MEMBERS) < anomaly.members
     pool.mark_anomalous(range(anomaly.members))
     pool.run(PAPER_RUN_S)
@@ -239,9 +239,9 @@ SWIM_RULES = Rules(Timing(probe_interval_ms=2000, relays=1, gossip_nodes=0, retr
 SWIM_PERIOD_S = SWIM_RULES.timing.probe_interval_ms / 1000
 
 
-def packets_per_period(members: int, periods: int, chance: np.random.Generator) -> NDArray[np.int64]:
+def packets_per_period(members: int, periods: int, rng: np.random.Generator) -> NDArray[np.int64]:
     """Return the (periods, members) packets sent by each member in each protocol period of a quiet pool."""
-    pool = GossipPool(Size(members, members), SWIM_RULES, chance)
+    pool = GossipPool(Size(members, members), SWIM_RULES, rng)
     sent = [pool.arrays.members["packets"].copy()]
     for period in range(1, periods + 1):
         pool.run(period * SWIM_PERIOD_S)
@@ -249,25 +249,25 @@ def packets_per_period(members: int, periods: int, chance: np.random.Generator) 
     return np.asarray(np.diff(sent, axis=0), np.int64)
 
 
-def detection(members: int, rules: Rules, chance: np.random.Generator, watch_s: float) -> tuple[float, float]:
+def detection(members: int, rules: Rules, rng: np.random.Generator, watch_s: float) -> tuple[float, float]:
     """Return the seconds from the death of one member until it is first suspected and first declared dead; NaN if that did not happen."""
-    at_s = 2.0 + float(chance.uniform(0, rules.timing.probe_interval_ms / 1000))
+    at_s = 2.0 + float(rng.uniform(0, rules.timing.probe_interval_ms / 1000))
     actions = [Action(round(at_s * 1000), script.KILL, 0)]
-    pool = GossipPool(Size(members, members), rules, chance, actions)
+    pool = GossipPool(Size(members, members), rules, rng, actions)
     pool.run(at_s + watch_s)
     name = pool.arrays.members[0]
     first, failed = (float("nan") if name[of] < 0 else int(name[of]) / 1000 - at_s for of in ("first_suspected_ms", "first_failed_ms"))
     return first, failed
 
 
-def measure_coverage(members: int, updates_per_s: float, seconds: int, chance: np.random.Generator) -> tuple[float, float]:
+def measure_coverage(members: int, updates_per_s: float, seconds: int, rng: np.random.Generator) -> tuple[float, float]:
     """Let the members announce themselves again in turn, `updates_per_s` times a second in all.
 
     Returns the share of it that the others hear, and the length of their queues at the end, divided by that half way.
     """
     count = round(updates_per_s * seconds)
     actions = [Action(round(1000 * number / updates_per_s), script.UPDATE, number % members) for number in range(count)]
-    pool = GossipPool(Size(members, members), Rules(), chance, actions)
+    pool = GossipPool(Size(members, members), Rules(), rng, actions)
     queued = []
     for at_s in (seconds // 2, seconds):
         pool.run(at_s)
@@ -276,9 +276,9 @@ def measure_coverage(members: int, updates_per_s: float, seconds: int, chance: n
     return heard, queued[1] / max(1.0, queued[0])
 
 
-def exchanges_per_s(members: int, seconds: int, chance: np.random.Generator) -> float:
+def exchanges_per_s(members: int, seconds: int, rng: np.random.Generator) -> float:
     """Return the push/pulls of a quiet pool, per second of simulated time."""
-    pool = GossipPool(Size(members, members), Rules(), chance)
+    pool = GossipPool(Size(members, members), Rules(), rng)
     pool.run(seconds)
     return pool.total("exchanges") / seconds
 

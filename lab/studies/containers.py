@@ -113,7 +113,7 @@ class ContainerRunner:
     def _sizing(self, group: int, folders: Iterable[Path]) -> Sizing:
         if group not in self._sizings:
             stored = (Sizing.of_run(folder) for folder in folders if is_conclusive(folder))
-            self._sizings[group] = next(filter(None, stored), None) or kind_runner.size(self._base_experiment(), self._console)
+            self._sizings[group] = next(filter(None, stored), None) or kind_runner.measure_sizing(self._base_experiment(), self._console)
         return self._sizings[group]
 
     def _base_experiment(self) -> Experiment:

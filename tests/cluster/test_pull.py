@@ -37,7 +37,7 @@ def bare() -> Iterator[Path]:
     """Provide an empty cache and a registry with the stand-ins. Go's cache is shared, because compiling is not under test."""
     lab("down")
     engine.ensure(FakeProgress())
-    if pull.pulled():
+    if pull.pulled_parts():
         pytest.skip("stand-ins are made of built images, and here the official ones were pulled")
     if missing_parts(build.parts()):
         assert lab("images", "build", timeout_s=3600).code == 0
@@ -66,7 +66,7 @@ def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> No
     before = set(containers.image_ids())
     answer = lab("up", timeout_s=1800)
     assert answer.code == 0, answer.text
-    assert pull.pulled() == pull.OFFICIAL
+    assert pull.pulled_parts() == pull.OFFICIAL
     made = set(json.loads((bare / "logs" / "timings.json").read_text(encoding="utf-8")))
     assert made == pull.OFFICIAL | BUILT_ALL_THE_SAME | {"kubectl"}
     assert [name for name in set(containers.image_ids()) - before if not name.startswith(("cascade-lab/", "<none>"))] == []

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from lab.report.exports.openmetrics import plain
+from lab.report.exports.openmetrics import prometheus_text
 from lab.report.serve.live_metrics import LiveMetrics, none_running
 from lab.report.template import FOLDER
 from tests import histories
@@ -49,6 +49,6 @@ def test_a_field_that_grafana_does_not_know_would_be_found(board: dict[str, Any]
 def test_promtool_finds_nothing_to_say_about_the_endpoint(running: bool, tmp_path: Path) -> None:
     newest = LiveMetrics("20260115T093000Z-cascade")
     newest.observe(event for event in histories.cascade().history().events if event.kind != "end")
-    text = plain(newest.families() if running else none_running()).decode()
+    text = prometheus_text(newest.families() if running else none_running()).decode()
     checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")

@@ -8,7 +8,7 @@ import pytest
 from lab.sim.chain.agents import GONE, LIVE, Extrapolation
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import Action, GossipPool, Size, ThinnedPool, pool_of
+from lab.sim.gossip.pool import Action, GossipPool, Size, ThinnedPool, create_pool
 
 MEMBERS, SECONDS = 400, 90
 
@@ -63,7 +63,7 @@ def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_
 
 
 def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
-    kinds = [type(pool_of(Size(members, members), Rules(), np.random.default_rng(1))) for members in (100, 41_003)]
+    kinds = [type(create_pool(Size(members, members), Rules(), np.random.default_rng(1))) for members in (100, 41_003)]
     assert kinds == [GossipPool, ThinnedPool]
 
 

@@ -6,7 +6,7 @@ from typing import Any
 from lab.checkers.links.nodes_not_ready import LINK as NODES_NOT_READY
 from lab.experiments.coerce import coerce
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, read
-from lab.experiments.yaml_source import plain
+from lab.experiments.yaml_source import to_plain_data
 
 EXPECT_HELD = ("expected.verdict=held", "expected.links=[]")
 
@@ -28,4 +28,4 @@ def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str
 
 
 def _expected(source: ExperimentSource) -> Any:
-    return coerce(plain(source.tree())).get("expected")
+    return coerce(to_plain_data(source.tree())).get("expected")

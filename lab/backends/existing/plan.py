@@ -13,7 +13,7 @@ from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt
 from lab.clusters.existing.pull_secret import read_pull_secret
 from lab.clusters.kind import engine
 from lab.core.errors import Refused
-from lab.core.formatting import counted
+from lab.core.formatting import pluralize
 from lab.core.image_names import parse_registry
 from lab.experiments.experiment import Experiment
 from lab.images import push, target
@@ -94,14 +94,14 @@ def describe(plan: Plan, experiments: Sequence[Experiment], runs: int) -> Iterat
         yield f"  image     {_image_source(plan, image)}"
     for experiment in experiments:
         workload = experiment.workload
-        load = f"{workload.requests_per_s:g} requests/s from {counted(workers_for(workload), 'Locust worker')}"
-        yield f"  load      {experiment.name}: {counted(workload.pods, 'pod')}, {load}; app nodes may become NotReady"
+        load = f"{workload.requests_per_s:g} requests/s from {pluralize(workers_for(workload), 'Locust worker')}"
+        yield f"  load      {experiment.name}: {pluralize(workload.pods, 'pod')}, {load}; app nodes may become NotReady"
         for action in experiment.actions:
             duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {OVERDUE_S:g} s longer"
             yield f"  fault     {action.name} for {duration}: {action.blast_radius}"
     if experiments:
         longest_min = max(experiment.steady_s + WAIT_S + end_s(experiment) for experiment in experiments) / 60
-        count = counted(runs * len(experiments), "run")
+        count = pluralize(runs * len(experiments), "run")
         yield f"  duration  {count} at most, each with up to {longest_min:.0f} min of load, after some minutes to start pods"
 
 

@@ -125,7 +125,7 @@ def heal(context: Context, console: LabConsole) -> list[str]:
             return []
         with contextlib.closing(ExistingCluster(context, installation)) as cluster, _lock(cluster):
             install.await_agents(console, cluster)
-            return healing.take_over(Ledger(context.state / paths.LEDGER.name), cluster)
+            return healing.claim_and_heal(Ledger(context.state / paths.LEDGER.name), cluster)
 
 
 def down(context: Context, console: LabConsole) -> None:

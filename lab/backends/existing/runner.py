@@ -47,7 +47,7 @@ def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, comm
     clock, state = SystemClock(), cluster.state
     watchdog = WatchdogSpec("lab.clusters.existing.cluster:open_to_heal", state / paths.LEDGER.name, state, astuple(cluster.context))
     experiment = experiment.model_copy(update={"shape": Shape()})  # The shape is not applied, so the checkers must not rely on it.
-    request = Request(experiment, command=command, git=provenance.git(), out=out, state=state)
+    request = Request(experiment, command=command, git=provenance.git_state(), out=out, state=state)
     with contextlib.closing(ExistingWorld(console, experiment, cluster)) as world, live_view(console.rich) as view:
         outcome = run_experiment(request, RunContext(world, clock, console, Watchdog(watchdog, clock), view.observers, view))
     return runner.judge_outcome(outcome, console)

@@ -18,7 +18,7 @@ from lab.experiments.load import load_experiment
 from lab.platform import calibrate, caps, node_check
 from lab.platform.calibrate import Calibration
 from lab.platform.overlays import Overlay
-from lab.platform.sizing import Sizing, adapts, corrected
+from lab.platform.sizing import Sizing, may_correct, with_corrections
 from lab.platform.wait import wait_until
 from lab.workload.locust import Load, LoadSettings
 
@@ -27,7 +27,7 @@ LOAD_ALLOWED_S = 600.0
 FIRST_REPLY_ALLOWED_S = 30.0
 """On a busy host, Locust needs up to 12 s for its first request."""
 PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
-STEPS = ((PERIOD, 0.75), (HOUSEKEEPING, 2.0), (PERIOD, 1.0), (HOUSEKEEPING, 1.0))
+CORRECTION_STEPS = ((PERIOD, 0.75), (HOUSEKEEPING, 2.0), (PERIOD, 1.0), (HOUSEKEEPING, 1.0))
 """These corrections are tried in order. The kernel favours the kubelet once in each period, and allows periods of at most 1 s. More
 frequent housekeeping gives the kubelet the periodic work of a node with more pods."""
 
@@ -42,11 +42,11 @@ def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) ->
     _start(progress, cluster, experiment)
     with _under_load(progress, cluster, experiment):
         sizing = Sizing(calibration=_calibrate(progress, cluster))
-        if not adapts(experiment):
+        if not may_correct(experiment):
             return sizing
         pods = caps.pods_that_fit(sizing.calibration.use, shape, len(cluster.app_nodes), cluster.cores, experiment.workload.pods)
         if pods == experiment.workload.pods:
-            return _lower_core_cap(_starve_more(progress, cluster, experiment, shape, sizing), shape)
+            return _lower_core_cap(_reduce_system_share(progress, cluster, experiment, shape, sizing), shape)
     if "workload.pods" in experiment.user_set:
         return sizing
     requests_per_s = round(experiment.workload.requests_per_s * pods / experiment.workload.pods, 2)
@@ -55,17 +55,17 @@ def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) ->
         f"{pods} pods run instead of {experiment.workload.pods}, because an app node used {sizing.calibration.use_cores:.3f} cores, "
         f"and this machine has only {cluster.cores} cores for all nodes"
     )
-    smaller = corrected(experiment, fewer)
+    smaller = with_corrections(experiment, fewer)
     _start(progress, cluster, smaller)
     with _under_load(progress, cluster, smaller):
         return Sizing(calibration=_calibrate(progress, cluster), corrections=fewer, reasons=(reason,))
 
 
-def _starve_more(progress: Progress, cluster: KindCluster, experiment: Experiment, shape: Shape, sizing: Sizing) -> Sizing:
-    """Take the `STEPS` until the system services of a full node keep little enough of their CPU, or no step is left."""
+def _reduce_system_share(progress: Progress, cluster: KindCluster, experiment: Experiment, shape: Shape, sizing: Sizing) -> Sizing:
+    """Take the `CORRECTION_STEPS` until the system services of a full node keep little enough of their CPU, or no step is left."""
     calibration, changes = sizing.calibration, dict[str, float]()
     first = share = _share(progress, cluster, shape, calibration)
-    for field, value in STEPS:
+    for field, value in CORRECTION_STEPS:
         if share <= trust.SYSTEM_SHARE_MAX:
             break
         if field == HOUSEKEEPING and field in experiment.user_set:

@@ -56,7 +56,7 @@ def bring_lab_up(
         Refused: this machine does not meet the requirements.
         LabError: a part did not start.
     """
-    missing = [finding for finding in doctor.examine(host()) if finding.level == "missing"]
+    missing = [finding for finding in doctor.check_host(host()) if finding.level == "missing"]
     if missing:
         raise Refused(
             "start the lab on this machine",

@@ -17,7 +17,7 @@ from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.platform.sizing import Sizing, cache
 from lab.runner.folder import choose_folder
-from lab.runner.heal import take_over
+from lab.runner.heal import claim_and_heal
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
@@ -35,7 +35,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
         out: the run's folder, or None for `runs/UTC-name`.
         command: the command that repeats the run, for the history.
         console: shows the run.
-        sizing: the sizing that compared runs share, from `size`. Without it, the run uses the cached one or measures.
+        sizing: the sizing that compared runs share, from `measure_sizing`. Without it, the run uses the cached one or measures.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -45,7 +45,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     local_lab.ensure_up(console, experiment)
     world = KindWorld(console, experiment, given=sizing)
     guard = Watchdog(WATCHDOG, clock)
-    request = Request(experiment, command=command, git=provenance.git(), out=out)
+    request = Request(experiment, command=command, git=provenance.git_state(), out=out)
     priority = at_niceness(NICENESS, world.cluster.nodes.transport)
     try:
         with live_view(console.rich) as view:
@@ -56,7 +56,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     return judge_outcome(outcome, console)
 
 
-def size(experiment: Experiment, console: LabConsole) -> Sizing:
+def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
     """Start the lab if necessary, and measure the sizing for this experiment. Later single runs use it too.
 
     Raises:
@@ -65,7 +65,7 @@ def size(experiment: Experiment, console: LabConsole) -> Sizing:
     local_lab.ensure_up(console, experiment)
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
-        take_over(Ledger(paths.LEDGER), clusters[0])
+        claim_and_heal(Ledger(paths.LEDGER), clusters[0])
         prepare.build_images(console, clusters[0], experiment)
         prepare.remove_neighbours(console, clusters)
         measured = adapt.measure(console, clusters[0], experiment)

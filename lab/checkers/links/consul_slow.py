@@ -9,8 +9,8 @@ from lab.checkers.series import (
     Series,
     after,
     attempted_samples,
-    censored,
     failing_share,
+    latencies_ms,
     latest,
     peak,
     percentile,
@@ -18,8 +18,8 @@ from lab.checkers.series import (
     recovery_time_s,
     steady,
     values,
-    waits,
     windows,
+    with_timeouts_as_values,
 )
 from lab.core.formatting import number
 from lab.core.nodes import CAP_PERIOD_S
@@ -45,7 +45,7 @@ FAILED_SHARE = 0.2
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when the window's p99 reaches `SLOW_FACTOR` the steady one and `MS_MIN`, or when `FAILED_SHARE` of its reads fail."""
-    reads = censored(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
+    reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
     steady_ms = values(steady(reads, times))
     if len(steady_ms) < WINDOW_N:
         return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_N} are needed")
@@ -96,7 +96,7 @@ def sliding_p99(reads: Series) -> list[Sample]:
 
 def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the p99 of reads through the pods' own agents in this period. A read without an answer counts with its time-out."""
-    return quantile([point for point in waits(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
+    return quantile([point for point in latencies_ms(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
 
 
 def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
@@ -108,7 +108,7 @@ def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> 
         "reads_after": len(reads),
         "timed_out": sum(point.timed_out for point in reads),
         "failed_otherwise": sum(point.value is None and not point.timed_out for point in reads),
-        "servers_ms_peak": {name: peak(after(waits(history, name), times)) for name in ("consul_read_ms", "consul_write_ms")},
+        "servers_ms_peak": {name: peak(after(latencies_ms(history, name), times)) for name in ("consul_read_ms", "consul_write_ms")},
     }
 
 

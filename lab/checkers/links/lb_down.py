@@ -2,10 +2,10 @@
 
 import itertools
 
-from lab.checkers.conditions import Condition, judged, unanswered
+from lab.checkers.conditions import Condition, judge_conditions, unanswered
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, failing_share, peak, quantile, read, steady, steady_range, values, waits
+from lab.checkers.series import Series, after, failing_share, latencies_ms, peak, quantile, read, steady, steady_range, values
 from lab.history.history import History, Sample
 
 AGE_S = 15
@@ -27,7 +27,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     usual = steady_range(age, times)
     if usual is None or not values(later):
         return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
-    lost = _lost(history, times)
+    lost = _lost_backend_share(history, times)
     common = {"steady": usual, "peak": peak(later), "evidence": _evidence(history, times)}
     failing = failing_share(read(history, "lb_answer_ms"), WINDOW_S, WINDOW_N, FAILED_N)
     conditions = [
@@ -35,10 +35,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
         Condition(_percent(after(lost, times)), 100 * LOST_SHARE, 50 * LOST_SHARE, "up to {peak} % of its backends did not answer", LOST_S),
         Condition(_percent(after(failing, times)), 100 * FAILED_SHARE, 0, "up to {peak} % of the requests through it failed"),
     ]
-    return judged(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
+    return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
 
 
-def _lost(history: History, times: RunTimes) -> list[Sample]:
+def _lost_backend_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady backends that is missing at each sample, never below 0."""
     live = read(history, "lb_backends_live")
     backends = quantile(steady(live, times), 0.5)
@@ -57,13 +57,13 @@ def _evidence(history: History, times: RunTimes) -> dict[str, object]:
         "backends_steady": quantile(steady(live, times), 0.5),
         "backends_least_after": min(values(after(live, times)), default=None),
         "answer_ms_p99_steady": quantile(steady(read(history, "lb_answer_ms"), times), 0.99),
-        "answer_ms_p99_after": quantile(after(waits(history, "lb_answer_ms"), times), 0.99),
-        "rerenders_per_min_steady": _per_min(steady(renders, times)),
-        "rerenders_per_min_after": _per_min(after(renders, times)),
+        "answer_ms_p99_after": quantile(after(latencies_ms(history, "lb_answer_ms"), times), 0.99),
+        "rerenders_per_min_steady": _renders_per_min(steady(renders, times)),
+        "rerenders_per_min_after": _renders_per_min(after(renders, times)),
     }
 
 
-def _per_min(counted: Series) -> float | None:
+def _renders_per_min(counted: Series) -> float | None:
     """Return the renderings per minute between the first and last sample. A restart of the balancer, which resets the counter, counts as
     0.
     """

@@ -46,15 +46,15 @@ def check(history: History, times: RunTimes) -> LinkResult:
     flood = first_reached(after(shipped, times), max(RATE_TIMES * usual_rate.high, RATE_MIN), RATE_SUSTAINED_S) if usual_rate else None
     onsets = [onset[0] for onset in (first_reached(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
     if onsets:
-        reason = f"the backlog reached {_size(peak(later) or 0)}; in the steady state it was {_size(usual.high, 1)}"
+        reason = f"the backlog reached {_format_bytes(peak(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
         back_s = recovery_time_s(later, max(2 * usual.high, threshold / 5), min(onsets))
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the backlog samples are missing", **common)
-    return LINK.result("quiet", f"the backlog stayed below {_size(threshold)}", **common)
+    return LINK.result("quiet", f"the backlog stayed below {_format_bytes(threshold)}", **common)
 
 
-def _size(size_bytes: float, decimals: int = 0) -> str:
+def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
     """Format a size in the largest of kB, MB and GB that leaves at least two digits."""
     factor, unit = next((pair for pair in ((1e9, "GB"), (1e6, "MB")) if size_bytes >= 10 * pair[0]), (1e3, "kB"))
     return f"{size_bytes / factor:,.{decimals}f} {unit}"

@@ -14,7 +14,6 @@ from lab.checkers.series import (
     after,
     between,
     by_target,
-    censored,
     has_enough_samples,
     peak,
     periods_above,
@@ -23,8 +22,9 @@ from lab.checkers.series import (
     steady,
     steady_range,
     values,
+    with_timeouts_as_values,
 )
-from lab.core.formatting import counted, number
+from lab.core.formatting import number, pluralize
 from lab.history.history import History, Sample
 
 LEASE_S = 8.0
@@ -74,7 +74,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if baseline is None or not values(later):
         return LINK.result("unknown", "too few lease_gap_s samples")
     nodes = by_target(gaps)
-    saturated, slow = _saturated(history, throttled, times), _slow_runtime(cri, times)
+    saturated, slow = _saturated_periods(history, throttled, times), _slow_runtime(cri, times)
     shortages = _throttled_periods(throttled, times) | saturated
     for node, at_s in _blocked_since(history, {}, times).items():
         if node in saturated:  # A runtime that stalls while all cores are busy is starved, not blocked.
@@ -83,7 +83,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     onsets = {node: at_s for node, at_s in starved.items() if at_s is not None}
     shares = services_shares(history, times)
     evidence = _evidence(onsets, throttled, cri, times) | ({"system_services_share": shares} if shares else {})
-    evidence |= {"margin": smallest} if (smallest := margin(history, times)) else {}
+    evidence |= {"margin": smallest} if (smallest := tightest_cpu_margin(history, times)) else {}
     common: dict[str, Any] = {"steady": baseline, "peak": peak(later), "evidence": evidence}
     blocked = _blocked_since(history, shortages, times)
     if blocked and min(blocked.values()) < min(onsets.values(), default=math.inf):
@@ -129,7 +129,7 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
     return shares
 
 
-def margin(history: History, times: RunTimes) -> dict[str, Any] | None:
+def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
     """Return the existing cluster's node whose kubelet and runtime keep the least CPU under contention, relative to their use."""
     left = _cpu_left(history)
     used = {node: values(steady(points, times)) for node, points in by_target(read(history, "system_services_cpu_cores")).items()}
@@ -160,15 +160,19 @@ def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTi
     status, ages = (by_target(after(read(history, name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
     blocked_s = {}
     for node in {*status, *ages}:
-        silent = periods_above(_outside(shortages.get(node, []), censored(status[node], CRI_TIMEOUT_MS)), CRI_TIMEOUT_MS, BLOCKED_S)
-        old = periods_above(_outside(shortages.get(node, []), ages[node]), LIST_AGE_S, 0)
+        silent = periods_above(
+            _points_outside_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS)),
+            CRI_TIMEOUT_MS,
+            BLOCKED_S,
+        )
+        old = periods_above(_points_outside_shortage(shortages.get(node, []), ages[node]), LIST_AGE_S, 0)
         onsets = [*(first for first, _ in silent), *(first - LIST_AGE_S for first, _ in old)]
         if onsets:
             blocked_s[node] = round(max(min(onsets), times.steady_end_s), 4)
     return blocked_s
 
 
-def _outside(shortages: Periods, points: list[Sample]) -> list[Sample]:
+def _points_outside_shortage(shortages: Periods, points: list[Sample]) -> list[Sample]:
     """Return the points at which the node had CPU, with a margin around each shortage."""
     return [point for point in points if not any(begin - SYMPTOM_LAG_S <= point.at_s <= end + SYMPTOM_LAG_S for begin, end in shortages)]
 
@@ -187,7 +191,7 @@ def _throttled_periods(throttled: Series, times: RunTimes) -> dict[str, Periods]
     return periods
 
 
-def _saturated(history: History, throttled: Series, times: RunTimes) -> dict[str, Periods]:
+def _saturated_periods(history: History, throttled: Series, times: RunTimes) -> dict[str, Periods]:
     """Return when each uncapped node of an existing cluster used nearly all its cores. Such a node is never throttled."""
     capped = {point.target for point in throttled if point.value}
     used = by_target(after(read(history, "node_cpu_cores"), times))
@@ -204,20 +208,20 @@ def _cpu_left(history: History) -> dict[str, dict[str, float]]:
 
 def _slow_runtime(cri: Series, times: RunTimes) -> dict[str, Periods]:
     threshold = max(CRI_FACTOR * baseline.high, CRI_MS_MIN) if (baseline := steady_range(cri, times)) else math.inf
-    calls = by_target(censored(after(cri, times), CRI_TIMEOUT_MS))
+    calls = by_target(with_timeouts_as_values(after(cri, times), CRI_TIMEOUT_MS))
     return {node: periods_above(points, threshold, CRI_SUSTAINED_S) for node, points in calls.items()}
 
 
 def _starved_since(gaps: Series, shortages: Periods, slow_runtime: Periods, times: RunTimes) -> float | None:
     high_s, late = _steady_high(gaps, times), after(gaps, times)
-    expired = _overdue(late, max(LEASE_S, LEASE_FACTOR * high_s), high_s)
-    symptoms = [*_overdue(late, max(GAP_S, LEASE_FACTOR * high_s), high_s), *slow_runtime]
+    expired = _overdue_lease_periods(late, max(LEASE_S, LEASE_FACTOR * high_s), high_s)
+    symptoms = [*_overdue_lease_periods(late, max(GAP_S, LEASE_FACTOR * high_s), high_s), *slow_runtime]
     together = [max(first, begin) for first, last in symptoms for begin, end in shortages if first <= end + SYMPTOM_LAG_S and last >= begin]
     onset_s = min([*together, *(first for first, _ in expired)], default=None)
     return None if onset_s is None else round(max(onset_s, times.steady_end_s), 4)
 
 
-def _overdue(late: list[Sample], threshold: float, steady_gap_s: float) -> Periods:
+def _overdue_lease_periods(late: list[Sample], threshold: float, steady_gap_s: float) -> Periods:
     """Return the periods of overdue leases, each starting when the renewal was due."""
     gap_s = {point.at_s: point.value or 0.0 for point in late}
     return [(first - (gap_s[first] - steady_gap_s), last) for first, last in periods_above(late, threshold, 0)]
@@ -229,14 +233,14 @@ def _evidence(onsets: dict[str, float], throttled: Series, cri: Series, times: R
         "nodes": sorted(onsets),
         "throttled_ratio_steady": baseline.model_dump() if baseline else None,
         "throttled_ratio_peak": peak(after(throttled, times)),
-        "cri_latency_ms_peak": peak(censored(after(cri, times), CRI_TIMEOUT_MS)),
+        "cri_latency_ms_peak": peak(with_timeouts_as_values(after(cri, times), CRI_TIMEOUT_MS)),
     }
 
 
 def _describe(result: LinkResult, _: RunTimes) -> str:
     if blocked := result.evidence.get("blocked"):
-        return f"the container runtime of {counted(len(blocked), 'node')} was blocked"
-    return f"{counted(len(result.evidence['nodes']), 'node')} had no CPU left for kubelet and runtime"
+        return f"the container runtime of {pluralize(len(blocked), 'node')} was blocked"
+    return f"{pluralize(len(result.evidence['nodes']), 'node')} had no CPU left for kubelet and runtime"
 
 
 LINK = Link(

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.core.formatting import counted
+from lab.core.formatting import pluralize
 from lab.history.history import History
 
 NAMED_MAX = 10
@@ -117,5 +117,5 @@ LINK = Link(
     causes=(2,),
     shown_by=("node",),
     check=check,
-    describe=lambda result, _: f"{counted(len(result.evidence['nodes']), 'node')} became NotReady",
+    describe=lambda result, _: f"{pluralize(len(result.evidence['nodes']), 'node')} became NotReady",
 )

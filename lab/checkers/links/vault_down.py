@@ -1,6 +1,6 @@
 """Link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
-from lab.checkers.conditions import Condition, consecutive_failures, judged, unanswered
+from lab.checkers.conditions import Condition, consecutive_failures, judge_conditions, unanswered
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -8,6 +8,7 @@ from lab.checkers.series import (
     after,
     attempted_samples,
     between,
+    latencies_ms,
     peak,
     quantile,
     read,
@@ -15,7 +16,6 @@ from lab.checkers.series import (
     steady,
     steady_range,
     values,
-    waits,
 )
 from lab.experiments.vault import ACTIVE
 from lab.history.history import History
@@ -40,7 +40,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
     common = {"steady": usual, "peak": peak(later), "evidence": _evidence(history, times)}
     calm = "an instance was active the whole time, and logins worked"
-    return judged(LINK, _conditions(history, times, later), times, calm, **common)
+    return judge_conditions(LINK, _conditions(history, times, later), times, calm, **common)
 
 
 def _conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
@@ -60,7 +60,7 @@ def _evidence(history: History, times: RunTimes) -> dict[str, object]:
     return {
         "led_after": sorted({point.target for point in after(read(history, "vault_leader"), times) if point.value == 1}),
         "login_ms_p99_steady": quantile(steady(logins, times), 0.99),
-        "login_ms_p99_after": quantile(after(waits(history, "vault_login_ms"), times), 0.99),
+        "login_ms_p99_after": quantile(after(latencies_ms(history, "vault_login_ms"), times), 0.99),
         "logins_after": len(after(logins, times)),
         "logins_failed_after": sum(point.value is None for point in after(logins, times)),
     }

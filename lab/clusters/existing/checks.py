@@ -19,7 +19,7 @@ from lab.clusters.existing import manifests
 from lab.clusters.existing.capacity import UNITS, Resources, first_unschedulable, free_resources, total_requests
 from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Unavailable
-from lab.core.formatting import counted
+from lab.core.formatting import pluralize
 from lab.platform.components import pod_template
 from lab.platform.reset import is_ready
 
@@ -131,7 +131,7 @@ def namespace(item: Object | None, kubectl: str) -> Check:
 def labels(nodes: Sequence[Object], kubectl: str) -> Check:
     """Check that there is exactly one core node and at least one app node."""
     roles = Counter(map(_role, nodes))
-    finding = f"{counted(roles['core'], 'node')} with {ROLE}=core, {roles['app']} with {ROLE}=app"
+    finding = f"{pluralize(roles['core'], 'node')} with {ROLE}=core, {roles['app']} with {ROLE}=app"
     if roles["core"] == 1 and roles["app"]:
         return Check("label", finding)
     fix = f"{kubectl} label --overwrite node NODE {ROLE}=core && {kubectl} label --overwrite node OTHER_NODES {ROLE}=app"
@@ -209,7 +209,7 @@ def foreign_pods(pods: Mapping[str, Sequence[Object]], kubectl: str) -> Check:
     """Check that the nodes run only DaemonSets and static pods. Other pods are deleted with a lost node, despite a disruption budget."""
     at_risk = {node: [pod for pod in node_pods if not _belongs_to_node(pod)] for node, node_pods in pods.items()}
     if not (used := [node for node in at_risk if at_risk[node]]):
-        return Check("other pods", f"only {counted(sum(map(len, pods.values())), 'pod')} of DaemonSets, which starve with their node")
+        return Check("other pods", f"only {pluralize(sum(map(len, pods.values())), 'pod')} of DaemonSets, which starve with their node")
     names = [f"{pod['metadata']['namespace']}/{_name(pod)}" for node in used for pod in at_risk[node]]
     fix = f"{kubectl} drain --ignore-daemonsets {' '.join(used)} && {kubectl} uncordon {' '.join(used)}"
     return Check("other pods", f"would be deleted with a lost node: {summarize(names)}", fix)
@@ -233,7 +233,7 @@ def capacity(nodes: Sequence[Object], pods: Mapping[str, Sequence[Object]], obje
     if unschedulable := first_unschedulable(objects, nodes, free):
         item, count = unschedulable
         fix = "use larger nodes, smaller requests or --set workload.pods=N, and check the pod's nodeSelector"
-        return Check("capacity", f"no node has room for {counted(count, 'pod')} of {item['kind']} {_name(item)}", fix)
+        return Check("capacity", f"no node has room for {pluralize(count, 'pod')} of {item['kind']} {_name(item)}", fix)
     return Check("capacity", ", ".join(findings))
 
 
@@ -245,7 +245,7 @@ def zones(kube: ScopedKube, nodes: Sequence[Object], kubectl: str) -> Check:
         total = len(kube.get(NODES, {"labelSelector": selector, "limit": str(required)})["items"])
         if total < required:
             where = f"in {zone}" if zone else "without a zone"
-            fix = f"add {counted(required - total, 'node')} there, or give the lab fewer: {kubectl} label node NODE {ROLE}-"
+            fix = f"add {pluralize(required - total, 'node')} there, or give the lab fewer: {kubectl} label node NODE {ROLE}-"
             return Check("zone", f"the lab has {lab_nodes} of {total} nodes {where}: losing them stops all evictions there", fix)
     return Check("zone", f"the lab's nodes are less than {UNHEALTHY_ZONE_PERCENT}% of each")
 

@@ -144,8 +144,8 @@ class KindCluster(ManagedCluster):
         self.forward_ports()
         network.connect(self.nodes, addresses, self.ranges, self.config.networking["serviceSubnet"])
         for other in others:
-            network.route(self.nodes, list(self.roles), other.routes())
-            network.route(other.nodes, list(other.roles), self.routes())
+            network.add_routes(self.nodes, list(self.roles), other.routes())
+            network.add_routes(other.nodes, list(other.roles), self.routes())
         return True
 
     def forward_ports(self) -> None:
@@ -157,7 +157,7 @@ class KindCluster(ManagedCluster):
         """Remove the routes to this cluster, which may be gone already, from the nodes of other clusters."""
         cidrs = [*self.ranges.values(), self.config.networking["serviceSubnet"]]
         for other in others:
-            network.unroute(other.nodes, list(other.roles), cidrs)
+            network.remove_routes(other.nodes, list(other.roles), cidrs)
 
     @property
     def ranges(self) -> dict[str, str]:

@@ -1,6 +1,6 @@
 """Checks this machine before anything starts, and shows how to fix each problem.
 
-`read_host` reads the machine; `examine` is pure, so each finding can be tested.
+`read_host` reads the machine; `check_host` is pure, so each finding can be tested.
 """
 
 import math
@@ -20,7 +20,7 @@ from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_free
 from lab.adapters.packages import Distribution
 from lab.clusters.kind import memory
-from lab.clusters.kind.obstacles import Obstacle, is_elsewhere
+from lab.clusters.kind.obstacles import Obstacle, is_remote
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
@@ -106,11 +106,11 @@ def read_host(
         memory=_memory_bytes(engine_info),
         disk_free=shutil.disk_usage(_existing(paths.cache())).free,
         cgroup=f"v{engine_info['CgroupVersion']}" if engine_info.get("CgroupVersion") else "",
-        capabilities_withheld=() if is_elsewhere(engine_info) else tuple(missing_capabilities()),
+        capabilities_withheld=() if is_remote(engine_info) else tuple(missing_capabilities()),
         open_files=_hard_open_files(),
         engine=str(engine_info.get("ServerVersion") or ("" if "dockerd" in tools_missing else "installed")),
         engine_address=address().description,
-        engine_is_elsewhere=is_elsewhere(engine_info),
+        engine_is_elsewhere=is_remote(engine_info),
         obstacle=obstacle,
         conflicts=tuple(conflicts),
         lab_is_up=lab_is_up,
@@ -123,20 +123,20 @@ def read_host(
     )
 
 
-def examine(host: Host) -> list[Finding]:
+def check_host(host: Host) -> list[Finding]:
     """Return the findings for a host. `missing` stops `lab up`, unless it can fix the problem itself; `warn` is only reported."""
     return [
-        _cores(host),
-        _memory(host.memory, memory.needed_bytes(), engine_is_elsewhere=host.engine_is_elsewhere),
-        _disk(host),
-        _engine(host),
-        _tools(host),
-        *_kubectl(host),
-        _cgroup(host),
-        _capabilities(host),
-        _files(host),
-        _ports(host),
-        _conflicts(host),
+        _check_cores(host),
+        _check_memory(host.memory, memory.needed_bytes(), engine_is_elsewhere=host.engine_is_elsewhere),
+        _check_disk(host),
+        _check_engine(host),
+        _check_tools(host),
+        *_check_kubectl(host),
+        _check_cgroup(host),
+        _check_capabilities(host),
+        _check_open_files(host),
+        _check_ports(host),
+        _check_name_conflicts(host),
     ]
 
 
@@ -156,7 +156,7 @@ def require_memory(experiment: Experiment, engine_info: Mapping[str, Any]) -> No
     Raises:
         Refused: it has too little.
     """
-    finding = _memory(_memory_bytes(engine_info), memory.needed_bytes_for(experiment), engine_is_elsewhere=is_elsewhere(engine_info))
+    finding = _check_memory(_memory_bytes(engine_info), memory.needed_bytes_for(experiment), engine_is_elsewhere=is_remote(engine_info))
     if finding.level == "missing":
         fewer = "or run fewer pods with --set workload.pods=N"
         raise Refused(f"run {experiment.name} with {experiment.workload.pods} pods", f"memory: {finding.saw}", f"{finding.fix}, {fewer}")
@@ -172,12 +172,12 @@ def _kubectl_missing(engine_info: Mapping[str, Any]) -> bool:
     return not (same_platform or shell.which("kubectl") or (paths.cache() / "bin" / "kubectl").exists())
 
 
-def _kubectl(host: Host) -> list[Finding]:
+def _check_kubectl(host: Host) -> list[Finding]:
     fix = "install it; on a Mac: brew install kubectl"
     return [Finding("kubectl", "missing", "not installed, and the nodes' own does not run here", fix)] if host.kubectl_missing else []
 
 
-def _cores(host: Host) -> Finding:
+def _check_cores(host: Host) -> Finding:
     if host.cores < CORES_NEEDED:
         return Finding(
             "processor", "missing", f"{host.cores} core", f"{_resize_advice(host.engine_is_elsewhere)} at least {CORES_NEEDED} cores"
@@ -185,7 +185,7 @@ def _cores(host: Host) -> Finding:
     return Finding("processor", "ok", f"{host.cores} cores")
 
 
-def _memory(total_bytes: int, needed_bytes: int, *, engine_is_elsewhere: bool) -> Finding:
+def _check_memory(total_bytes: int, needed_bytes: int, *, engine_is_elsewhere: bool) -> Finding:
     # Rounding in opposite directions keeps the two figures of a refusal apart.
     saw = f"{math.floor(total_bytes / GIB * 10) / 10:.1f} GiB, {math.ceil(needed_bytes / GIB * 10) / 10:.1f} GiB needed"
     if total_bytes < needed_bytes:
@@ -197,7 +197,7 @@ def _resize_advice(engine_is_elsewhere: bool) -> str:
     return "give Docker's machine (in Docker Desktop: Settings, Resources)" if engine_is_elsewhere else "use a machine with"
 
 
-def _disk(host: Host) -> Finding:
+def _check_disk(host: Host) -> Finding:
     saw = f"{host.disk_free / GIB:.0f} GiB free at {paths.cache()}"
     if host.disk_free < host.disk_to_pull:
         return Finding(
@@ -213,7 +213,7 @@ def _disk(host: Host) -> Finding:
     return Finding("disk", "ok", saw)
 
 
-def _engine(host: Host) -> Finding:
+def _check_engine(host: Host) -> Finding:
     if host.obstacle:
         return Finding("engine", "missing", host.obstacle.why, host.obstacle.fix)
     if _answers(host):
@@ -239,7 +239,7 @@ def _answers(host: Host) -> bool:
     return bool(host.engine) and host.engine != "installed"
 
 
-def _tools(host: Host) -> Finding:
+def _check_tools(host: Host) -> Finding:
     unneeded = {*(packages.BUILD_TOOLS if host.images_made else ()), *(packages.ENGINE_PARTS if _answers(host) else ())}
     needed = [name for name in host.tools_missing if name not in unneeded]
     if not needed:
@@ -252,7 +252,7 @@ def _tools(host: Host) -> Finding:
     return Finding("tools", "missing", saw, fix)
 
 
-def _cgroup(host: Host) -> Finding:
+def _check_cgroup(host: Host) -> Finding:
     if not host.cgroup:
         return Finding("cgroups", "ok", "known once Docker is running")
     return Finding(
@@ -260,7 +260,7 @@ def _cgroup(host: Host) -> Finding:
     )
 
 
-def _capabilities(host: Host) -> Finding:
+def _check_capabilities(host: Host) -> Finding:
     if not host.capabilities_withheld:
         return Finding("capabilities", "ok", "full set")
     names = ", ".join(f"CAP_{NAMES[number]}" for number in host.capabilities_withheld)
@@ -272,19 +272,19 @@ def _capabilities(host: Host) -> Finding:
     )
 
 
-def _files(host: Host) -> Finding:
+def _check_open_files(host: Host) -> Finding:
     if host.open_files < OPEN_FILES_NEEDED:
         return Finding("open files", "missing", f"hard limit {host.open_files}", f"ulimit -Hn {OPEN_FILES_NEEDED}")
     return Finding("open files", "ok", f"hard limit {host.open_files}")
 
 
-def _ports(host: Host) -> Finding:
+def _check_ports(host: Host) -> Finding:
     if host.ports_taken:
         return Finding("ports", "missing", *_describe_busy_ports(host.ports_taken))
     return Finding("ports", "ok", "in use by the lab" if host.lab_is_up else "free on 127.0.0.1")
 
 
-def _conflicts(host: Host) -> Finding:
+def _check_name_conflicts(host: Host) -> Finding:
     if not host.conflicts:
         return Finding("conflicts", "ok", "no container, network, volume or route of others is in the way")
     ways = {

@@ -87,8 +87,8 @@ def stop(progress: Progress, clock: Clock | None = None) -> bool:
     with progress.step("Stopping the lab's own container engine", STOP_S_MAX) as step:
         if pid is not None:
             step.say(f"dockerd, pid {pid}")
-            _end(pid, clock or SystemClock())
-        _clean()
+            _stop_daemons(pid, clock or SystemClock())
+        _remove_leftovers()
     return pid is not None
 
 
@@ -159,10 +159,10 @@ def _command() -> list[str]:
     argv = ["dockerd", "--host", f"unix://{SOCKET}", "--data-root", str(cache() / "engine"), "--exec-root", str(RUN / "exec")]
     argv += ["--pidfile", str(RUN / "dockerd.pid"), "--bip", BRIDGE_ADDRESS, "--default-address-pool", NETWORK_POOL]
     argv += ["--log-opt", "max-size=16m", "--log-opt", "max-file=2"]
-    return argv + (["--add-runtime", f"boundcaps={_shim()}", "--default-runtime", "boundcaps"] if missing_capabilities() else [])
+    return argv + (["--add-runtime", f"boundcaps={_install_shim()}", "--default-runtime", "boundcaps"] if missing_capabilities() else [])
 
 
-def _shim() -> Path:
+def _install_shim() -> Path:
     """Install scripts/boundcaps with this Python as its interpreter: a version manager's shim would add 100 ms to every exec."""
     text = (project() / "scripts" / "boundcaps").read_text().split("\n", 1)[1]
     place = cache() / "bin" / "boundcaps"
@@ -172,7 +172,7 @@ def _shim() -> Path:
     return place
 
 
-def _end(pid: int, clock: Clock) -> None:
+def _stop_daemons(pid: int, clock: Clock) -> None:
     """Stop dockerd and its containerd with SIGTERM, and then with SIGKILL."""
     containerd_pid = RUN / "exec" / "containerd" / "containerd.pid"
     pids = [pid, *([int(containerd_pid.read_text())] if containerd_pid.exists() else [])]
@@ -180,9 +180,9 @@ def _end(pid: int, clock: Clock) -> None:
         for daemon in pids if sign == signal.SIGKILL else [pid]:
             _kill(daemon, sign)
         end_s = clock.now_s() + STOP_S_MAX
-        while clock.now_s() < end_s and any(_alive(daemon) for daemon in pids):
+        while clock.now_s() < end_s and any(_is_running(daemon) for daemon in pids):
             clock.sleep(0.1)
-        if not any(_alive(daemon) for daemon in pids):
+        if not any(_is_running(daemon) for daemon in pids):
             return
     raise Unavailable(
         f"end the container engine, pid {pid}", f"still running {STOP_S_MAX:.0f} s after SIGKILL", f"ps -o pid,stat,wchan,args -p {pid}"
@@ -190,11 +190,11 @@ def _end(pid: int, clock: Clock) -> None:
 
 
 def _kill(pid: int, sign: signal.Signals) -> None:
-    if _alive(pid):
+    if _is_running(pid):
         os.kill(pid, sign)
 
 
-def _alive(pid: int) -> bool:
+def _is_running(pid: int) -> bool:
     """Return whether this process is running; a zombie is not."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
@@ -203,7 +203,7 @@ def _alive(pid: int) -> bool:
     return stat.rsplit(")", 1)[1].split()[0] != "Z"
 
 
-def _clean() -> None:
+def _remove_leftovers() -> None:
     """Remove what dockerd leaves behind."""
     below = [str(RUN), str(cache() / "engine")]
     mounts = [line.split()[1] for line in Path("/proc/self/mounts").read_text().splitlines()]

@@ -23,7 +23,7 @@ RECORD = "machine"
 """The node agent saves the old values under this name, on the engine's machine."""
 
 
-def _before(agent: Transport) -> str:
+def _saved_settings(agent: Transport) -> str:
     """Return the saved old values, from the node agent or else from the local state folder; "" if nothing was changed."""
     earlier = paths.STATE / "host.json"
     return send(agent, Handlers.load_text, name=RECORD) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
@@ -31,7 +31,7 @@ def _before(agent: Transport) -> str:
 
 def prepare(agent: Transport) -> None:
     """Save the old values, then raise the inotify limit and add the route. Repeating the call changes nothing."""
-    if not _before(agent):
+    if not _saved_settings(agent):
         before = {
             "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),
             "blackhole": send(agent, Handlers.has_blackhole, cidr=RANGE),
@@ -43,7 +43,7 @@ def prepare(agent: Transport) -> None:
 
 def restore(agent: Transport) -> None:
     """Undo `prepare`. Idempotent."""
-    saved = _before(agent)
+    saved = _saved_settings(agent)
     if not saved:
         return
     before = json.loads(saved)

@@ -56,13 +56,13 @@ def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str]
     in_parallel(cidrs, one)
 
 
-def route(nodes: Nodes, names: Sequence[str], gateways: Mapping[str, str]) -> None:
+def add_routes(nodes: Nodes, names: Sequence[str], gateways: Mapping[str, str]) -> None:
     """Add routes to these nodes, in parallel: for each address range, its gateway on the bridge. Idempotent."""
     script = "\n".join(f"ip route replace {cidr} via {address}" for cidr, address in gateways.items())
     in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_ALLOWED_S))
 
 
-def unroute(nodes: Nodes, names: Sequence[str], cidrs: Sequence[str]) -> None:
+def remove_routes(nodes: Nodes, names: Sequence[str], cidrs: Sequence[str]) -> None:
     """Remove routes from these nodes. Idempotent."""
     script = "\n".join(f"ip route del {cidr} 2>/dev/null || true" for cidr in cidrs)
     in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_ALLOWED_S))

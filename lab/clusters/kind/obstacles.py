@@ -45,7 +45,7 @@ def obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
         return PODMAN
     if not info:
         return _why_unreachable(address())
-    return None if ours else unsupported(info, () if is_elsewhere(info) else missing_capabilities())
+    return None if ours else unsupported(info, () if is_remote(info) else missing_capabilities())
 
 
 def unsupported(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:
@@ -67,7 +67,7 @@ def unsupported(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstac
     )
 
 
-def is_elsewhere(info: Mapping[str, Any]) -> bool:
+def is_remote(info: Mapping[str, Any]) -> bool:
     """Return whether a running engine is on another machine, in a virtual machine, or outside the container that the lab runs in."""
     return bool(info) and (info.get("Name") != platform.node() or Path("/.dockerenv").exists())
 
@@ -86,7 +86,7 @@ def _why_unreachable(chosen: Address) -> Obstacle | None:
         (how == "denied", Obstacle(f"your user may not use Docker at {described}", group)),
         (bool(chosen.chosen_by), Obstacle(f"no engine answers at {described}", f"docker version shows why. Or {LOCAL}")),
         (
-            how == "silent" or _runs(DOCKERD_PID),
+            how == "silent" or _is_dockerd_running(DOCKERD_PID),
             Obstacle(f"Docker runs, but does not answer at {described}", "sudo systemctl restart docker"),
         ),
     )
@@ -104,7 +104,7 @@ def _is_podman(program: Path | None) -> bool:
         return program.resolve().name == "podman" or b"podman" in opened.read(1000)
 
 
-def _runs(pid_file: Path) -> bool:
+def _is_dockerd_running(pid_file: Path) -> bool:
     """Return whether the dockerd of this pid file is running."""
     try:
         words = Path(f"/proc/{int(pid_file.read_text())}/cmdline").read_bytes().split(b"\0")

@@ -83,7 +83,7 @@ def render(first: Side, second: Side) -> str:
     sides = (first, second)
     time = common_axis(sides)
     charts = overlay_charts(sides)
-    shades = [shade for run in sides for shade in chain.shades(run.history, run.times, time, run.origin_s)]
+    shades = [shade for run in sides for shade in chain.shaded_periods(run.history, run.times, time, run.origin_s)]
     return fill(
         "diff.html.j2",
         chain.chart_data(time, "seconds from the release", shades, (panel for panel, _ in charts)),

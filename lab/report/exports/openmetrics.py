@@ -6,7 +6,7 @@ The first is for a push gateway or a textfile collector, the second for importin
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from prometheus_client import generate_latest as prometheus_text
+from prometheus_client import generate_latest as generate_classic
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.openmetrics.exposition import generate_latest
 from prometheus_client.registry import Collector
@@ -19,17 +19,17 @@ from lab.report.exports.stored import Files, StoredRun
 
 def openmetrics(run: StoredRun) -> Files:
     """Return `summary.txt` and `series.txt`."""
-    return {"summary.txt": exposition(summary(run)), "series.txt": exposition(series(run))}
+    return {"summary.txt": openmetrics_text(summary(run)), "series.txt": openmetrics_text(series(run))}
 
 
-def exposition(families: Iterable[Metric]) -> bytes:
+def openmetrics_text(families: Iterable[Metric]) -> bytes:
     """Serialize the metrics as OpenMetrics 1.0."""
     return generate_latest(_Families(families))  # type: ignore[arg-type,no-any-return,no-untyped-call,unused-ignore]
 
 
-def plain(families: Iterable[Metric]) -> bytes:
+def prometheus_text(families: Iterable[Metric]) -> bytes:
     """Serialize the metrics in the older text format of Prometheus, which all versions and tools can read."""
-    return prometheus_text(_Families(families))
+    return generate_classic(_Families(families))
 
 
 def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], float | None]]) -> GaugeMetricFamily:

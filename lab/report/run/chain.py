@@ -12,7 +12,7 @@ from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
-from lab.report.panels import Panel, embedded_chart_data, tone_of
+from lab.report.panels import Panel, embedded_chart_data, node_colour
 
 CLOCK = "seconds since steady state began"
 ROW = 38
@@ -93,7 +93,7 @@ def lag_reference(result: LinkResult, links: Sequence[LinkResult]) -> str:
     return f"the flood of link {result.after}" if from_flood else f"link {result.after}"
 
 
-def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
+def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
     """Return the shaded periods: each fault from injection to heal, and the flood. `origin_s` is the run's time at 0 on the axis."""
     end_s = axis(history, times).end_s
     periods = []
@@ -112,7 +112,7 @@ def shades(history: History, times: RunTimes | None, time: TimeAxis, origin_s: f
     return [{"label": label, "kind": kind, **time.span(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
 
 
-def strips(history: History, time: TimeAxis, until_s: float | None = None) -> list[dict[str, Any]]:
+def node_strips(history: History, time: TimeAxis, until_s: float | None = None) -> list[dict[str, Any]]:
     """Return one strip per node with its Ready states. Nodes beyond `STRIPS_MAX` are summarized in one row."""
     by_node = ready_intervals(history, until_s or time.end_s)
     shown = sorted(by_node)[:STRIPS_MAX]
@@ -124,7 +124,7 @@ def strips(history: History, time: TimeAxis, until_s: float | None = None) -> li
             {**time.span(max(s.begin_s, time.begin_s), s.end_s), "ready": s.ready} for s in states if time.width(s.begin_s, s.end_s) > 0
         ]
         words = "always Ready" if bad_s == 0 else f"not Ready for {number(bad_s, 's')}"
-        rows.append({"node": short_node(node), "tone": tone_of(node, shown), "parts": parts, "words": words})
+        rows.append({"node": short_node(node), "tone": node_colour(node, shown), "parts": parts, "words": words})
     if others := [states for node, states in by_node.items() if node not in shown]:
         lost = sum(any(stretch.ready != "True" for stretch in states) for states in others)
         rows.append(

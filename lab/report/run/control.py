@@ -50,7 +50,7 @@ def control_of(folder: Path, history: History) -> Control | None:
     for other in folders_with(HISTORY_FILE, folder.resolve().parent):
         with suppress(LabError):
             if _is_control(header := read_header(other), history.header.fields) and (other / "verdict.json").is_file():
-                apart_s[other] = _apart_s(header, history.header.fields)
+                apart_s[other] = _time_apart_s(header, history.header.fields)
     for other in sorted((other for other in apart_s if apart_s[other] <= TIME_APART_S_MAX), key=apart_s.__getitem__):
         with suppress(LabError):
             other_history, verdict = read(other)  # It is judged again, because another version may have written its verdict.
@@ -72,18 +72,18 @@ def _same_caps(own: Mapping[str, float], other: Mapping[str, float]) -> bool:
 
 def _is_control(header: Mapping[str, Any], run: Mapping[str, Any]) -> bool:
     own, other = run["experiment"], header["experiment"]
-    same = all(_alike(own.get(name), other.get(name)) for name in SHARED_SETTINGS)
+    same = all(_settings_agree(own.get(name), other.get(name)) for name in SHARED_SETTINGS)
     places = [(fields.get("world"), (fields.get("host") or {}).get("server")) for fields in (header, run)]
     return same and not other["faults"] and not other["remedies"] and places[0] == places[1]
 
 
-def _alike(own: Any, other: Any) -> bool:
+def _settings_agree(own: Any, other: Any) -> bool:
     if isinstance(own, Mapping) and isinstance(other, Mapping):
         return all(own[name] == other[name] for name in own.keys() & other.keys())
     return own is None or other is None or bool(own == other)
 
 
-def _apart_s(header: Mapping[str, Any], run: Mapping[str, Any]) -> float:
+def _time_apart_s(header: Mapping[str, Any], run: Mapping[str, Any]) -> float:
     own, other = (fields.get("started_utc") for fields in (header, run))
     return abs((datetime.fromisoformat(own) - datetime.fromisoformat(other)).total_seconds()) if own and other else TIME_APART_S_MAX
 

@@ -139,10 +139,10 @@ def _timeline(history: History, links: Sequence[LinkResult], time: chain.TimeAxi
         "clock": chain.CLOCK,
         "ticks": time.ticks(),
         "phases": chain.phases(history, time),
-        "shades": chain.shades(history, RunTimes.of(history), time),
+        "shades": chain.shaded_periods(history, RunTimes.of(history), time),
         "marks": chain.marks(links, time, until_s),
         "row_px": chain.ROW,
-        "strips": chain.strips(history, time, until_s),
+        "strips": chain.node_strips(history, time, until_s),
     }
 
 
@@ -248,7 +248,7 @@ def _row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event],
         "status": result.status,
         "fired": when(result.fired_at_s),
         "lag": lag,
-        "steady": formatting.spread(steady.low, steady.high, unit) if steady else "-",
+        "steady": formatting.format_range(steady.low, steady.high, unit) if steady else "-",
         "n": f"n {steady.n}" if steady else "",
         "peak": formatting.number(result.peak, unit),
         "back": back,

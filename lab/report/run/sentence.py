@@ -9,7 +9,7 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import counted, listed, number
+from lab.core.formatting import join_with_and, number, pluralize
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.shippers.table import OWN
@@ -22,7 +22,7 @@ LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
 
 def summarize_run(history: History, verdict: Verdict) -> str:
     """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
-    return f"{'Simulated: ' if is_simulated(history) else ''}{_lost_lines(verdict)}{_happened(history, verdict)}"
+    return f"{'Simulated: ' if is_simulated(history) else ''}{_lost_lines(verdict)}{_describe_events(history, verdict)}"
 
 
 def is_simulated(history: History) -> bool:
@@ -36,7 +36,7 @@ def _lost_lines(verdict: Verdict) -> str:
     worst, losers = max(results, key=lambda result: result.lost), sum(result.lost > 0 for result in results)
     name = "Your shipper" if worst.shipper == OWN else f"The shipper {worst.shipper}"
     lost = f"{f'{worst.lost:,}' if worst.lost else 'none'} of {worst.written:,} log lines"
-    waiting = f"; {counted(backlog, 'line')} had not arrived yet" if (backlog := sum(result.backlog for result in results)) else ""
+    waiting = f"; {pluralize(backlog, 'line')} had not arrived yet" if (backlog := sum(result.backlog for result in results)) else ""
     if len(results) == 1:
         return f"{name} lost {lost}{waiting}. "
     own = f"; yours lost {f'{results[0].lost:,}' if results[0].lost else 'none'}" if results[0].shipper == OWN else ""
@@ -45,18 +45,18 @@ def _lost_lines(verdict: Verdict) -> str:
     return f"{losers} of {len(results)} shippers lost lines, up to {lost} ({worst.shipper}){own}{waiting}. "
 
 
-def _happened(history: History, verdict: Verdict) -> str:
+def _describe_events(history: History, verdict: Verdict) -> str:
     times = RunTimes.of(history)
     if times is None or (verdict.verdict == "unknown" and not _fired(verdict)):
-        return f"This run cannot be judged: {_short(verdict.reasons[0])}."
+        return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
     if not _fired(verdict):
-        return _nothing(history, times, verdict)
+        return _describe_no_effect(history, times, verdict)
     fired = [result for result in verdict.links if result.status == "fired"]
     first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in EFFECTS), default=times.end_s)
-    opening, outcome = _opening(history, verdict, times, first_s), _outcome(verdict, first_s)
+    opening, outcome = _describe_fault(history, verdict, times, first_s), _describe_recovery(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
     room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
-    return f"{opening} {listed(_descriptions_that_fit(happened, room)) or 'nothing else left its steady state'}{outcome}."
+    return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or 'nothing else left its steady state'}{outcome}."
 
 
 def _descriptions_that_fit(happened: Mapping[int, str], room: int) -> list[str]:
@@ -80,7 +80,7 @@ def describe_pool(pool: Pool) -> str:
     else:
         recovery = "never calm"
     wrongly = f", {pool.false_positives.member_s:,.0f} member-seconds of running members marked as failed" if pool.false_positives else ""
-    returned = f"{counted(pool.phantoms, 'return')} of {counted(pool.phantom_members, 'member')} known to be dead"
+    returned = f"{pluralize(pool.phantoms, 'return')} of {pluralize(pool.phantom_members, 'member')} known to be dead"
     return f"The pool: {recovery}; {returned}{wrongly}."
 
 
@@ -88,7 +88,7 @@ def describe_neighbour(neighbour: NeighbourVerdict) -> str:
     """Return one sentence on the second cluster, which had no faults. The verdict's reasons say why."""
     where = "in the same pool" if neighbour.pool == "shared" else "with its own pool"
     parts = [f"The neighbour, {where}, {'cannot be judged' if neighbour.condition == 'unknown' else f'was {neighbour.condition}'}"]
-    parts.append(f"its running agents were marked as failed {counted(neighbour.held_for_failed, 'time')}")
+    parts.append(f"its running agents were marked as failed {pluralize(neighbour.held_for_failed, 'time')}")
     after = neighbour.after_the_kills
     if after is not None and after.false_positives is not None:
         parts.append(f"its agents saw running members as failed for {after.false_positives.member_s:,.0f} member-seconds")
@@ -115,7 +115,7 @@ def _margin(verdict: Verdict) -> list[str]:
     return [f"The margin: when pods want all CPU, {cpu}. {lease}."]
 
 
-def _short(reason: str) -> str:
+def _shorten_reason(reason: str) -> str:
     """Return the first line of a reason, shortened."""
     words = reason.strip().partition("\n")[0].rstrip(" .:").split()
     return " ".join(words) if len(words) <= REASON_WORDS_MAX else f"{' '.join(words[:REASON_WORDS_MAX])} ..."
@@ -125,18 +125,18 @@ def _fired(verdict: Verdict) -> bool:
     return any(result.status == "fired" for result in verdict.links)
 
 
-def _nothing(history: History, times: RunTimes, verdict: Verdict) -> str:
+def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> str:
     deploys = verdict.link(9)
     went = f", and {deploys.evidence['deploys']} deploys succeeded" if deploys.status == "quiet" and not deploys.peak else ""
     nodes = len({event["node"] for event in history.of("node")})
     watched_s = times.end_s - times.steady_end_s
     return (
-        f"Nothing left its steady state in {watched_s:.0f} s: {counted(nodes, 'node')} stayed Ready, no pod was evicted"
+        f"Nothing left its steady state in {watched_s:.0f} s: {pluralize(nodes, 'node')} stayed Ready, no pod was evicted"
         f"{', Consul answered as fast as before' if has_consul(history) else ''}{went}."
     )
 
 
-def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float) -> str:
+def _describe_fault(history: History, verdict: Verdict, times: RunTimes, first_s: float) -> str:
     """Describe what the run did up to the first effect. A synthetic log burst is named, so that it is not blamed on Kafka."""
     away, flood = verdict.link(0), history.first("locust", profile="flood")
     extra = f"{history.header['experiment']['workload']['flood_lines_per_s']:,.0f} extra log lines/s" if flood else ""
@@ -152,7 +152,7 @@ def _opening(history: History, verdict: Verdict, times: RunTimes, first_s: float
     return f"With the fault {faults[0]}," if faults else "Without any fault,"
 
 
-def _outcome(verdict: Verdict, first_s: float) -> str:
+def _describe_recovery(verdict: Verdict, first_s: float) -> str:
     """Say whether the system recovered, and how long after the first effect."""
     recovery = verdict.metastable
     if recovery.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in EFFECTS):

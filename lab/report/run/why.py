@@ -51,7 +51,7 @@ def path(history: History, event: Event) -> list[Event]:
     """Return `event` and its chain of causes, back to a step of the timeline or the start of the run."""
     events = [event]
     while events[-1].cause is not None and not _is_step(events[-1]):
-        earlier = _cause_via_backlog(history, events[-1]) or by_seq(history, events[-1].cause)
+        earlier = _cause_via_backlog(history, events[-1]) or event_by_seq(history, events[-1].cause)
         if earlier is None or earlier.seq >= events[-1].seq:  # A damaged history could have a loop.
             break
         events.append(earlier)
@@ -64,7 +64,7 @@ def _cause_via_backlog(history: History, event: Event) -> Event | None:
     Return None for all other events, and if a synthetic log burst has started since.
     """
     healed = next((earlier for earlier in reversed(kafka_healed(history)) if earlier.seq < event.seq), None)
-    newest = None if event.cause is None else by_seq(history, event.cause)
+    newest = None if event.cause is None else event_by_seq(history, event.cause)
     if healed is None or newest is None or not {healed.seq, healed.cause} & {newest.seq, newest.cause}:
         return None
     if event.kind == "node" and event["ready"] != "True":
@@ -87,7 +87,7 @@ def _sample(events: Iterable[Event], series: str, target: str) -> Event | None:
     return next((event for event in events if event.kind == "sample" and event["series"] == series and event["target"] == target), None)
 
 
-def by_seq(history: History, seq: int) -> Event | None:
+def event_by_seq(history: History, seq: int) -> Event | None:
     """Return the event with this number, or None."""
     place = bisect.bisect_left(history.events, seq, key=lambda event: event.seq)
     return history.events[place] if place < len(history.events) and history.events[place].seq == seq else None
@@ -125,7 +125,7 @@ def why(history: History, verdict: Verdict, question: str) -> Explanation:
     if question.lower().startswith("link") and question[4:].strip().isdigit():
         return explain_link(history, verdict, int(question[4:]))
     if question.removeprefix("#").isdigit():
-        event = by_seq(history, int(question.removeprefix("#")))
+        event = event_by_seq(history, int(question.removeprefix("#")))
         if event is None:
             raise Refused(f"explain event {question}", f"the history has events 0 to {len(history.events) - 1}", "choose one of them")
         return Explanation(f"event {event.seq}", "", path(history, event))
@@ -183,7 +183,7 @@ def evidence_event(history: History, result: LinkResult) -> Event | None:
         return None
     names = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
     nodes = set(result.evidence.get("nodes", ()))
-    shown = [event for event in history.events if at_s - SAME_S <= event.at_s <= at_s + WITHIN_S and _shows(event, names, nodes)]
+    shown = [event for event in history.events if at_s - SAME_S <= event.at_s <= at_s + WITHIN_S and _is_evidence_for(event, names, nodes)]
     matching = [event for event in shown if event.kind == "sample" and _meets_condition(event, result)]
     return min(matching or shown, key=lambda event: (round(event.at_s, 2), -_severity(event), event.seq), default=None)
 
@@ -201,7 +201,7 @@ def is_problem(event: Event) -> bool:
             return event.kind == "kube_event"
 
 
-def _shows(event: Event, names: Collection[str], nodes: set[str]) -> bool:
+def _is_evidence_for(event: Event, names: Collection[str], nodes: set[str]) -> bool:
     """Return whether the event can show the link. A node's sample only counts if the checker named that node."""
     if event.kind == "sample":
         return event["series"] in names and (not nodes or event["target"] in nodes)

@@ -13,7 +13,7 @@ from lab.history.history import HISTORY_FILE, History
 from lab.history.tail import HistoryTail
 from lab.report.diff import page as diff
 from lab.report.diff.sides import side
-from lab.report.exports.openmetrics import plain
+from lab.report.exports.openmetrics import prometheus_text
 from lab.report.folder import read
 from lab.report.run import page
 from lab.report.run.control import control_of
@@ -58,7 +58,7 @@ class Site:
                 return Reply(200, HTML, fill("site.html.j2", None, entries=self._index.entries()).encode())
             case ["metrics"]:
                 metrics = self._index.live_metrics()
-                return Reply(200, METRICS, plain(metrics.families() if metrics else none_running()))
+                return Reply(200, METRICS, prometheus_text(metrics.families() if metrics else none_running()))
             case ["dashboard.json"]:
                 return Reply(200, JSON, (FOLDER / "dashboard.json").read_bytes())
             case ["diff"]:

@@ -23,7 +23,7 @@ def draw(curve: Curve) -> dict[str, Any]:
     top = max((value for run in (*curve.lab, *curve.sim) for value in run.values()), default=1.0) or 1.0
 
     def path(points: Iterable[tuple[float, float]]) -> str:
-        return " ".join(f"{_x(curve, at_s):g},{round(HEIGHT * (1 - value / top), 1):g}" for at_s, value in points)
+        return " ".join(f"{_x_position(curve, at_s):g},{round(HEIGHT * (1 - value / top), 1):g}" for at_s, value in points)
 
     return {
         "title": curve.title,
@@ -32,10 +32,10 @@ def draw(curve: Curve) -> dict[str, Any]:
         "lab": [path(run.items()) for run in curve.lab],
         "band": path([*over_runs(curve.sim, max).items(), *reversed(over_runs(curve.sim, min).items())]),
         "middle": path(over_runs(curve.sim, fmean).items()),
-        "zero_x": _x(curve, 0.0),
+        "zero_x": _x_position(curve, 0.0),
     }
 
 
-def _x(curve: Curve, at_s: float) -> float:
+def _x_position(curve: Curve, at_s: float) -> float:
     span = max(curve.at_s[-1] - curve.at_s[0], 1e-9)
     return round(WIDTH * (at_s - curve.at_s[0]) / span, 1)

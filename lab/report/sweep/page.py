@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import counted, number
+from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, formatted, formatted_median
 from lab.report.sweep.link_table import count_broken, count_fired, format_count, format_held, limit_names, link_titles
 from lab.report.sweep.order_statistics import median
@@ -56,7 +56,7 @@ def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], 
         total=len(every),
         unknown=finished - len(every),
         simulated=simulated,
-        title=f"{experiment}, {counted(len(runs), 'variant')} compared",
+        title=f"{experiment}, {pluralize(len(runs), 'variant')} compared",
     )
 
 
@@ -81,12 +81,12 @@ def plot(figure: Figure, runs: Runs) -> dict[str, Any] | None:
 def _row(arm: str, runs: Sequence[tuple[PlottedRun, float]], maximum: float, unit: str) -> dict[str, Any]:
     """Lay out one variant in a plot: a dot for each run, the median, and its interval as start and width."""
     dots = [
-        {"x": _x(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {formatted(value, unit)}", "href": run.href}
+        {"x": _x_percent(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {formatted(value, unit)}", "href": run.href}
         for run, value in runs
     ]
     mid = median([value for _, value in runs])
-    band = mid and (_x(mid.low, maximum), round(_x(mid.high, maximum) - _x(mid.low, maximum), 2))
-    return {"arm": arm, "dots": dots, "band": band, "middle": mid and _x(mid.middle, maximum), "label": formatted_median(mid, unit)}
+    band = mid and (_x_percent(mid.low, maximum), round(_x_percent(mid.high, maximum) - _x_percent(mid.low, maximum), 2))
+    return {"arm": arm, "dots": dots, "band": band, "middle": mid and _x_percent(mid.middle, maximum), "label": formatted_median(mid, unit)}
 
 
 def _cells(verdicts: Sequence[Verdict], links: Iterable[int], limits: Iterable[str]) -> list[dict[str, Any]]:
@@ -96,7 +96,7 @@ def _cells(verdicts: Sequence[Verdict], links: Iterable[int], limits: Iterable[s
     return [{"label": format_count(count, clear), "share": count / clear if clear else None} for count, clear in counts]
 
 
-def _x(value: float, maximum: float) -> float:
+def _x_percent(value: float, maximum: float) -> float:
     """Return a value's position in percent of the plot's width. A state that outlasted the run is at the right edge."""
     return 100.0 if math.isinf(value) else round(94 * value / maximum, 2)
 

@@ -17,7 +17,7 @@ from lab.sim.chain.platform import Change, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import NAMES_MAX, Size, ThinnedPool, pool_of, times_of
+from lab.sim.gossip.pool import NAMES_MAX, Size, ThinnedPool, create_pool, thinning_factor
 
 SERVERS = 3
 STATE_NAMES = {state.ALIVE: "alive", state.DEAD: "failed", state.LEFT: "left"}
@@ -49,13 +49,13 @@ class Extrapolation:
     Args:
         times: k, the number of members that each kept one represents.
         others: (M,) members that are not kept.
-        chance: source of randomness.
+        rng: source of randomness.
         pending: changes for which there was no suitable agent yet, by the state of the process, and the status before and after.
     """
 
     times: int
     others: NDArray[np.bool_]
-    chance: np.random.Generator
+    rng: np.random.Generator
     pending: Counter[tuple[int, int, int]] = field(default_factory=Counter)
 
     def noted(self, process_state: int, was: int, now: int) -> None:
@@ -87,7 +87,7 @@ class Extrapolation:
     def _pick(self, among: NDArray[np.bool_], count: int) -> NDArray[np.int64]:
         """Return `count` random members of the mask, or all if there are fewer, ordered by number."""
         places = np.flatnonzero(among)
-        return np.sort(self.chance.choice(places, min(count, len(places)), replace=False)) if count and len(places) else places[:0]
+        return np.sort(self.rng.choice(places, min(count, len(places)), replace=False)) if count and len(places) else places[:0]
 
 
 class PodAgents:
@@ -96,7 +96,7 @@ class PodAgents:
     Attributes:
         pool: exact, or an approximation with the same methods.
         costs: how long agents on full nodes wait for the CPU.
-        chance: source of randomness.
+        rng: source of randomness.
         status: (M,) state of each member as the observer sees it; 0 if unknown.
         running: (M,) whether each member's process runs.
         blocked_ms: (M,) until when each member is blocked.
@@ -108,12 +108,14 @@ class PodAgents:
         not_simulated: agents for which the pool had no name left.
     """
 
-    def __init__(self, pods: int, seconds: int, costs: Costs, chance: np.random.Generator) -> None:
+    def __init__(self, pods: int, seconds: int, costs: Costs, rng: np.random.Generator) -> None:
         """Start the agents of `pods` pods, which know each other, with room for those that replace them within `seconds`."""
-        self.costs, self.chance, self.names_used = costs, chance, SERVERS + pods
-        names = min(SERVERS + pods * (1 + math.ceil(seconds / REPLACEMENT_S)), SERVERS + times_of(SERVERS + pods) * (NAMES_MAX - SERVERS))
+        self.costs, self.rng, self.names_used = costs, rng, SERVERS + pods
+        names = min(
+            SERVERS + pods * (1 + math.ceil(seconds / REPLACEMENT_S)), SERVERS + thinning_factor(SERVERS + pods) * (NAMES_MAX - SERVERS)
+        )
         size = Size(SERVERS + pods, names, min(NOTES_PER_NAME * names, NOTES_MAX))
-        self.pool = pool_of(size, Rules(push_pulls_max=0), chance, observers=[0])  # Consul 1.2.2 has no limit.
+        self.pool = create_pool(size, Rules(push_pulls_max=0), rng, observers=[0])  # Consul 1.2.2 has no limit.
         self.running = np.arange(names) < SERVERS + pods
         self.status = np.where(self.running, state.ALIVE, 0).astype(np.int8)
         self.process_state = np.where(self.running, LIVE, GONE).astype(np.int8)
@@ -122,7 +124,7 @@ class PodAgents:
         self.returned = self.not_simulated = self._notes_read = 0
         self.extrapolation = None
         if isinstance(self.pool, ThinnedPool):
-            self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), chance.spawn(1)[0])
+            self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
 
     def step(self, at_s: int, platform: Platform, changes: Iterable[Change]) -> list[tuple[float, int, str]]:
         """Simulate the second that starts at `at_s`. Returns what the observer noted: seconds, pod, state."""
@@ -211,7 +213,7 @@ class PodAgents:
         members = SERVERS + platform.pods.number[rows][platform.nodes.full[platform.pods.node[rows]]]
         members = members[members < len(self.running)]
         members = members[self.blocked_ms[members] <= begin_ms]
-        waits_ms = np.ceil(self.costs.turn_ms * self.chance.lognormal(0, self.costs.turn_spread, len(members))).astype(np.int64)
+        waits_ms = np.ceil(self.costs.turn_ms * self.rng.lognormal(0, self.costs.turn_spread, len(members))).astype(np.int64)
         self.blocked_ms[members] = begin_ms + waits_ms
         first, what = np.full(len(members), begin_ms), np.full(len(members), script.BLOCK)
         return np.stack([first, what, members, begin_ms + waits_ms], axis=1)

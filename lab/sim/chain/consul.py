@@ -91,7 +91,7 @@ class Servers:
 
     Attributes:
         costs: commit time, and capacity for writes.
-        chance: source of randomness.
+        rng: source of randomness.
         member: (M,) whether each pod's agent is alive according to gossip.
         node: (M,) the same according to the catalog's `serfHealth` check, which the leader's loop writes.
         gone: (M,) whether gossip lists the agent as failed or left. A new agent is neither alive nor gone until gossip has heard of it.
@@ -101,9 +101,9 @@ class Servers:
         watches: the blocking queries for the pods' service.
     """
 
-    def __init__(self, pods: int, names: int, costs: Costs, chance: np.random.Generator, watches: Watches) -> None:
+    def __init__(self, pods: int, names: int, costs: Costs, rng: np.random.Generator, watches: Watches) -> None:
         """Start with all agents and services passing."""
-        self.costs, self.chance, self.names_used, self.watches = costs, chance, pods, watches
+        self.costs, self.rng, self.names_used, self.watches = costs, rng, pods, watches
         self.member = np.arange(names) < pods
         self.node = self.member.copy()
         self.gone, self.critical = np.zeros(names, bool), np.zeros(names, bool)
@@ -136,13 +136,13 @@ class Servers:
         if self.leaderless(at_s):
             return None
         busy = 1 - min(UTILISATION_MAX, self.writes_per_s / self.costs.raft_writes_per_s)
-        return self.costs.write_ms / busy * float(self.chance.lognormal(0, self.costs.write_spread)) + self.wait_ms()
+        return self.costs.write_ms / busy * float(self.rng.lognormal(0, self.costs.write_spread)) + self.wait_ms()
 
     def read_ms(self, at_s: float) -> float | None:
         """Return the latency of a consistent read, for which the leader asks its quorum, or None if there is no leader."""
         if self.leaderless(at_s):
             return None
-        return self.costs.server_read_ms * float(self.chance.lognormal(0, self.costs.server_read_spread)) + self.wait_ms()
+        return self.costs.server_read_ms * float(self.rng.lognormal(0, self.costs.server_read_spread)) + self.wait_ms()
 
     def passing(self, at_s: float) -> NDArray[np.bool_]:
         """Return (K,) whether each known pod is a passing instance: its service's check passes, and no check of its node fails.
@@ -182,7 +182,7 @@ class Servers:
             if change.what == "started":
                 self._own += OWN_WRITES
             elif change.what == "running":
-                self.service_s[change.pod] = at_s + float(self.chance.uniform(0, CHECK_EVERY_S))
+                self.service_s[change.pod] = at_s + float(self.rng.uniform(0, CHECK_EVERY_S))
             elif change.what in ("stopping", "deleted"):
                 self.service_s[change.pod] = np.inf
 

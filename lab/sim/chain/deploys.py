@@ -28,7 +28,7 @@ WRITES = LOGIN_WRITES + 4
 class Deploys:
     """Runs one deploy after the other, and counts the failures by step."""
 
-    chance: np.random.Generator
+    rng: np.random.Generator
     failed: dict[str, int] = field(default_factory=lambda: dict.fromkeys(STEPS, 0))
 
     def try_one(self, at_s: int, vault: VaultModel, servers: Servers, balancer: BalancerModel) -> tuple[float | None, str]:
@@ -39,7 +39,7 @@ class Deploys:
         write_ms = servers.write_ms(at_s)
         if write_ms is None or write_ms > STEP_TIMEOUT_MS:
             return self._fail("register")
-        quiet_ms = 1000 * float(self.chance.uniform(QUIET_S, QUIET_MAX_S))
+        quiet_ms = 1000 * float(self.rng.uniform(QUIET_S, QUIET_MAX_S))
         stale_ms = 1000 * max(0.0, at_s - balancer.reached_s)
         took_ms = login_ms + write_ms + quiet_ms + stale_ms + POLL_MS / 2
         return (took_ms, "") if took_ms <= GIVE_UP_MS else self._fail("serve")

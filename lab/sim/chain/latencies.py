@@ -24,12 +24,12 @@ class Latencies:
 
     Args:
         costs: medians and spreads.
-        chance: source of randomness.
+        rng: source of randomness.
         requests: lines of the file of users' requests.
     """
 
     costs: Costs
-    chance: np.random.Generator
+    rng: np.random.Generator
     requests: list[str] = field(default_factory=list)
 
     def agent_read_ms(self, platform: Platform) -> float | None:
@@ -53,17 +53,17 @@ class Latencies:
             if not len(rows):
                 self.requests += [f"{moment_s:.3f},{profile},{name},,0,connection refused" for moment_s in moments_s]
                 continue
-            full = platform.nodes.full[platform.pods.node[rows[self.chance.integers(0, len(rows), written)]]]
+            full = platform.nodes.full[platform.pods.node[rows[self.rng.integers(0, len(rows), written)]]]
             medians_ms = np.where(full, costs.starved_page_ms, costs.page_ms)
             spreads = np.where(full, costs.starved_page_spread, costs.page_spread)
-            for moment_s, took_ms in zip(moments_s, medians_ms * self.chance.lognormal(0, spreads), strict=True):
+            for moment_s, took_ms in zip(moments_s, medians_ms * self.rng.lognormal(0, spreads), strict=True):
                 end = "200," if took_ms <= TIMEOUT_MS else "0,timed out"
                 self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, TIMEOUT_MS):.2f},{end}")
 
     def _draw_for_random_pod_ms(self, what: str, rows: Rows, platform: Platform) -> float | None:
-        return self._draw_ms(what, platform, platform.pods.node[rows[int(self.chance.integers(len(rows)))]]) if len(rows) else None
+        return self._draw_ms(what, platform, platform.pods.node[rows[int(self.rng.integers(len(rows)))]]) if len(rows) else None
 
     def _draw_ms(self, what: str, platform: Platform, node: int) -> float:
         """Draw a latency. `what` is the prefix of a median and its spread in `Costs`."""
         name = f"starved_{what}" if platform.nodes.full[node] else what
-        return float(getattr(self.costs, f"{name}_ms") * self.chance.lognormal(0, getattr(self.costs, f"{name}_spread")))
+        return float(getattr(self.costs, f"{name}_ms") * self.rng.lognormal(0, getattr(self.costs, f"{name}_spread")))

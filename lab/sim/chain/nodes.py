@@ -61,14 +61,14 @@ class KubeletLoop:
         self.period_s, self.timeout_s, self.left_s = period_s, timeout_s, left_s
         self.remaining, self.tried_s = np.ones(len(left_s)), np.zeros(len(left_s))
 
-    def step(self, share: Floats, call_s: float, spread: float, chance: np.random.Generator) -> NDArray[np.int64]:
+    def step(self, share: Floats, call_s: float, spread: float, rng: np.random.Generator) -> NDArray[np.int64]:
         """Simulate one second. Returns the nodes whose calls ended in it.
 
         Args:
             share: (N,) part of the CPU it needs that each kubelet gets, in (0, 1].
             call_s: median time of the calls if that is half.
             spread: of L.
-            chance: source of randomness.
+            rng: source of randomness.
         """
         waited_s = np.minimum(self.left_s, 1.0)
         self.left_s -= waited_s
@@ -81,7 +81,7 @@ class KubeletLoop:
         rows, late = np.flatnonzero(ended), np.flatnonzero(~ended & (self.tried_s >= self.timeout_s - 1e-9))
         self.left_s[rows] = np.maximum(0.0, self.period_s - (spare_s - needed_s)[rows])
         again = np.concatenate([rows, late])
-        self.remaining[again] = chance.lognormal(0, spread, len(again))
+        self.remaining[again] = rng.lognormal(0, spread, len(again))
         self.tried_s[again] = 0.0
         return rows
 
@@ -104,13 +104,13 @@ class AppNodes:
         load: CPU use divided by the cap.
     """
 
-    def __init__(self, count: int, cap_cores: float, timers: Timers, chance: np.random.Generator) -> None:
+    def __init__(self, count: int, cap_cores: float, timers: Timers, rng: np.random.Generator) -> None:
         """Start with all nodes Ready, each at a random time between two renewals."""
         self.names = [f"cascade-lab-worker{number}" for number in range(2, 2 + count)]
         self.cap_cores = cap_cores
         self.ready = np.ones(count, bool)
-        self.lease = KubeletLoop(timers.lease_renew_s, timers.lease_timeout_s, chance.uniform(0, timers.lease_renew_s, count))
-        self.status = KubeletLoop(timers.status_s, timers.status_timeout_s, chance.uniform(0, timers.status_s, count))
+        self.lease = KubeletLoop(timers.lease_renew_s, timers.lease_timeout_s, rng.uniform(0, timers.lease_renew_s, count))
+        self.status = KubeletLoop(timers.status_s, timers.status_timeout_s, rng.uniform(0, timers.status_s, count))
         self.renewed_at_s = self.lease.left_s - timers.lease_renew_s
         self.lost_at_s = np.zeros(count)
         self.kubelet_share: Floats = np.ones(count)
@@ -154,10 +154,10 @@ class AppNodes:
         self.load = np.minimum(1.0, (system + rigid + per_node(of, got, count)) / self.cap_cores)
         return got
 
-    def run_kubelets(self, at_s: float, costs: Costs, chance: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
+    def run_kubelets(self, at_s: float, costs: Costs, rng: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
         """Simulate one second of every kubelet. Returns the nodes whose lease was renewed, and those whose status was posted."""
-        renewed = self.lease.step(self.kubelet_share, costs.lease_call_s, costs.call_spread, chance)
-        posted = self.status.step(self.kubelet_share, costs.status_call_s, costs.call_spread, chance)
+        renewed = self.lease.step(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
+        posted = self.status.step(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
         self.renewed_at_s[renewed] = at_s
         return renewed, posted
 

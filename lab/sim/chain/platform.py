@@ -71,14 +71,14 @@ class LineCounts:
 class Platform:
     """Holds all nodes and pods. `step` simulates one second and returns what changed."""
 
-    def __init__(self, pods: int, nodes: int, cap_multiple: float, costs: Costs, chance: np.random.Generator, lines_per_s: float) -> None:
+    def __init__(self, pods: int, nodes: int, cap_multiple: float, costs: Costs, rng: np.random.Generator, lines_per_s: float) -> None:
         """Start with all pods running, spread evenly over the nodes. A node's cap is a multiple of the CPU that it used during
         calibration.
         """
-        self.costs, self.timers, self.chance = costs, Timers(), chance
+        self.costs, self.timers, self.rng = costs, Timers(), rng
         pods_cores = costs.pod_cores * pods + lines_per_s * (costs.line_written_s + costs.line_shipped_s)
         rest_cores = costs.system_cores + pods_cores / nodes
-        self.nodes = AppNodes(nodes, cap_multiple * costs.calibration_excess * rest_cores, self.timers, chance)
+        self.nodes = AppNodes(nodes, cap_multiple * costs.calibration_excess * rest_cores, self.timers, rng)
         self.pods = Pods()
         rows = self.pods.add(pods)
         self.pods.node[rows] = np.arange(pods) % nodes
@@ -96,7 +96,7 @@ class Platform:
         self._scale(demand.pods_wanted)
         written = self._written(demand)
         self._use_cpu(demand, written)
-        renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.chance)
+        renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.rng)
         self._stop_evicted_pods(renewed)
         self._mark_ready(posted)
         if at_s % self.timers.monitor_s == 0:
@@ -141,7 +141,7 @@ class Platform:
         if len(serving):
             pages = np.bincount((self._pages + np.arange(demand.pages)) % len(serving), minlength=len(serving))
             self._pages += demand.pages
-            bursts = np.bincount(self.chance.integers(0, len(serving), demand.burst_requests), minlength=len(serving))
+            bursts = np.bincount(self.rng.integers(0, len(serving), demand.burst_requests), minlength=len(serving))
             asked[serving] = self.costs.lines_per_request * pages + LINES_EACH * bursts
         return asked
 
@@ -214,7 +214,7 @@ class Platform:
 
     def _set_work(self, row: int, state: int, mean_s: float) -> None:
         self.pods.put(row, state)
-        self.pods.to_do_s[row] = mean_s * self.chance.lognormal(0, WORK_SPREAD)
+        self.pods.to_do_s[row] = mean_s * self.rng.lognormal(0, WORK_SPREAD)
 
     def _delete(self, row: int) -> None:
         self._report(row, "deleted")

@@ -18,7 +18,7 @@ FIDELITY = (
         "Nodes, kubelets and logs are small models in steps of one second. Latencies are random (log-normal)."
     ),
 )
-CHOSEN = "Costs, shares and latencies are chosen, not fitted to real runs."
+UNFITTED_NOTE = "Costs, shares and latencies are chosen, not fitted to real runs."
 NOT_MODELLED = "Not modelled: network, disks, memory, the load of the API server, and a lack of CPU at Kafka, Vault and the load balancer."
 EFFECT_AFTER_S = 1.0
 """A fault has a visible effect this long after its injection. In the model every fault has one."""

@@ -30,9 +30,9 @@ class Services:
     def __init__(self, servers: Servers) -> None:
         """Start with the first Vault instance as the leader, and with a balancer that matches the catalog."""
         self.servers = servers
-        self.vault = VaultModel(servers.costs, servers.chance)
+        self.vault = VaultModel(servers.costs, servers.rng)
         self.balancer = BalancerModel(servers.passing(0.0).copy())
-        self.deploys = Deploys(servers.chance)
+        self.deploys = Deploys(servers.rng)
         self.writes = 0.0
 
     def step(self, at_s: int, noted: Sequence[tuple[int, str]], changes: Sequence[Change]) -> None:
@@ -46,8 +46,8 @@ class Services:
     def sample(self, record: Record, at_s: int, latencies: Latencies, platform: Platform) -> None:
         """Record what the probes measure in this second."""
         servers, live = self.servers, self.balancer.live(self._answering(platform))
-        record.sample(at_s, "consul_read_ms", "servers", in_time(servers.read_ms(at_s)))
-        record.sample(at_s, "consul_write_ms", "servers", in_time(servers.write_ms(at_s)))
+        record.sample(at_s, "consul_read_ms", "servers", unless_timed_out(servers.read_ms(at_s)))
+        record.sample(at_s, "consul_write_ms", "servers", unless_timed_out(servers.write_ms(at_s)))
         if at_s % PROBE_EVERY_S == 0:
             record.sample(at_s, "leader_changes", "servers", servers.leader_changes)
             for name, status in zip(INSTANCES, self.vault.health(at_s, servers), strict=True):
@@ -63,7 +63,7 @@ class Services:
             record.sample(at_s, "lb_rerenders", "balancer", self.balancer.renders)
         if at_s % LOGIN_EVERY_S == 0:
             record.sample(at_s, "vault_login_ms", INSTANCES[at_s // LOGIN_EVERY_S % len(INSTANCES)], self.vault.login_ms(at_s, servers))
-        record.sample(at_s, "lb_answer_ms", "balancer", in_time(latencies.page_ms(platform)) if live else None)
+        record.sample(at_s, "lb_answer_ms", "balancer", unless_timed_out(latencies.page_ms(platform)) if live else None)
         if at_s % DEPLOY_EVERY_S == 0:
             record.sample(at_s, "deploy_ms", "canary", *self.deploys.try_one(at_s, self.vault, servers, self.balancer))
             for step, count in self.deploys.failed.items():
@@ -77,6 +77,6 @@ class Services:
         return answering
 
 
-def in_time(took_ms: float | None) -> float | None:
+def unless_timed_out(took_ms: float | None) -> float | None:
     """Return the latency, or None if the probe would have timed out."""
     return None if took_ms is None or took_ms > TIMEOUT_MS else took_ms

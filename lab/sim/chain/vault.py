@@ -37,7 +37,7 @@ class VaultModel:
 
     Args:
         costs: of a login.
-        chance: source of randomness.
+        rng: source of randomness.
         leader: index of the leading instance; None if there is none.
         sealed: indices of those that sealed themselves.
         renewed_s: when the session was last renewed.
@@ -46,7 +46,7 @@ class VaultModel:
     """
 
     costs: Costs
-    chance: np.random.Generator
+    rng: np.random.Generator
     leader: int | None = 0
     sealed: set[int] = field(default_factory=set)
     renewed_s: float = 0.0
@@ -94,7 +94,7 @@ class VaultModel:
         """Give the lock, if it is free, to a random instance that is not sealed."""
         unsealed = [number for number in range(len(INSTANCES)) if number not in self.sealed]
         if at_s >= self.free_from_s and unsealed and not servers.leaderless(at_s):
-            self._next = unsealed[int(self.chance.integers(len(unsealed)))]
+            self._next = unsealed[int(self.rng.integers(len(unsealed)))]
             self.restoring_until_s = at_s + RESTORE_S
 
     def _take_over(self, at_s: int, servers: Servers) -> None:

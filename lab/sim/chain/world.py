@@ -15,8 +15,8 @@ from lab.sim.chain.parameters import Costs, system_factor
 from lab.sim.chain.plan import Scenario, arrivals
 from lab.sim.chain.platform import Change, Demand, Platform
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
-from lab.sim.chain.record import CHOSEN, FIDELITY, NOT_MODELLED, Record, close_history, open_history
-from lab.sim.chain.services import Services, in_time
+from lab.sim.chain.record import FIDELITY, NOT_MODELLED, UNFITTED_NOTE, Record, close_history, open_history
+from lab.sim.chain.services import Services, unless_timed_out
 
 NODES_SHOWN = 12
 """The history has the series of at most this many nodes: all at the lab's size, while thousands would make it too large."""
@@ -62,19 +62,19 @@ class Simulation:
     """Holds one simulated run. `second` simulates the next second."""
 
     def __init__(self, experiment: Experiment, costs: Costs, header: Mapping[str, Any]) -> None:
-        chance = np.random.default_rng(experiment.seed)
+        rng = np.random.default_rng(experiment.seed)
         self.plan = plan = Scenario(experiment)
         shape = experiment.shape
         system_share = min(1.0, costs.system_share * system_factor(shape))
         lines_per_request = experiment.workload.lines_per_request
         self._costs = costs = replace(costs, lines_per_request=lines_per_request, system_share=system_share)
         lines_per_s = plan.requests_per_s * costs.lines_per_request
-        self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, chance, lines_per_s)
-        self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, chance)
-        self._latencies = Latencies(costs, chance)
+        self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, rng, lines_per_s)
+        self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
+        self._latencies = Latencies(costs, rng)
         watches = Watches(experiment.workload.watches, plan.times, shape.core_cap_cores, costs)
-        self._services = Services(Servers(plan.pods, len(self.agents.status), costs, chance, watches))
-        self._chance = chance
+        self._services = Services(Servers(plan.pods, len(self.agents.status), costs, rng, watches))
+        self._rng = rng
         self._record = Record()
         open_history(self._record, experiment, plan, self.platform, header)
 
@@ -110,7 +110,7 @@ class Simulation:
         opening = events[0]
         runs = len(opening["calibration"].get("runs", ()))
         fitted = f"Costs and latencies are fitted to {runs} runs on containers, or chosen where these runs do not show them."
-        fidelity = [*FIDELITY, fitted if runs else CHOSEN, NOT_MODELLED, *self.agents.caveats()]
+        fidelity = [*FIDELITY, fitted if runs else UNFITTED_NOTE, NOT_MODELLED, *self.agents.caveats()]
         events[0] = Event(opening.seq, opening.at_s, opening.kind, opening.cause, {**opening.fields, "fidelity": fidelity})
         return Recording(events, [COLUMNS, *self._latencies.requests])
 
@@ -140,11 +140,13 @@ class Simulation:
             if took_ms is None:
                 self._record.sample(at_s + offset_s, "agent_read_ms", "agents", None, "connection refused")
             else:
-                self._record.sample(at_s + offset_s, "agent_read_ms", "agents", in_time(took_ms + self._services.servers.wait_ms()))
+                self._record.sample(
+                    at_s + offset_s, "agent_read_ms", "agents", unless_timed_out(took_ms + self._services.servers.wait_ms())
+                )
 
     def _sample_broker(self, at_s: int, *, up: bool) -> None:
         for series, target, value in (
-            ("kafka_answer_ms", "broker", BROKER_MS * float(self._chance.lognormal(0, BROKER_SPREAD))),
+            ("kafka_answer_ms", "broker", BROKER_MS * float(self._rng.lognormal(0, BROKER_SPREAD))),
             ("kafka_end_offset", "logs", self.platform.lines.delivered),
             ("shipped_lines_per_s", "logs", self.platform.lines.shipped_now),
         ):

@@ -7,7 +7,7 @@ used.
 
 from lab.sim.compiled import compiled
 from lab.sim.constants import ACCUSATION_BYTES, ALIVE_BYTES, COMPOUND_MESSAGE_BYTES, COMPOUND_MESSAGES_MAX
-from lab.sim.gossip.chance import share
+from lab.sim.gossip.rng import random_fraction
 from lab.sim.gossip.state import ALIVE, BLOCK, NONE, TRANSMISSIONS, Arrays
 
 
@@ -109,7 +109,7 @@ def fill(pool: Arrays, member: int, slot: int, room: int) -> int:
     queued, limit = owner.queued_n, pool.tables[owner.list_n, TRANSMISSIONS]
     first = at = pool.packet_n[slot]
     used, level, before = 0, 0, 0.0
-    between = share(pool) if others > 0 and queued > 0 else 0.0
+    between = random_fraction(pool) if others > 0 and queued > 0 else 0.0
     while at - first < queued and at < COMPOUND_MESSAGES_MAX:
         free = room - used - int(before) - COMPOUND_MESSAGE_BYTES
         if free < ACCUSATION_BYTES:

@@ -6,7 +6,7 @@ Source: memberlist state.go pushPull, pushPullNode, mergeState; net.go handleCon
 
 from lab.sim.compiled import compiled
 from lab.sim.constants import ENTRY_US
-from lab.sim.gossip.chance import below, share
+from lab.sim.gossip.rng import random_below, random_fraction
 from lab.sim.gossip.rules import merge
 from lab.sim.gossip.state import ALIVE, DEAD, NONE, PUSH_PULL_MS, Arrays
 from lab.sim.gossip.views import keys_match, state_of
@@ -34,7 +34,7 @@ def _partner(pool: Arrays, member: int) -> int:
     """Return a random member that seems alive."""
     length = pool.members[member].list_n
     for _ in range(3 * length):
-        other = pool.order[member, below(pool, length)]
+        other = pool.order[member, random_below(pool, length)]
         if other != member and state_of(pool, member, other) == ALIVE:
             return int(other)
     return NONE
@@ -90,7 +90,7 @@ def reconnect(pool: Arrays, member: int) -> None:
     if process.list_n == 1:
         join(pool, member)
     set_timer(pool, own_timer(pool, RECONNECT, member), pool.clock[0].now + pool.setting[0].reconnect_ms)
-    if process.failed_n > 0 and not process.blocked and share(pool) * process.alive_n <= process.failed_n:
+    if process.failed_n > 0 and not process.blocked and random_fraction(pool) * process.alive_n <= process.failed_n:
         _exchange(pool, member, _random_failed_member(pool, member), 1)
 
 
@@ -99,10 +99,10 @@ def _random_failed_member(pool: Arrays, member: int) -> int:
     """Return a random member that serf lists as failed, by drawing names until one is found."""
     total = len(pool.members)
     for _ in range(64):
-        subject = below(pool, total)
+        subject = random_below(pool, total)
         if pool.pairs[member, subject].serf == DEAD:
             return subject
-    chosen, subject = below(pool, pool.members[member].failed_n), 0
+    chosen, subject = random_below(pool, pool.members[member].failed_n), 0
     while chosen > 0 or pool.pairs[member, subject].serf != DEAD:
         chosen -= int(pool.pairs[member, subject].serf == DEAD)
         subject += 1

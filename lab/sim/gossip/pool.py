@@ -201,20 +201,20 @@ class ThinnedPool(GossipPool):
 
 
 def is_exact(members: int) -> bool:
-    """Return whether `pool_of` simulates every member of a pool of this size."""
+    """Return whether `create_pool` simulates every member of a pool of this size."""
     return members <= EXACT_MEMBERS
 
 
-def times_of(members: int) -> int:
+def thinning_factor(members: int) -> int:
     """Return the number of members that each simulated one represents."""
     return 1 if is_exact(members) else math.ceil(members / KEPT_MEMBERS)
 
 
-def pool_of(size: Size, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()) -> GossipPool:
+def create_pool(size: Size, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()) -> GossipPool:
     """Return the exact pool if it is small enough, otherwise a thinned one. Both have the same methods."""
     if is_exact(size.members):
         return GossipPool(size, rules, chance, actions, observers)
-    return ThinnedPool(Size(size.members, size.names, size.notes, times_of(size.members)), rules, chance, actions, observers)
+    return ThinnedPool(Size(size.members, size.names, size.notes, thinning_factor(size.members)), rules, chance, actions, observers)
 
 
 @structref.register

@@ -6,8 +6,8 @@ Source: memberlist state.go:232-521 probe, probeNode; net.go handleIndirectPing.
 
 from lab.sim.compiled import compiled
 from lab.sim.constants import ACCUSATION_BYTES, ACK_BYTES, INDIRECT_BYTES, NACK_BYTES, PING_BYTES, RELAY_DELAY_MS
-from lab.sim.gossip.chance import below
 from lab.sim.gossip.network import open_packet, read, send, transmit
+from lab.sim.gossip.rng import random_below
 from lab.sim.gossip.rules import change_score, handle_message
 from lab.sim.gossip.state import ACK, ALIVE, DEAD, INC_SHIFT, INDIRECT, NACK, NONE, PING, STATE_BITS, SUSPECT, Arrays
 from lab.sim.gossip.views import keys_match, reset_list, state_of
@@ -189,7 +189,7 @@ def _ask_relays(pool: Arrays, member: int) -> None:
     for _ in range(3 * prober.list_n):
         if count >= setting.relays:
             break
-        relay = pool.order[member, below(pool, prober.list_n)]
+        relay = pool.order[member, random_below(pool, prober.list_n)]
         if relay in (member, prober.target) or state_of(pool, member, relay) != ALIVE or _is_asked(pool, member, relay, count):
             continue
         job = pool.relays[member, count]

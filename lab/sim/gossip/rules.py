@@ -23,14 +23,14 @@ from lab.sim.gossip.state import (
     SUSPECTING,
     Arrays,
 )
-from lab.sim.gossip.views import add_to_list, is_news, notify_serf, set_view, state_of
+from lab.sim.gossip.views import add_to_list, changes_view, notify_serf, set_view, state_of
 from lab.sim.gossip.wheel import cancel, set_timer, suspicion_timer
 
 
 @compiled
 def handle_message(pool: Arrays, member: int, kind: int, subject: int, inc: int, accuser: int) -> None:
     """Handle one message, and pass it on if it is news. A member refutes what is said of itself, unless it is leaving."""
-    if not is_news(pool.heard[member, subject], kind, inc):
+    if not changes_view(pool.heard[member, subject], kind, inc):
         return
     if subject == member:
         if not pool.members[member].leaving:
@@ -42,7 +42,7 @@ def handle_message(pool: Arrays, member: int, kind: int, subject: int, inc: int,
         _handle_suspect(pool, member, subject, inc, accuser)
     else:
         _drop_suspicion(pool, member, subject)
-        _declare(pool, member, subject, inc, kind)
+        _declare_dead(pool, member, subject, inc, kind)
 
 
 @compiled
@@ -100,7 +100,7 @@ def _handle_suspect(pool: Arrays, member: int, subject: int, inc: int, accuser: 
 
 
 @compiled
-def _declare(pool: Arrays, member: int, subject: int, inc: int, kind: int) -> None:
+def _declare_dead(pool: Arrays, member: int, subject: int, inc: int, kind: int) -> None:
     """Mark a member as dead or left, and pass it on."""
     enqueue(pool, member, subject, kind, inc, NONE)
     set_view(pool, member, subject, DEAD, inc)
@@ -113,7 +113,7 @@ def expire_suspicion(pool: Arrays, place: int) -> None:
     member, subject = pool.suspicions[place, SUSPECTING], pool.suspicions[place, SUSPECTED]
     _drop_suspicion(pool, member, subject)
     if pool.members[member].running:
-        _declare(pool, member, subject, pool.heard[member, subject] >> INC_SHIFT, DEAD)
+        _declare_dead(pool, member, subject, pool.heard[member, subject] >> INC_SHIFT, DEAD)
 
 
 @compiled

@@ -3,9 +3,9 @@
 from lab.sim.compiled import compiled, entry
 from lab.sim.gossip import probe
 from lab.sim.gossip.broadcasts import enqueue
-from lab.sim.gossip.chance import below
 from lab.sim.gossip.exchange import exchange_due, join
 from lab.sim.gossip.network import mark_busy, open_packet, read, send
+from lab.sim.gossip.rng import random_below
 from lab.sim.gossip.rules import announce
 from lab.sim.gossip.state import ALIVE, DEAD, LEFT, NONE, PUSH_PULL_MS, Arrays
 from lab.sim.gossip.views import add_to_list, is_gossip_target, reset_list, set_view
@@ -65,7 +65,7 @@ def _start(pool: Arrays, member: int, home: int) -> None:
     set_view(pool, member, member, ALIVE, 1)
     pool.pairs[member, member].serf = ALIVE
     enqueue(pool, member, member, ALIVE, 1, member)
-    _begin_timers(pool, member, below(pool, pool.tables[1, PUSH_PULL_MS]) + pool.tables[1, PUSH_PULL_MS])
+    _begin_timers(pool, member, random_below(pool, pool.tables[1, PUSH_PULL_MS]) + pool.tables[1, PUSH_PULL_MS])
     join(pool, member)
 
 
@@ -73,7 +73,7 @@ def _start(pool: Arrays, member: int, home: int) -> None:
 def _begin_timers(pool: Arrays, member: int, first_ms: int) -> None:
     """Schedule the first push/pull after `first_ms`, and serf's reconnect at a random time. Source: memberlist state.go pushPullTrigger."""
     set_timer(pool, own_timer(pool, EXCHANGE, member), pool.clock[0].now + first_ms)
-    set_timer(pool, own_timer(pool, RECONNECT, member), pool.clock[0].now + 1 + below(pool, pool.setting[0].reconnect_ms))
+    set_timer(pool, own_timer(pool, RECONNECT, member), pool.clock[0].now + 1 + random_below(pool, pool.setting[0].reconnect_ms))
 
 
 @entry
@@ -90,10 +90,10 @@ def start_steady_pool(pool: Arrays, count: int) -> None:
             pool.pairs[member, subject].serf = ALIVE
             pool.order[member, subject] = subject
         reset_list(pool, member)
-        process.probe_at = below(pool, count)
+        process.probe_at = random_below(pool, count)
         if pool.setting[0].times > 1:
-            process.laps = below(pool, pool.setting[0].times)
-        _begin_timers(pool, member, below(pool, pool.tables[count, PUSH_PULL_MS]))
+            process.laps = random_below(pool, pool.setting[0].times)
+        _begin_timers(pool, member, random_below(pool, pool.tables[count, PUSH_PULL_MS]))
 
 
 @compiled
@@ -148,7 +148,7 @@ def _choose(pool: Arrays, member: int) -> int:
     while count < wanted and tries < 3 * length:
         drawn = count
         for place in range(count, wanted):
-            pool.chosen[place] = pool.order[member, below(pool, length)]
+            pool.chosen[place] = pool.order[member, random_below(pool, length)]
         tries += wanted - count
         for place in range(drawn, wanted):
             target = pool.chosen[place]

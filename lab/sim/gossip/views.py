@@ -1,7 +1,7 @@
 """Maintains what one member knows of another: its view, the member list, and what serf lists."""
 
 from lab.sim.compiled import compiled
-from lab.sim.gossip.chance import below
+from lab.sim.gossip.rng import random_below
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, INC_SHIFT, NONE, SETTLED, STATE_BITS, SUSPECT, Arrays
 
 
@@ -12,7 +12,7 @@ def state_of(pool: Arrays, member: int, subject: int) -> int:
 
 
 @compiled
-def is_news(heard: int, kind: int, inc: int) -> bool:
+def changes_view(heard: int, kind: int, inc: int) -> bool:
     """Return whether a message would change the view `heard`, or confirm a pending suspicion. Most do not, as each update reaches each
     member a dozen times.
     """
@@ -61,7 +61,7 @@ def add_to_list(pool: Arrays, member: int, subject: int) -> None:
     """
     owner = pool.members[member]
     last = owner.list_n
-    place = below(pool, max(1, last))
+    place = random_below(pool, max(1, last))
     pool.order[member, last] = pool.order[member, place]
     pool.order[member, place] = subject
     owner.list_n = last + 1
@@ -84,7 +84,7 @@ def reset_list(pool: Arrays, member: int) -> None:
             kept += 1
     owner.list_n = kept
     for place in range(kept - 1, 0, -1):
-        other = below(pool, place + 1)
+        other = random_below(pool, place + 1)
         pool.order[member, place], pool.order[member, other] = pool.order[member, other], pool.order[member, place]
 
 

@@ -5,9 +5,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from lab.core.formatting import GAP, counted, listed
+from lab.core.formatting import GAP, join_with_and, pluralize
 from lab.report.exports.junit import Case, Outcome, document
-from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, two_digits
+from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, round_to_two_digits
 
 
 def answer(search: Search) -> str:
@@ -21,8 +21,8 @@ def describe_hint(search: Search) -> str | None:
         return None
     hint = search.hints[NODES_LOST]
     outside = "before this range" if search.axis.step(hint) < 0 else "beyond this range"
-    where = f"near {_with_unit(search, two_digits(hint))}" if search.axis.contains(hint) else outside
-    effect = f"{'costs' if saved < 0 else 'saves'} {counted(abs(saved), 'run')}"
+    where = f"near {_with_unit(search, round_to_two_digits(hint))}" if search.axis.contains(hint) else outside
+    effect = f"{'costs' if saved < 0 else 'saves'} {pluralize(abs(saved), 'run')}"
     return f"The simulator expects the edge {where}. Starting there {effect} (computed)."
 
 
@@ -54,7 +54,7 @@ def _recovery(search: Search) -> Iterator[str]:
         yield "No run that lost nodes recovered by itself."
         return
     if threshold.value is None:
-        yield f"The platform recovered by itself in {recovered} of {counted(len(outcomes), 'run')}."
+        yield f"The platform recovered by itself in {recovered} of {pluralize(len(outcomes), 'run')}."
     else:
         yield f"From {_with_unit(search, threshold.value)} on, the platform does not recover by itself."
     if exceptions := list(_recovery_exceptions(search, threshold)):
@@ -69,7 +69,7 @@ def _recovery_exceptions(search: Search, threshold: Threshold) -> Iterator[str]:
 
 def _unknown_runs(search: Search) -> Iterator[str]:
     if unknown := [run for run in search.runs if run.fired(NODES_LOST) is None]:
-        yield f"Not counted: {counted(len(unknown), 'run')} without a clear result."
+        yield f"Not counted: {pluralize(len(unknown), 'run')} without a clear result."
         if search.inconclusive:
             yield f"The search is not finished: {unknown[-1].verdict.reasons[0]}."
 
@@ -79,7 +79,9 @@ def _with_unit(search: Search, value: float) -> str:
 
 
 def _list_values(search: Search, values: Iterable[float]) -> str:
-    return listed([_with_unit(search, value) + (f" ({count} runs)" if count > 1 else "") for value, count in Counter(values).items()])
+    return join_with_and(
+        [_with_unit(search, value) + (f" ({count} runs)" if count > 1 else "") for value, count in Counter(values).items()]
+    )
 
 
 def _describe_value(search: Search, value: float) -> str:

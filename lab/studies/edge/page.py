@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Any
 
-from lab.core.formatting import counted, number
+from lab.core.formatting import number, pluralize
 from lab.report.template import fill
 from lab.studies.edge.answer import answer, describe_hint
 from lab.studies.edge.estimate import Axis
-from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial, two_digits
+from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial, round_to_two_digits
 
 AXIS_SECTIONS = 4
 
@@ -21,7 +21,7 @@ def render_page(experiment: str, changes: Sequence[str], searches: Sequence[Sear
         changes=", ".join(changes),
         field=searches[0].field,
         rows=[_row(search) for search in searches],
-        total=counted(sum(len(search.runs) for search in searches), "run"),
+        total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=searches[0].simulated,
     )
 
@@ -31,17 +31,17 @@ def _row(search: Search) -> dict[str, Any]:
     axis = search.axis
     dots: list[dict[str, Any]] = []
     for ordinal, run in enumerate(search.runs, 1):
-        x, (kind, outcome) = _x(axis, run.value), _outcome(run)
+        x, (kind, outcome) = _x_percent(axis, run.value), _outcome(run)
         lane = sum(abs(dot["x"] - x) < 1 for dot in dots)
         label = f"run {ordinal}, {search.field}={run.value:g}: {outcome}"
         dots.append({"x": x, "lane": lane, "kind": kind, "label": label, "href": run.href})
     marks = [
-        {"x": _x(axis, threshold.value), "kind": kind, "label": label}
+        {"x": _x_percent(axis, threshold.value), "kind": kind, "label": label}
         for link, kind, label in ((NODES_LOST, "lost", "no node lost up to here"), (NO_RECOVERY, "down", "no recovery from here on"))
         if (threshold := search.threshold(link)) and threshold.value is not None
     ]
-    inner = [two_digits(axis.value(axis.steps * section / AXIS_SECTIONS)) for section in range(1, AXIS_SECTIONS)]
-    ticks = [(_x(axis, value), number(value)) for value in (axis.harmless, *inner, axis.harmful)]
+    inner = [round_to_two_digits(axis.value(axis.steps * section / AXIS_SECTIONS)) for section in range(1, AXIS_SECTIONS)]
+    ticks = [(_x_percent(axis, value), number(value)) for value in (axis.harmless, *inner, axis.harmful)]
     return {"arm": search.arm, "answer": answer(search), "hint": describe_hint(search), "dots": dots, "marks": marks, "ticks": ticks}
 
 
@@ -54,6 +54,6 @@ def _outcome(run: Trial) -> tuple[str, str]:
     return ("down" if down else "lost" if lost else "survived"), f"{'nodes lost' if lost else 'no node lost'}, {recovery}"
 
 
-def _x(axis: Axis, value: float) -> float:
+def _x_percent(axis: Axis, value: float) -> float:
     """Return a value's position in percent of the width, on a logarithmic scale with a margin for values outside the range."""
     return round(min(max(4 + 92 * axis.step(value) / axis.steps, 0), 100), 2)

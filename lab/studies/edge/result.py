@@ -114,7 +114,7 @@ class Search:
         estimated = self.estimate(link)
         if estimated.found != "edge":
             return Threshold(estimated.found, None, [(value, fired) for value, fired in outcomes if fired != (estimated.found == "all")])
-        edge = two_digits(estimated.middle)
+        edge = round_to_two_digits(estimated.middle)
         return Threshold("edge", edge, [(value, fired) for value, fired in outcomes if fired != (step(value) >= step(edge))])
 
     def runs_saved(self) -> int | None:
@@ -125,6 +125,6 @@ class Search:
         return runs_needed(self.axis, edge) - runs_needed(self.axis, edge, self.hints[NODES_LOST])
 
 
-def two_digits(value: float) -> float:
+def round_to_two_digits(value: float) -> float:
     """Round an estimate to two significant digits, because the runs cannot tell more."""
     return float(f"{value:.2g}")

@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import Refused
-from lab.core.formatting import counted
+from lab.core.formatting import pluralize
 from lab.experiments.load import location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
@@ -192,6 +192,6 @@ def describe_duration(spec: SearchSpec) -> str:
     """Say how many runs and minutes a search on containers takes."""
     experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
     round_s = sum(RUN_OVERHEAD_S + experiment.steady_s + end_s(experiment) for experiment in experiments)
-    variants = f" for each of {counted(len(experiments), 'variant')}" if len(experiments) > 1 else ""
+    variants = f" for each of {pluralize(len(experiments), 'variant')}" if len(experiments) > 1 else ""
     minutes = f"{round_s * RUNS_MIN / 60:.0f} to {round_s * RUNS_MAX / 60:.0f} min"
     return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {minutes}. Stored runs are not repeated."

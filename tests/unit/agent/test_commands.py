@@ -3,7 +3,7 @@
 import pytest
 
 from lab.agent.commands import Handlers
-from lab.agent.failure import Failed
+from lab.agent.failure import CommandFailed
 from lab.agent.own_node import OwnNodeHandlers
 from lab.agent.protocol import COMMANDS, command, send
 from lab.clusters.existing.agents import Agents
@@ -26,7 +26,7 @@ def declare(monkeypatch):
 def test_a_new_command_works_on_kind_and_is_denied_on_an_existing_cluster(declare):
     declare()
     assert Handlers().dispatch({"order": "count", "nodes": []}) == 0
-    with pytest.raises(Failed, match="not allowed on the nodes of an existing cluster"):
+    with pytest.raises(CommandFailed, match="not allowed on the nodes of an existing cluster"):
         OwnNodeHandlers().dispatch({"order": "count", "nodes": []})
 
 
@@ -45,7 +45,7 @@ def test_a_command_for_several_nodes_cannot_be_declared_without_a_merge(declare)
     "name", ["pin", "write_cap", "cpu_settings", "thaw", "raise_inotify", "restore_inotify", "blackhole", "set_niceness"]
 )
 def test_commands_for_host_settings_are_denied_on_an_existing_cluster(name):
-    with pytest.raises(Failed, match="not allowed"):
+    with pytest.raises(CommandFailed, match="not allowed"):
         OwnNodeHandlers().dispatch({"order": name})
 
 

@@ -9,7 +9,7 @@ from queue import Queue
 
 import pytest
 
-from lab.agent.claim import Claim
+from lab.agent.claim import ClientLock
 from lab.agent.commands import Handlers
 from lab.agent.coordinator import Coordinator
 from lab.agent.daemon import Sessions
@@ -62,7 +62,7 @@ def agent(coordinator, folder, token="secret", silence_s=60.0):
     class Recording(Handlers):
         def __init__(self, owner):
             super().__init__(owner)
-            self.undo, self.claimed = Undo(self.dispatch, owner, folder), Claim(owner, folder)
+            self.undo, self.claimed = Undo(self.dispatch, owner, folder), ClientLock(owner, folder)
 
         def save_text(self, text):
             calls.put(text)

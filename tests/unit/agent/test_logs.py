@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.agent.failure import Failed
+from lab.agent.failure import CommandFailed
 from lab.agent.logs import AgentLogs
 
 FULL = "2026-01-01T00:00:00Z stdout F [WARN] memberlist: handler queue full, dropping message (3) from=198.19.5.6:19002\n"
@@ -29,7 +29,7 @@ def test_only_the_agents_of_a_node_count(tmp_path, log):
     log(FULL, node="n2")
     logs = AgentLogs()
     assert [logs.dropped(tmp_path / node) for node in ("n1", "n2", "n1")] == [2, 1, 2]
-    with pytest.raises(Failed, match=r"no .*n3"):
+    with pytest.raises(CommandFailed, match=r"no .*n3"):
         logs.dropped(tmp_path / "n3")
 
 

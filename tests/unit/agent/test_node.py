@@ -7,7 +7,7 @@ import pytest
 
 from lab.agent import nodes
 from lab.agent.commands import Handlers
-from lab.agent.failure import Failed, Gone
+from lab.agent.failure import CommandFailed, NodeGone
 from lab.agent.nodes import CpuCounters, CpuSettings, Node, thaw
 from lab.core.nodes import Nodes
 
@@ -49,7 +49,7 @@ def test_counters_and_weights_are_those_of_the_container(tmp_path, lay_out, path
     node = Node(ID, tmp_path / "proc", tmp_path / "cg")
     assert node.cpu() == CpuCounters(used_s=2.5, periods=100, throttled_periods=40, pods_used_s=1.25)
     assert (node.cgroup_used_s("kubelet.slice"), node.weight("kubelet.slice")) == (1.5, 9600)
-    with pytest.raises(Failed, match=r"system\.slice"):
+    with pytest.raises(CommandFailed, match=r"system\.slice"):
         node.weight("system.slice")
 
 
@@ -99,7 +99,7 @@ def test_a_node_that_was_restarted_is_looked_up_again(tmp_path, monkeypatch):
     monkeypatch.setattr(nodes, "Node", partial(Node, proc=tmp_path / "proc", groups=tmp_path / "cg"))
     handlers = Handlers()
     (tmp_path / "proc").mkdir()
-    with pytest.raises(Gone):
+    with pytest.raises(NodeGone):
         handlers.dispatch({"order": "cpu", "node": ID})
     process(tmp_path, 7, f"0::/docker/{ID}\n", "7\t1")
     write(tmp_path / "proc/7/root/etc/name", "old")
@@ -140,9 +140,9 @@ def test_no_command_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypat
     signal = {"order": "send_signal", "program": "no such program", "number": 0}
     assert handlers.dispatch({**signal, "nodes": [ours, removed]}) == 0
     for wrong in (other, "", "../x"):  # An empty id would match every cgroup.
-        with pytest.raises(Failed, match="reach the container"):
+        with pytest.raises(CommandFailed, match="reach the container"):
             handlers.dispatch({**signal, "nodes": [ours, wrong]})
-        with pytest.raises(Failed, match="reach the container"):
+        with pytest.raises(CommandFailed, match="reach the container"):
             handlers.dispatch({"order": "cpu", "node": wrong})
 
 

@@ -11,7 +11,7 @@ import pytest
 from lab.adapters import local_processes
 from lab.adapters.clock import SystemClock
 from lab.agent.loops import Loops
-from lab.agent.processes import ConsulAgents, Process, in_sessions, kill_all, of_program, pods, process_tree, shells, used_s
+from lab.agent.processes import ConsulAgents, Process, find_by_program, find_by_session, kill_all, loop_shells, pods, process_tree, used_s
 
 ONE, OTHER = "1f" * 32, "2e" * 32
 UNUSED_PID = 2**22 + 1
@@ -34,7 +34,7 @@ def test_a_program_is_found_in_any_pod_of_a_node(tmp_path):
     process(tmp_path, 3, pod.replace(ONE, OTHER), "T", ["consul"])
     process(tmp_path, 4, pod, "Z", ["consul"])
     (tmp_path / "5").mkdir()  # This process exited after /proc was listed.
-    assert of_program([ONE], "consul", tmp_path) == [Process(1, "T")]
+    assert find_by_program([ONE], "consul", tmp_path) == [Process(1, "T")]
 
 
 def test_pods_are_those_with_a_running_process(tmp_path):
@@ -144,7 +144,7 @@ def test_the_children_of_a_loop_are_found_after_its_shell_has_exited():
     script = "sleep 60 & echo $!; read -r _"
     with subprocess.Popen(["sh", "-c", script, name], start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
         orphan = int(shell.stdout.readline())
-        (session,) = set(shells(name).values())  # The child has the shell's name until it executes `sleep`.
+        (session,) = set(loop_shells(name).values())  # The child has the shell's name until it executes `sleep`.
         shell.kill()
-    assert [process.pid for process in in_sessions([session])] == [orphan]
+    assert [process.pid for process in find_by_session([session])] == [orphan]
     os.kill(orphan, signal.SIGKILL)

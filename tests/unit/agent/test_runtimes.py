@@ -5,8 +5,8 @@ import threading
 
 import pytest
 
-from lab.agent.failure import Failed
-from lab.agent.runtimes import answered, check, request
+from lab.agent.failure import CommandFailed
+from lab.agent.runtimes import encode_request, has_complete_reply, time_runtime_call
 
 SETTINGS = bytes.fromhex("000000040000000000")
 HEADERS = bytes.fromhex("000001010400000001") + b"\x88"
@@ -24,7 +24,7 @@ def runtime(tmp_path_factory):
         connected, _ = listener.accept()
         with connected:
             asked = b""
-            while len(asked) < len(request()):
+            while len(asked) < len(encode_request()):
                 asked += connected.recv(4096)
             for piece in pieces:
                 connected.sendall(piece)
@@ -47,24 +47,24 @@ def runtime(tmp_path_factory):
 
 def test_an_answer_may_come_in_pieces(runtime):
     whole = SETTINGS + HEADERS + MESSAGE + TRAILERS
-    assert 0 < check(runtime(whole[:12], whole[12:25], whole[25:]), 2) < 2
+    assert 0 < time_runtime_call(runtime(whole[:12], whole[12:25], whole[25:]), 2) < 2
 
 
 @pytest.mark.parametrize(
     ("pieces", "why"), [([SETTINGS + TRAILERS], "rejected"), ([SETTINGS + GOAWAY], "rejected"), ([SETTINGS], "closed the connection")]
 )
 def test_a_refusal_fails(runtime, pieces, why):
-    with pytest.raises(Failed, match=why):
-        check(runtime(*pieces), 2)
+    with pytest.raises(CommandFailed, match=why):
+        time_runtime_call(runtime(*pieces), 2)
 
 
 def test_a_silent_runtime_and_a_missing_one_fail(runtime, tmp_path):
-    with pytest.raises(Failed, match=r"timed out after 0\.1 s"):
-        check(runtime(SETTINGS, hang=True), 0.1)
-    with pytest.raises(Failed, match="FileNotFoundError"):
-        check(tmp_path / "none", 0.1)
+    with pytest.raises(CommandFailed, match=r"timed out after 0\.1 s"):
+        time_runtime_call(runtime(SETTINGS, hang=True), 0.1)
+    with pytest.raises(CommandFailed, match="FileNotFoundError"):
+        time_runtime_call(tmp_path / "none", 0.1)
 
 
 def test_half_a_frame_is_no_answer_yet():
     whole = SETTINGS + HEADERS + MESSAGE
-    assert [answered(whole[:length]) for length in (0, 5, 12, len(whole) - 1, len(whole))] == [False] * 4 + [True]
+    assert [has_complete_reply(whole[:length]) for length in (0, 5, 12, len(whole) - 1, len(whole))] == [False] * 4 + [True]

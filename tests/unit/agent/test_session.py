@@ -12,7 +12,7 @@ from base64 import b64decode
 import pytest
 
 from lab.adapters.clock import SystemClock
-from lab.agent.failure import Failed, Gone
+from lab.agent.failure import CommandFailed, NodeGone
 from lab.agent.undo import Undo
 from lab.core.paths import project
 
@@ -135,7 +135,7 @@ def test_a_fault_that_cannot_be_undone_delays_no_other(tmp_path, monkeypatch):
 
     def dispatch(command):
         if command["order"] == "slow" and not silent.wait(20):
-            raise Failed("undo", "the node does not answer")
+            raise CommandFailed("undo", "the node does not answer")
         undone.append(command["order"])
 
     undo = Undo(dispatch, folder=tmp_path)
@@ -191,7 +191,7 @@ def test_end_loop_refuses_a_name_without_the_lab_prefix(start):
 
 def test_a_removed_node_has_nothing_to_undo(tmp_path):
     def gone(_):
-        raise Gone("find the node", "it is not running")
+        raise NodeGone("find the node", "it is not running")
 
     undo = Undo(gone, folder=tmp_path)
     undo.register("a fault", [{"order": "run", "node": "removed"}], LATER_S)

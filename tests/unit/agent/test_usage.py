@@ -36,4 +36,4 @@ def test_usage_of_a_container_is_read_until_it_ends(tmp_path, version):
 def test_only_shippers_inside_the_lab_are_found(tmp_path):
     for pid, cgroup, environ in ((1, NODE, "A=1\0LAB_SHIPPER=own\0"), (2, NODE, "A=LAB_SHIPPER=\0"), (3, "other", "LAB_SHIPPER=own\0")):
         write(tmp_path / str(pid), {"cgroup": f"0::/{cgroup}\n", "environ": environ, "stat": f"{pid} (x) S 0"})
-    assert [process.pid for process in processes.with_variable([NODE], "LAB_SHIPPER", tmp_path)] == [1]
+    assert [process.pid for process in processes.find_by_variable([NODE], "LAB_SHIPPER", tmp_path)] == [1]

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.checkers.series import censored, percentile, periods_above, recovery_time_s
+from lab.checkers.series import percentile, periods_above, recovery_time_s, with_timeouts_as_values
 from lab.history.history import Sample
-from lab.report.thin import thin
+from lab.report.thin import downsample
 
 
 def points(*values: float | None) -> list[Sample]:
@@ -45,7 +45,7 @@ def test_recovery_needs_all_targets() -> None:
 
 def test_a_request_that_timed_out_took_at_least_the_time_out() -> None:
     reads = [Sample(0, None, "timed out after 10 s"), Sample(1, None, "timed out"), Sample(2, None, "refused"), Sample(3, 4.0)]
-    assert [read.value for read in censored(reads, 5000)] == [10_000, 5000, None, 4.0]
+    assert [read.value for read in with_timeouts_as_values(reads, 5000)] == [10_000, 5000, None, 4.0]
 
 
 ANY = settings(max_examples=60)
@@ -55,7 +55,7 @@ MAYBE = st.lists(st.one_of(st.none(), st.floats(0, 1e6)), min_size=1, max_size=2
 @ANY
 @given(MAYBE, st.integers(1, 30))
 def test_thinning_keeps_the_extremes_and_says_where_samples_are_missing(values: list[float | None], buckets: int) -> None:
-    at_s, kept = thin(points(*values), 0, len(values), buckets)
+    at_s, kept = downsample(points(*values), 0, len(values), buckets)
     assert at_s == sorted(set(at_s))
     assert len(at_s) <= max(2 * buckets, 3 * (buckets + 1))
     known = [float(f"{value:.4g}") for value in values if value is not None]

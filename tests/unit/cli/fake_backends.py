@@ -41,14 +41,14 @@ class FakeBackends:
         self.error: LabError = Aborted("finish the run", "a node is gone", "run it again")
         replacements = {
             "lab.backends.kind.runner.run": self._run,
-            "lab.backends.kind.runner.size": self._size,
+            "lab.backends.kind.runner.measure_sizing": self._size,
             "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
             "lab.backends.existing.runner.run": lambda _, *arguments: self._run(*arguments, sizing=None),
             "lab.backends.existing.remote.deployed": self._deployed,
             "lab.adapters.kubeconfig.resolve": lambda *_: STAGING,
             "lab.backends.simulator.ensure_compiled": lambda _: None,
-            "lab.backends.provenance.git": dict,
+            "lab.backends.provenance.git_state": dict,
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,
             "lab.clusters.kind.engine.find": lambda: True,
             "lab.images.containers.image_ids": lambda: self.images,

@@ -48,13 +48,13 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
         (tmp_path / "cache" / place).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "cache" / place).touch()
     monkeypatch.setattr(local_lab.engine, "ensure", lambda _: None)
-    monkeypatch.setattr(local_lab.build, "clean", lambda _: shutil.rmtree(tmp_path / "cache" / "stamps"))
+    monkeypatch.setattr(local_lab.build, "remove_built_images", lambda _: shutil.rmtree(tmp_path / "cache" / "stamps"))
     assert lab("down", "--all").code == 0
     assert {place.name for place in (tmp_path / "cache").iterdir()} == {"tools", "of-somebody-else"}
 
 
 def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     sizing = Sizing(calibration=Calibration(0.1, 0.1, 20, "2026-01-15T09:30:00+00:00"))
-    monkeypatch.setattr("lab.backends.kind.runner.size", size := Mock(return_value=sizing))
+    monkeypatch.setattr("lab.backends.kind.runner.measure_sizing", size := Mock(return_value=sizing))
     assert "uses 0.100 cores" in lab("calibrate").text
     assert size.call_args.args[0] == load_experiment("cascade")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.checkers.conditions import Condition, judged
+from lab.checkers.conditions import Condition, judge_conditions
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -26,8 +26,8 @@ from tests.histories import END, between, constant
 
 def check(history: History, times: RunTimes) -> LinkResult:
     used = after(read(history, "disk_used_ratio"), times)
-    full = Condition(used, bound=0.95, calm=0.8, said="a disk was full")
-    return judged(LINK, [full], times, "every disk had space", peak=peak(used))
+    full = Condition(used, bound=0.95, calm=0.8, description="a disk was full")
+    return judge_conditions(LINK, [full], times, "every disk had space", peak=peak(used))
 
 
 LINK = Link(

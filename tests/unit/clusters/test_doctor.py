@@ -8,7 +8,7 @@ import pytest
 
 from lab.adapters.packages import ARCH, DEBIAN_12, DEBIAN_13, FEDORA, UNKNOWN
 from lab.clusters.kind import doctor, memory
-from lab.clusters.kind.doctor import GIB, Host, examine, require_free_ports
+from lab.clusters.kind.doctor import GIB, Host, check_host, require_free_ports
 from lab.clusters.kind.obstacles import Obstacle
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
@@ -38,7 +38,7 @@ HEALTHY = Host(
 
 
 def test_a_healthy_host_has_only_ok_findings() -> None:
-    assert {finding.level for finding in examine(HEALTHY)} == {"ok"}
+    assert {finding.level for finding in check_host(HEALTHY)} == {"ok"}
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
     ],
 )
 def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: str, says: str) -> None:
-    finding = next(f for f in examine(replace(HEALTHY, **change)) if f.subject == subject)
+    finding = next(f for f in check_host(replace(HEALTHY, **change)) if f.subject == subject)
     assert finding.level == level
     assert says in finding.saw
     assert finding.level == "ok" or finding.fix
@@ -113,7 +113,7 @@ def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: 
 )
 def test_the_fix_uses_the_package_manager_of_the_distribution(distribution, engine, tools) -> None:
     host = replace(HEALTHY, root=False, engine="", tools_missing=("ip", "mvn"), distribution=distribution)
-    fixes = {finding.subject: finding.fix for finding in examine(host)}
+    fixes = {finding.subject: finding.fix for finding in check_host(host)}
     assert (fixes["engine"], fixes["tools"]) == (engine, tools)
 
 

@@ -111,7 +111,7 @@ def test_no_engine_is_started_if_another_is_slow_or_starting(docker_socket, tmp_
         line.listen()
         monkeypatch.setattr(obstacles, "ping", lambda host: engine.ping(host, timeout_s=0.01))
         assert "does not answer" in obstacle({}, ours=False).why
-    monkeypatch.setattr(obstacles, "_runs", lambda _: True)
+    monkeypatch.setattr(obstacles, "_is_dockerd_running", lambda _: True)
     assert "does not answer" in obstacle({}, ours=False).why
 
 

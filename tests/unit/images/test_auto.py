@@ -46,7 +46,7 @@ class FakeImages:
 def images(monkeypatch):
     images = FakeImages()
     monkeypatch.setattr(auto, "parts", images.parts)
-    monkeypatch.setattr(auto.target, "runs_here", lambda: True)
+    monkeypatch.setattr(auto.target, "is_native_platform", lambda: True)
     monkeypatch.setattr(auto, "OFFICIAL", frozenset({"kafka", "vault"}))
     monkeypatch.setattr(auto.registries, "lookup_error", images.refusal)
     monkeypatch.setattr(auto, "require_disk_space", lambda way, missing: None)
@@ -85,7 +85,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     monkeypatch.setattr(auto, "REGISTRY_TIMEOUT_S", 0.05)
     monkeypatch.setattr(auto.registries, "lookup_error", lookup_error)
     monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
-    monkeypatch.setattr(auto.target, "runs_here", lambda: same_platform)
+    monkeypatch.setattr(auto.target, "is_native_platform", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
         monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(plain=host))
         assert auto.ensure(FakeProgress()) == way
@@ -139,7 +139,7 @@ def test_the_node_is_pulled_by_its_digest_and_from_another_registry_by_its_tag(m
     said = []
     monkeypatch.setattr(containers, "image_id", lambda tag: None)
     monkeypatch.setattr(shell, "run", lambda argv, **_: said.append(" ".join(argv)))
-    monkeypatch.setattr(pull.nodes, "adapted", lambda source, tag: {"source": source, "tag": tag})
+    monkeypatch.setattr(pull.nodes, "adapt_published_node", lambda source, tag: {"source": source, "tag": tag})
     made = pull.part(by_part("kindest-node"), registry).make(parts.BuildContext(FakeStep(), "log", {}))
     assert made["pulled"].startswith(asked)
     assert (made["source"][: len(here)], made["tag"]) == (here, "cascade-lab/node:v1.34.3")
@@ -171,7 +171,7 @@ def test_a_replaced_image_is_removed_unless_it_has_another_tag(monkeypatch, befo
     engine = Engine(before)
     monkeypatch.setattr(shell, "attempt", engine.attempt)
     stamp("kafka", tag="kafka:1", image="old")
-    containers.replacing("kafka", lambda _: {"tag": "kafka:1", "image": "new"})(None)
+    containers.removing_old_image("kafka", lambda _: {"tag": "kafka:1", "image": "new"})(None)
     assert engine.tags == after
 
 

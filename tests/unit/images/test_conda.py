@@ -43,7 +43,7 @@ def channel(monkeypatch):
     monkeypatch.setattr(wheel, "install", lambda requirement, venv: None)
     monkeypatch.setattr(lockfile, "read", lambda recipe, name: dict.fromkeys(PROGRAMS[recipe], hashlib.sha256(b"prebuilt").hexdigest()))
     monkeypatch.setattr(target, "HOST_ARCH", "amd64")
-    monkeypatch.setattr(target, "runs_here", lambda: True)
+    monkeypatch.setattr(target, "is_native_platform", lambda: True)
     monkeypatch.setattr(programs, "require_disk_space", lambda way, missing: None)
     monkeypatch.setattr(golang, "build", lambda context, program: [compiled(name) for name in program.names])
     monkeypatch.setattr(golang, "install", lambda context, module, name: compiled(name))

@@ -33,7 +33,7 @@ def test_every_image_that_kind_config_and_the_manifests_name_is_in_the_table():
 
 @pytest.mark.parametrize("pulled", [(), OFFICIAL])
 def test_every_part_has_its_recipe_and_what_is_pulled_is_not_compiled(pulled):
-    parts = schedule.in_order(build.parts(pulled))
+    parts = schedule.in_dependency_order(build.parts(pulled))
     names = {part.name for part in parts}
     assert all(file.exists() for part in parts for file in part.files)
     assert {"node-core", "node-app", "go-kind", "go-consul"} <= names

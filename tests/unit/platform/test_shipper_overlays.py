@@ -88,7 +88,7 @@ def test_shipper_that_cannot_work_is_refused_before_the_run(experiment, setting,
 
 def test_missing_fluent_bit_image_is_left_out_of_a_comparison_but_refused_alone(monkeypatch):
     monkeypatch.setattr(containers, "image_id", lambda _: None)
-    monkeypatch.setattr(pull, "pulled", frozenset)
+    monkeypatch.setattr(pull, "pulled_parts", frozenset)
     experiment, lines = shippers.without_unavailable(FakeProgress(), load_experiment("log-loss"))
     assert (len(experiment.workload.shippers), len(lines)) == (9, 1)
     assert lines[0].endswith("docker pull fluent/fluent-bit:5.1.1")

@@ -103,7 +103,7 @@ def test_two_faults_at_once_are_two_stretches_and_each_goes_by_its_own_name() ->
     story = baseline()
     for at_s, fault, change in ((50, "kill-agents", "injected"), (60, "churn-pods", "injected"), (70, "kill-agents", "healed")):
         story.add(at_s, "fault", fault=fault, target="t", change=change)
-    spans = chain.shades(story.history(), RunTimes.of(story.history()), chain.TimeAxis(0.0, 290.0))
+    spans = chain.shaded_periods(story.history(), RunTimes.of(story.history()), chain.TimeAxis(0.0, 290.0))
     assert [(span["label"], span["begin_s"], span["end_s"]) for span in spans] == [
         ("Agents killed", 50, 70),
         ("Pods scaled up and down", 60, 290),
@@ -132,7 +132,7 @@ def test_the_timeline_draws_each_link_after_its_cause() -> None:
 
 def test_strips_cover_the_time_of_every_node() -> None:
     history, _, _ = rendered("cascade")
-    rows = chain.strips(history, chain.axis(history, RunTimes.of(history)))
+    rows = chain.node_strips(history, chain.axis(history, RunTimes.of(history)))
     assert len(rows) == len(NODES)
     lost = next(row for row in rows if row["node"] == "worker3")
     assert [part["ready"] for part in lost["parts"]] == ["True", "Unknown", "True"]
@@ -142,7 +142,7 @@ def test_strips_cover_the_time_of_every_node() -> None:
 def test_of_very_many_nodes_the_first_have_a_strip_and_the_others_a_sentence(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(chain, "STRIPS_MAX", 2)
     history, _, _ = rendered("cascade")
-    rows = chain.strips(history, chain.axis(history, RunTimes.of(history)))
+    rows = chain.node_strips(history, chain.axis(history, RunTimes.of(history)))
     assert len(rows) == 3
     assert rows[2]["node"] == f"{len(NODES) - 2} more"
     assert rows[2]["words"].endswith("of them were not Ready at some time")

@@ -83,7 +83,7 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
     assert [event.kind for event in explain_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
     assert "+5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
-    assert [shade["label"] for shade in chain.shades(history, RunTimes.of(history), chain.axis(history, None))] == [
+    assert [shade["label"] for shade in chain.shaded_periods(history, RunTimes.of(history), chain.axis(history, None))] == [
         "Kafka away",
         "Log flood",
     ]

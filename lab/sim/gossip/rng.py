@@ -12,7 +12,7 @@ _30, _27, _31, _32, _11 = np.uint64(30), np.uint64(27), np.uint64(31), np.uint64
 
 
 @compiled
-def draw(pool: Arrays) -> np.uint64:
+def random_bits(pool: Arrays) -> np.uint64:
     """Return 64 random bits. Source: Steele, Lea, Flood, "Fast splittable pseudorandom number generators" (2014)."""
     state = pool.chance[0] + _STEP
     pool.chance[0] = state
@@ -22,12 +22,12 @@ def draw(pool: Arrays) -> np.uint64:
 
 
 @compiled
-def below(pool: Arrays, bound: int) -> int:
+def random_below(pool: Arrays, bound: int) -> int:
     """Return a random integer from 0 to bound - 1. `bound` must be at least 1 and below 2^32."""
-    return int(np.int64(((draw(pool) >> _32) * np.uint64(bound)) >> _32))
+    return int(np.int64(((random_bits(pool) >> _32) * np.uint64(bound)) >> _32))
 
 
 @compiled
-def share(pool: Arrays) -> float:
+def random_fraction(pool: Arrays) -> float:
     """Return a random number in [0, 1)."""
-    return float(draw(pool) >> _11) / 9007199254740992.0
+    return float(random_bits(pool) >> _11) / 9007199254740992.0
