@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from lab.core import paths
+from lab.core.image_names import with_tag
 from lab.shippers import table
 from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
 
@@ -27,7 +28,7 @@ def select(name: str, config: str, image: str, command: Sequence[str], compared:
             first,
             name=OWN,
             config=str(Path(paths.in_project(config)).resolve()) if config else first.config,
-            image=(image if ":" in image.rpartition("/")[2] else f"{image}:latest") if image else first.image,
+            image=with_tag(image) if image else first.image,
             command=tuple(command) or first.command,
         )
     others = (other for other in dict.fromkeys(compared) if other != first.name)
