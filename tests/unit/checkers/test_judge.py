@@ -89,12 +89,26 @@ def test_a_run_that_is_not_as_expected_says_why(story, answer: str, reason: str)
     assert reason in "; ".join(verdict.reasons)
 
 
+@pytest.mark.parametrize(("late", "warned"), [(0, False), (30, True)])
+def test_the_labs_own_cpu_use_is_a_warning_only_if_samples_were_late(late: int, warned: bool) -> None:
+    story = baseline().drop_kind("lab").during("lab_cpu_cores", "lab", (0, END / 2), 0.05, 0.09)
+    verdict = story.add(295, "lab", samples=1000, samples_late=late).verdict()
+    assert ("the lab itself used 7.0 % of one core" in verdict.warnings) == warned
+
+
+@pytest.mark.parametrize(("share", "explained"), [(0.15, False), (0.36, True)])
+def test_the_verdict_says_why_no_node_was_lost(share: float, explained: bool) -> None:
+    story = baseline().add(0, "phase", phase="prepare", state="end", settings={"machine_check": {"system_cpu_share": share}})
+    history = story.history()
+    history.header["experiment"]["expected"] = {"verdict": "deviated", "links": [3]}
+    (missed,) = [reason for reason in judge(history, None).reasons if reason.startswith("link 3 was expected")]
+    assert ("keep 36% of their normal CPU" in missed) == explained
+
+
 @pytest.mark.parametrize(
     ("story", "warning"),
     [
         (lambda: baseline().add(295, "lab", samples=1000, samples_late=30), "3.0 % of the samples were late"),
-        (lambda: baseline().add(295, "lab", cpu_cores_mean=0.09), "the lab itself used 9.0 % of one core"),
-        (lambda: baseline().drop_kind("lab").during("lab_cpu_cores", "lab", (0, END / 2), 0.05, 0.09), "used 7.0 % of one core"),
         (lambda: baseline().series("host_stolen_ratio", "host", constant(0.29)), "29% of this machine's CPU"),
         (lambda: prepared(cap_multiple=4), "times that instead of 2.5 times"),
         (lambda: prepared(cap_multiple=1.5), "times that instead of 2.5 times"),
