@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from lab.core.paths import project
-from tests.browser.pages import serious
+from tests.browser.pages import accessibility_violations
 
 SITE = project() / "site"
 CHROMIUM = shutil.which("chromium")
@@ -41,7 +41,7 @@ def test_a_page_works_offline_fits_the_window_and_is_accessible(browser, name: s
     assert [url for url in requested if not url.startswith(("file:", "data:", "blob:"))] == []
     assert errors == []
     assert page.evaluate("document.documentElement.scrollWidth") <= width
-    assert serious(page) == []
+    assert accessibility_violations(page) == []
     page.close()
 
 
