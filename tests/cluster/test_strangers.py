@@ -14,7 +14,7 @@ pytestmark = pytest.mark.cluster
 
 IMAGE = "cascade-lab/strangers:1"
 BESIDE = {
-    "network": "lab",  # as earlier versions called theirs
+    "network": "lab",
     "volume": "cascade-lab",
     "container": "cascade-lab-bake-strangers",
     "image": IMAGE,
@@ -38,7 +38,7 @@ def there(things: dict[str, str]) -> dict[str, str]:
 
 
 @pytest.fixture
-def foreign_nodes() -> Iterator[dict[str, str]]:
+def foreign_objects() -> Iterator[dict[str, str]]:
     """Create foreign objects that do not conflict with the lab."""
     lab("down")
     engine.ensure(FakeProgress())
@@ -51,7 +51,7 @@ def foreign_nodes() -> Iterator[dict[str, str]]:
     lab("down")
 
 
-def test_foreign_objects_survive_up_and_down(strangers: dict[str, str]) -> None:
+def test_foreign_objects_survive_up_and_down(foreign_objects: dict[str, str]) -> None:
     for kind, name in IN_THE_WAY.items():
         make(kind, name)
     hindering = there(IN_THE_WAY)
@@ -64,7 +64,7 @@ def test_foreign_objects_survive_up_and_down(strangers: dict[str, str]) -> None:
     for kind, name in IN_THE_WAY.items():
         docker(kind, "rm", name)
     assert lab("up", timeout_s=3600).code == 0
-    assert there(BESIDE) == strangers
+    assert there(BESIDE) == foreign_objects
     assert lab("down").code == 0
     engine.ensure(FakeProgress())
-    assert there(BESIDE) == strangers
+    assert there(BESIDE) == foreign_objects
