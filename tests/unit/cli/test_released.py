@@ -22,7 +22,7 @@ def test_a_released_command_keeps_its_arguments_and_options(line: str) -> None:
     parameters = ALL[path].params
     options = {option for parameter in parameters for option in (*parameter.opts, *parameter.secondary_opts)}
     arguments = [parameter for parameter in parameters if parameter.param_type_name == "argument"]
-    assert {option for word in words if word.startswith("--") for option in word.split("/")} <= options
+    assert {option for option in words if option.startswith("--")} <= options
     assert len([word for word in words if word.isupper()]) == len(arguments)
 
 
