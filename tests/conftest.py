@@ -20,7 +20,7 @@ def pytest_collection_finish() -> None:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def signals_are_heard() -> Iterator[None]:
+def default_signal_handlers() -> Iterator[None]:
     """Restore the default signal handlers. Background jobs ignore SIGINT and nohup ignores SIGHUP, so tests of signals would hang."""
     heard = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: signal.SIG_DFL, signal.SIGTERM: signal.SIG_DFL}
     before = {number: signal.signal(number, handler) for number, handler in heard.items()}
@@ -30,13 +30,13 @@ def signals_are_heard() -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-def engine_is_chosen_again() -> None:
+def fresh_engine_choice() -> None:
     """Clear the cached choice of the container engine, so that each test may select another."""
     engine_address.address.cache_clear()
 
 
 @pytest.fixture(scope="session", autouse=True)
-def logs_go_elsewhere(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+def temporary_logs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Write logs to a temporary folder, so that they do not push out the developer's own logs."""
     place = tmp_path_factory.mktemp("logs")
     with pytest.MonkeyPatch.context() as patch:

@@ -261,7 +261,7 @@ class FakeWorld:
         return {"written": 3, "delivered": 3, "backlog": 0, "gone_with_pod": 0, "unaccounted": 0, "duplicates": 0}
 
 
-class FakeGuard:
+class FakeWatchdog:
     """Fakes a watchdog that does nothing."""
 
     def start(self) -> None: ...

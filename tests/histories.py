@@ -35,15 +35,15 @@ Value = float | None
 Shape = Callable[[float], Value]
 
 
-Told = tuple[float, str, dict[str, Any]]
+RecordedEvent = tuple[float, str, dict[str, Any]]
 
 
 @dataclass
 class Story:
     """Collects events in any order; `history` puts them in the order of time."""
 
-    events: list[Told] = field(default_factory=list)
-    samples: dict[tuple[str, str], list[Told]] = field(default_factory=dict)
+    events: list[RecordedEvent] = field(default_factory=list)
+    samples: dict[tuple[str, str], list[RecordedEvent]] = field(default_factory=dict)
     noise: np.random.Generator = field(default_factory=lambda: np.random.default_rng(1))
     source: "Story | None" = None
     known: History | None = None
@@ -140,7 +140,7 @@ def with_link(verdict: Verdict, number: int, **fields: Any) -> Verdict:
     return verdict.model_copy(update={"links": [link.model_copy(update=fields) if link.link == number else link for link in verdict.links]})
 
 
-def _with_causes(entries: Iterable[Told]) -> Iterator[Event]:
+def _with_causes(entries: Iterable[RecordedEvent]) -> Iterator[Event]:
     """Add causes as the recorder does: a fault follows its step or its last change, and other events follow the likeliest cause."""
     causes = Causes()
     fault_cause: int | None = None
@@ -190,13 +190,13 @@ def header(name: str, verdict: str, links: Iterable[int], faults: list[dict[str,
     }
 
 
-def _told_once(write: Callable[[], Story]) -> Callable[[], Story]:
+def _cached_story(write: Callable[[], Story]) -> Callable[[], Story]:
     """Cache a story, which takes a tenth of a second to build, and give each caller a copy."""
     written = functools.cache(write)
     return functools.wraps(write)(lambda: written().copy())
 
 
-@_told_once
+@_cached_story
 def baseline() -> Story:
     """Return a run without a fault, with the noise of a busy machine."""
     story = Story()
@@ -242,7 +242,7 @@ def baseline() -> Story:
     return story.add(END + 5, "end", status="completed", reason="")
 
 
-@_told_once
+@_cached_story
 def cascade() -> Story:
     """Return a run in which all links fire, and the failure outlasts its cause."""
     story = _released("cascade", [0, 1, 2, 3, 4, 5, 6])
@@ -266,7 +266,7 @@ def cascade() -> Story:
     return story.series("agent_read_ms", "agents", reads, 0.5)
 
 
-@_told_once
+@_cached_story
 def contained() -> Story:
     """Return a run in which one node is lost and comes back, its pods move, and the system recovers."""
     story = _released("contained", [0, 1, 2, 3, 4, 5, 6])
@@ -286,7 +286,7 @@ def contained() -> Story:
 STEPS = ("token", "register", "serve", "deregister", "revoke")
 
 
-@_told_once
+@_cached_story
 def platform() -> Story:
     """Return the baseline with samples of Vault, the load balancer and deploys, which the other stories lack."""
     story = baseline()
@@ -309,13 +309,13 @@ def platform() -> Story:
 HOUR = 3600.0
 
 
-@_told_once
+@_cached_story
 def hour() -> Story:
     """Return a cascade with all samples that lasts for an hour, by repeating its recovery phase."""
     story = cascade().with_platform()
     length_s = END - RECOVERY
 
-    def again(entries: list[Told]) -> list[Told]:
+    def again(entries: list[RecordedEvent]) -> list[RecordedEvent]:
         tail = [entry for entry in entries if RECOVERY <= entry[0] < END and entry[1] not in {"phase", "locust"}]
         later = [(at_s + times * length_s, kind, fields) for times in range(1, 28) for at_s, kind, fields in tail]
         late_s = HOUR - END

@@ -31,7 +31,7 @@ UNMOUNT_ALLOWED_S = 60
 ENTER = 'umount --recursive /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"'
 
 
-class CannotTry(Exception):
+class UnsupportedHost(Exception):
     """This host cannot run the lab on cgroup v2."""
 
 
@@ -43,10 +43,10 @@ def prefix() -> Iterator[list[str]]:
         CannotTry: a controller is in use, or the host does not let go of it.
     """
     if (ROOT / "cgroup.controllers").exists():
-        raise CannotTry("this host has cgroup v2, and all other tests ran on it")
+        raise UnsupportedHost("this host has cgroup v2, and all other tests ran on it")
     mounted = [name for name in CONTROLLERS if (ROOT / name).is_mount()]
     if used := [name for name in mounted if any(child.is_dir() for child in (ROOT / name).iterdir())]:
-        raise CannotTry(f"the version 1 controllers {', '.join(used)} are in use")
+        raise UnsupportedHost(f"the version 1 controllers {', '.join(used)} are in use")
     try:
         for name in mounted:
             _unmount(ROOT / name)
@@ -66,7 +66,7 @@ def _unmount(place: Path) -> None:
         if ran.returncode == 0:
             return
         clock.sleep(1)
-    raise CannotTry(f"{ran.stderr.strip()}; `lsof {place}` shows by whom")
+    raise UnsupportedHost(f"{ran.stderr.strip()}; `lsof {place}` shows by whom")
 
 
 def _await_controllers() -> None:
@@ -76,7 +76,7 @@ def _await_controllers() -> None:
         if offered >= NEEDED:
             return
         clock.sleep(0.1)
-    raise CannotTry(f"cgroup v2 did not get the controllers {', '.join(sorted(NEEDED - offered))}")
+    raise UnsupportedHost(f"cgroup v2 did not get the controllers {', '.join(sorted(NEEDED - offered))}")
 
 
 def copy_of_lab(folder: Path) -> None:

@@ -20,7 +20,7 @@ from lab.images.table import by_part
 from lab.platform.caps import cpu_weights
 from tests.cluster.command import docker, wait_for
 from tests.fakes import FakeProgress
-from tests.official.look_alikes import install_registry
+from tests.official.stand_ins import install_registry
 
 NAME = "staging"
 CONTEXT = f"kind-{NAME}"

@@ -17,15 +17,15 @@ def machine() -> dict[str, object]:
         return sorted(subprocess.run(argv, capture_output=True, text=True, check=False).stdout.splitlines())
 
     def rules(table: str) -> list[str]:
-        # A bare machine has no iptables before the lab installs it, and then no rule but that all is accepted, which is not counted.
+        # A bare machine has no iptables until the lab installs it. The default ACCEPT policies that appear then are not counted.
         if shutil.which("iptables") is None:
             return []
         return [line for line in lines("iptables", "-t", table, "-S") if not (line.startswith("-P ") and line.endswith(" ACCEPT"))]
 
-    def kept(name: str) -> bool:
+    def belongs_to_lab(name: str) -> bool:
         return any(mark in name for mark in ("cascade-lab", "dockerd", "containerd", "kubelet", "consul", "kafka", "locust"))
 
-    # By its program, or the script of a Python: what only names the lab's folders (an editor, a shell) is somebody else's.
+    # Match only the program or Python script, so that an editor or a shell with the lab's folder in its arguments does not count.
     every = [process.info["cmdline"] or [""] for process in psutil.process_iter(["cmdline"])]
     commands = [" ".join(argv[:3] if "python" in argv[0] else argv[:1]) for argv in every]
     return {
@@ -33,14 +33,16 @@ def machine() -> dict[str, object]:
         "links": [line.split(":")[1] for line in lines("ip", "-o", "link")],
         "iptables": rules("filter") + rules("nat"),
         "mounts": sorted(line.split()[1] for line in Path("/proc/self/mounts").read_text(encoding="utf-8").splitlines()),
-        "processes": sorted({command.split()[0] for command in commands if command.strip() and kept(command) and "pytest" not in command}),
+        "processes": sorted(
+            {command.split()[0] for command in commands if command.strip() and belongs_to_lab(command) and "pytest" not in command}
+        ),
         "inotify": Path("/proc/sys/fs/inotify/max_user_instances").read_text(encoding="ascii"),
         "forwarding": Path("/proc/sys/net/ipv4/ip_forward").read_text(encoding="ascii"),
         "state": paths.STATE.exists(),
     }
 
 
-def dead_groups() -> int:
+def dying_cgroups() -> int:
     """Count the memory cgroups that were removed, but that the kernel keeps because they still hold pages."""
     controllers = [line.split() for line in Path("/proc/cgroups").read_text(encoding="ascii").splitlines()]
     kept = next(int(words[2]) for words in controllers if words[0] == "memory")

@@ -24,7 +24,7 @@ def test_the_cascade_happens_on_cgroup_2(tmp_path, before):
     cascades = f'{first} || (grep -q \'"verdict": "unknown"\' {runs[0]}/verdict.json && {second})'
     try:
         code = cgroup2.run(["sh", "-c", f"{cascades}; code=$?; {LAB} down; exit $code"])
-    except cgroup2.CannotTry as why:
+    except cgroup2.UnsupportedHost as why:
         pytest.skip(str(why))
     run = runs[1] if runs[1].exists() else runs[0]
     assert code == 0, verdict(run)["reasons"]

@@ -67,10 +67,10 @@ def test_the_engine_is_started_once(life):
     assert "docker0" in life["during"]["links"]
 
 
-def test_stopping_it_leaves_the_machine_as_it_was(life):
+def test_stopping_the_engine_leaves_the_machine_as_it_was(life):
     assert life["stopped"]
     assert life["after"] == life["before"]
 
 
-def test_stopping_it_twice_is_no_error(life):
+def test_stopping_the_engine_twice_is_no_error(life):
     assert life["stopped_again"] is False

@@ -91,7 +91,7 @@ def counting(foreign):
 
 
 @pytest.fixture(scope="module")
-def sam(foreign, counting):
+def limited_user(foreign, counting):
     """Return the options for a user who gets only the RBAC permissions that the lab requests, and whose tokens expire within seconds."""
     return ["--kubeconfig", str(foreign.as_user("sam", f"https://127.0.0.1:{counting.server_address[1]}")), "--context", "sam"]
 
@@ -144,8 +144,8 @@ def test_nodes_must_be_reserved_and_a_small_part_of_their_zone(foreign, admin):
     foreign.add_fake_nodes(range(3))
 
 
-def test_missing_rbac_permissions_are_listed(foreign, sam):
-    text = refused(foreign, "up", *sam, "--yes")
+def test_missing_rbac_permissions_are_listed(foreign, limited_user):
+    text = refused(foreign, "up", *limited_user, "--yes")
     assert f"{USER} may not list, watch nodes" in text
     assert "pods/exec in lab" in text
 
@@ -196,19 +196,19 @@ def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin
     assert all(shell.attempt(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
 
 
-def test_up_needs_only_the_documented_permissions(foreign, sam, seen):
+def test_up_needs_only_the_documented_permissions(foreign, limited_user, seen):
     foreign.kubectl("apply", "-f", str(FOLDER / "rights.yaml"))
     foreign.kubectl("create", "clusterrolebinding", "cascade-lab", "--clusterrole", "cascade-lab", "--user", USER)
     foreign.kubectl("create", "rolebinding", "cascade-lab", "--namespace", "lab", "--role", "cascade-lab", "--user", USER)
     foreign.limit_cpu()
     seen["objects"] = foreign.objects()
-    answer = lab("up", *sam, "--pull-secret", str(foreign.login), "--yes")
+    answer = lab("up", *limited_user, "--pull-secret", str(foreign.login), "--yes")
     assert answer.code == 0, answer.text
     kept = float(re.search(r"([\d.]+) of 0.3 cores on ", answer.text)[1])
     assert kept == pytest.approx(
         0.3 * (1 - (624 / 724) ** 2), rel=0.02
     )  # The kubelet is a sibling of the pods; the runtime is one level up.
-    assert status(sam) == {"clusters": ["sam"], "open_faults": [], "leftovers": []}
+    assert status(limited_user) == {"clusters": ["sam"], "open_faults": [], "leftovers": []}
 
 
 PEAK = "import resource as r, subprocess as s, sys; c = s.call(sys.argv[1:]); print(r.getrusage(r.RUSAGE_CHILDREN).ru_maxrss); sys.exit(c)"
@@ -218,19 +218,19 @@ METRICS = {
 }
 
 
-def assert_login_was_renewed_twice(foreign, sam, output, run_folder):
+def assert_login_was_renewed_twice(foreign, limited_user, output, run_folder):
     """kubectl asks the plugin again only after a 401, so three tokens in one kubectl process mean that two expired while in use."""
     issued = foreign.take_issued_tokens()
     tokens = max(issued, key=len)
     assert len(tokens) >= 3
     for expired in tokens[:2]:
-        result = shell.attempt([kubectl(), *sam, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
+        result = shell.attempt([kubectl(), *limited_user, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
         assert "You must be logged in" in result.err
     written = output.encode() + b"".join(file.read_bytes() for file in run_folder.iterdir() if file.is_file())
     assert not any(token.encode() in written for tokens_of_process in issued for token in tokens_of_process)
 
 
-def measured_baseline(foreign, sam, counting, out):
+def measured_baseline(foreign, limited_user, counting, out):
     """Run `baseline`, and return its peak memory, its API requests, and the bytes received in all and in node lists."""
 
     def counts():
@@ -239,18 +239,18 @@ def measured_baseline(foreign, sam, counting, out):
 
     foreign.take_issued_tokens()
     before = counts()
-    answer = lab("run", "baseline", *sam, "--yes", *SHORT_RUN, f"--out={out}", caller=[sys.executable, "-c", PEAK])
+    answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, f"--out={out}", caller=[sys.executable, "-c", PEAK])
     assert answer.code in {0, 1, 3}, answer.text  # A thousand nodes on two cores can delay Consul or the probes.
     assert {verdict(out)["links"][link]["status"] for link in (0, 3, 4)} == {"quiet"}
     costs = {"memory_kib": int(answer.text.split()[-1])} | {name: count - before[name] for name, count in counts().items()}
     logging.getLogger(__name__).info("%s", costs)
-    assert_login_was_renewed_twice(foreign, sam, answer.text, out)
+    assert_login_was_renewed_twice(foreign, limited_user, answer.text, out)
     return costs
 
 
-def killed_in_the_outage(sam, folder, *, with_agent):
+def killed_in_the_outage(limited_user, folder, *, with_agent):
     outage = ["--set=outage_s=200", "--set=faults.0.heal_at_s=200"]
-    with subprocess.Popen([*LAB, "run", "cascade", *sam, "--yes", *SMALL, *outage, f"--out={folder}"]) as run:
+    with subprocess.Popen([*LAB, "run", "cascade", *limited_user, "--yes", *SMALL, *outage, f"--out={folder}"]) as run:
         history = folder / "history.jsonl"
         wait_for(lambda: run.poll() is not None or (history.exists() and '"witnessed"' in history.read_text()), 400)
         assert run.poll() is None
@@ -263,34 +263,34 @@ def killed_in_the_outage(sam, folder, *, with_agent):
         run.kill()
 
 
-def test_a_killed_runner_is_healed_and_leaves_no_load(sam, tmp_path):
-    killed_in_the_outage(sam, tmp_path, with_agent=False)
+def test_a_killed_runner_is_healed_and_leaves_no_load(limited_user, tmp_path):
+    killed_in_the_outage(limited_user, tmp_path, with_agent=False)
     wait_for(is_healed, HEALED_WITHIN_S)
-    wait_for(lambda: not status(sam)["open_faults"], HEALED_WITHIN_S)
+    wait_for(lambda: not status(limited_user)["open_faults"], HEALED_WITHIN_S)
 
 
-def test_lab_heal_works_after_runner_watchdog_and_agent_were_killed(sam, tmp_path):
-    killed_in_the_outage(sam, tmp_path, with_agent=True)
-    assert status(sam)["open_faults"] == ["pause-broker"]
-    answer = lab("heal", *sam)
+def test_lab_heal_works_after_runner_watchdog_and_agent_were_killed(limited_user, tmp_path):
+    killed_in_the_outage(limited_user, tmp_path, with_agent=True)
+    assert status(limited_user)["open_faults"] == ["pause-broker"]
+    answer = lab("heal", *limited_user)
     assert (answer.code, "healed: pause-broker" in answer.text) == (0, True), answer.text
     assert is_healed()
 
 
 @pytest.mark.long
-def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(foreign, sam, counting, tmp_path):
-    few = measured_baseline(foreign, sam, counting, tmp_path / "few")
+def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(foreign, limited_user, counting, tmp_path):
+    few = measured_baseline(foreign, limited_user, counting, tmp_path / "few")
     foreign.add_fake_nodes(range(3, 1003))
-    many = measured_baseline(foreign, sam, counting, tmp_path / "many")
+    many = measured_baseline(foreign, limited_user, counting, tmp_path / "many")
     assert many["memory_kib"] < 1.1 * few["memory_kib"]
     assert 0 < many["listed_bytes"] < few["listed_bytes"] + 1e6  # A single list of all nodes would exceed this.
     for name in ("bytes", "requests"):  # The lab polls its pods more often if they start later.
         assert 0 < many[name] < 2 * few[name]
 
 
-def test_down_leaves_the_objects_that_were_there(foreign, sam, seen):
-    answer = lab("down", *sam)
+def test_down_leaves_the_objects_that_were_there(foreign, limited_user, seen):
+    answer = lab("down", *limited_user)
     assert answer.code == 0, answer.text
-    assert status(sam) == {"clusters": [], "open_faults": [], "leftovers": []}
+    assert status(limited_user) == {"clusters": [], "open_faults": [], "leftovers": []}
     assert foreign.objects() == seen["objects"]
-    assert not resolve("sam", Path(sam[1])).state.exists()
+    assert not resolve("sam", Path(limited_user[1])).state.exists()

@@ -92,9 +92,9 @@ def test_rsyslog_delivers_every_line(guarded: WatchedRun) -> None:
 
 
 def test_no_file_output_or_process_of_the_run_reveals_the_key(guarded: WatchedRun) -> None:
-    assert [leaf.name for leaf in guarded.folder.iterdir() if guarded.found_in(leaf.read_bytes())] == []
-    assert not guarded.found_in(guarded.said)
-    assert guarded.shown is False
+    assert [leaf.name for leaf in guarded.folder.iterdir() if guarded.has_secret(leaf.read_bytes())] == []
+    assert not guarded.has_secret(guarded.output)
+    assert guarded.leaked_to_processes is False
 
 
 def test_no_object_container_or_log_reveals_the_key(guarded: WatchedRun) -> None:
@@ -103,7 +103,7 @@ def test_no_object_container_or_log_reveals_the_key(guarded: WatchedRun) -> None
     kube.close()
     inspected = [json.dumps(docker.inspect(node.name)) for node in docker.nodes()]
     logs = cluster.nodes.shell(cluster.core, f"cat /var/log/pods/{NAMESPACE}_*/*/*.log", timeout_s=60)
-    assert not any(guarded.found_in(text.encode()) for text in (*listed, *inspected, logs))
+    assert not any(guarded.has_secret(text.encode()) for text in (*listed, *inspected, logs))
 
 
 def test_three_vaults_are_up_and_every_login_succeeds(guarded: WatchedRun) -> None:
@@ -172,5 +172,5 @@ def test_component_brings_the_users_image_into_every_pod(tmp_path: Path, up: Cal
     build_plain_logger(tmp_path)
     run = watched("baseline", tmp_path / "run", *SHORT, "components=[plain-logger]")
     logs = dict(verdict(run.folder)["logs"])
-    assert run.code in {0, 3}, run.said.decode()  # 3: too short to judge every link
+    assert run.code in {0, 3}, run.output.decode()  # 3: too short to judge every link
     assert logs["lost"] == logs["unaccounted"] == 0 < logs["delivered"]  # the last lines may still wait in their files

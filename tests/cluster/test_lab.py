@@ -37,7 +37,7 @@ from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import Load, LoadSettings
 from tests.cluster.command import LAB, SMALL, cascade_happens, lab, status, verdict, wait_for
 from tests.cluster.inject_fault import action_of
-from tests.cluster.machine import dead_groups, machine
+from tests.cluster.machine import dying_cgroups, machine
 from tests.cluster.watched import WatchedRun
 
 pytestmark = pytest.mark.cluster
@@ -79,7 +79,7 @@ def test_after_a_killed_bring_up_down_leaves_nothing(before: dict[str, object]) 
     assert status() == {"clusters": [], "open_faults": [], "leftovers": []}
 
 
-def test_up_brings_everything_and_a_second_call_changes_nothing(before: dict[str, object], up: Callable[[], None]) -> None:
+def test_up_starts_everything_and_a_second_call_changes_nothing(before: dict[str, object], up: Callable[[], None]) -> None:
     assert before["state"] is False
     up()
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
@@ -88,7 +88,7 @@ def test_up_brings_everything_and_a_second_call_changes_nothing(before: dict[str
     assert "was already running" in again.text
     with contextlib.closing(open_main().kube()) as kube:
         assert overlays.is_applied(kube, overlays.Overlay.of(load_experiment("cascade")))  # `cascade` then needs no restart.
-    nodes.clean_work()  # a build of images begins with it, and the nodes are made from images that were containers once
+    nodes.clean_work()  # Every image build starts with this cleanup, which must not remove the nodes.
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
 
@@ -197,7 +197,7 @@ def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Calla
         assert run.wait(120) == Aborted.exit_code
     finally:
         run.kill()
-    assert f"{cluster.app_nodes[0]} is not pinned" in " ".join((tmp_path / "said").read_text(encoding="utf-8").split())
+    assert f"{cluster.app_nodes[0]} is not pinned" in " ".join((tmp_path / "output").read_text(encoding="utf-8").split())
     assert History.read(tmp_path / "run" / "history.jsonl").first("fault") is None
 
 
@@ -236,7 +236,7 @@ def test_down_leaves_nothing(before: dict[str, object], up: Callable[[], None]) 
         up()
     assert lab("down").code == 0
     assert machine() == before
-    assert dead_groups() < DEAD_GROUPS
+    assert dying_cgroups() < DEAD_GROUPS
     assert status() == {"clusters": [], "open_faults": [], "leftovers": []}
 
 
@@ -247,10 +247,10 @@ def _await_pods() -> None:
 
 
 def _small_cascade(folder: Path, *more: str) -> subprocess.Popen[bytes]:
-    """Start a small cascade. Its files go to `run`, and its output to `said`."""
-    with (folder / "said").open("wb") as said:
+    """Start a small cascade. Its files go to `run`, and its output to `output`."""
+    with (folder / "output").open("wb") as output:
         return subprocess.Popen(
-            [*LAB, "run", "cascade", "--out", str(folder / "run"), *SMALL, *more], stdout=said, stderr=subprocess.STDOUT
+            [*LAB, "run", "cascade", "--out", str(folder / "run"), *SMALL, *more], stdout=output, stderr=subprocess.STDOUT
         )
 
 
@@ -265,7 +265,7 @@ def _await_phase(folder: Path, phase: str, run: subprocess.Popen[bytes]) -> None
         if any(event["kind"] == wanted[0] and event.get(wanted[1]) == wanted[2] for event in events):
             return
         CLOCK.sleep(0.5)
-    pytest.fail(f"the run did not reach {phase}:\n{(folder / 'said').read_text(encoding='utf-8')}")
+    pytest.fail(f"the run did not reach {phase}:\n{(folder / 'output').read_text(encoding='utf-8')}")
 
 
 def _kill_engine() -> None:

@@ -20,13 +20,13 @@ from lab.images import build, containers, pull
 from lab.images.schedule import missing_parts
 from tests.cluster.command import lab, verdict
 from tests.fakes import FakeProgress
-from tests.official.look_alikes import serving
+from tests.official.stand_ins import serving
 
 pytestmark = pytest.mark.cluster
 
 SHORT = ("workload.pods=2", "steady_s=10", "outage_s=5", "flood_s=5", "recovery_s=10", "metastable_after_s=5")
 SHORT += ("workload.lines_per_request=20", "shape.cap_multiple=4")
-BUILT_ALL_THE_SAME = {"go-kind", "go-consul", "consul", "workload", "node-agent", "node-core", "node-app"}
+BUILT_NOT_PULLED = {"go-kind", "go-consul", "consul", "workload", "node-agent", "node-core", "node-app"}
 """These images are always built: no registry has them, or their versions are compared (Consul)."""
 RESTARTED_WITHIN_S = 120.0
 """A broker starts in 5 to 10 s on two idle cores."""
@@ -42,7 +42,7 @@ def bare() -> Iterator[Path]:
     if missing_parts(build.parts()):
         assert lab("images", "build", timeout_s=3600).code == 0
     usual = cache()
-    place = Path(tempfile.mkdtemp(prefix="cascade-lab-bare-", dir="/var/tmp"))  # pytest's own would be gone too soon after an interrupt
+    place = Path(tempfile.mkdtemp(prefix="cascade-lab-bare-", dir="/var/tmp"))  # pytest would delete its folder too early.
     with serving(FakeProgress()) as address, pytest.MonkeyPatch.context() as patch:
         lab("down")
         for name in ("go", "tools"):
@@ -68,7 +68,7 @@ def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> No
     assert answer.code == 0, answer.text
     assert pull.pulled_parts() == pull.OFFICIAL
     made = set(json.loads((bare / "logs" / "timings.json").read_text(encoding="utf-8")))
-    assert made == pull.OFFICIAL | BUILT_ALL_THE_SAME | {"kubectl"}
+    assert made == pull.OFFICIAL | BUILT_NOT_PULLED | {"kubectl"}
     assert [name for name in set(containers.image_ids()) - before if not name.startswith(("cascade-lab/", "<none>"))] == []
 
 

@@ -21,20 +21,20 @@ from tests.cluster.watched import WatchedRun
 pytestmark = pytest.mark.cluster
 
 
-def test_the_keys_are_in_one_file_for_the_owner_alone(baseline: WatchedRun) -> None:
+def test_keys_are_in_one_file_that_only_its_owner_can_read(baseline: WatchedRun) -> None:
     assert stat.S_IMODE(paths.VAULT_KEYS.stat().st_mode) == 0o600
     others = [leaf for leaf in paths.STATE.rglob("*") if leaf.is_file() and leaf != paths.VAULT_KEYS and leaf.parent != FOLDER]
-    assert [leaf for leaf in others if baseline.found_in(leaf.read_bytes())] == []
+    assert [leaf for leaf in others if baseline.has_secret(leaf.read_bytes())] == []
 
 
-def test_no_file_of_a_run_holds_one(baseline: WatchedRun) -> None:
+def test_no_file_of_a_run_contains_a_secret(baseline: WatchedRun) -> None:
     folder = baseline.folder
     assert {"history.jsonl", "verdict.json", "report.html", "experiment.json"} <= {leaf.name for leaf in folder.iterdir()}
-    assert [leaf.name for leaf in folder.iterdir() if baseline.found_in(leaf.read_bytes())] == []
-    assert not baseline.found_in(baseline.said)
+    assert [leaf.name for leaf in folder.iterdir() if baseline.has_secret(leaf.read_bytes())] == []
+    assert not baseline.has_secret(baseline.output)
 
 
-def test_the_run_has_used_them(baseline: WatchedRun) -> None:
+def test_the_run_has_used_the_secrets(baseline: WatchedRun) -> None:
     """Without this check, the other tests could search for secrets that were never used."""
     lines = [json.loads(line) for line in (baseline.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
     logins = [line for line in lines if line.get("series") == "vault_login_ms" and line["value"] is not None]
@@ -44,29 +44,29 @@ def test_the_run_has_used_them(baseline: WatchedRun) -> None:
     assert len(deploys) > 3
 
 
-def test_no_process_ever_showed_one(baseline: WatchedRun) -> None:
-    assert baseline.shown is False
+def test_no_command_line_or_environment_contains_a_secret(baseline: WatchedRun) -> None:
+    assert baseline.leaked_to_processes is False
 
 
-def test_no_command_of_the_lab_says_one(baseline: WatchedRun) -> None:
+def test_no_command_prints_a_secret(baseline: WatchedRun) -> None:
     for command in (["status"], ["status", "--json"], ["up"], ["judge", str(baseline.folder)]):
-        assert not baseline.found_in(lab(*command).text.encode()), command
+        assert not baseline.has_secret(lab(*command).text.encode()), command
 
 
-def test_neither_the_cluster_nor_the_engine_holds_one(baseline: WatchedRun) -> None:
+def test_no_kubernetes_object_or_container_contains_a_secret(baseline: WatchedRun) -> None:
     kube, docker = Kube(), Docker()
     kinds = ("pods", "configmaps", "secrets", "services", "events")
     listed = [json.dumps(kube.get(f"/api/v1/namespaces/{NAMESPACE}/{kind}")) for kind in kinds]
     inspected = [json.dumps(docker.inspect(node.name)) for node in docker.nodes()]
     kube.close()
-    assert not any(baseline.found_in(text.encode()) for text in (*listed, *inspected))
+    assert not any(baseline.has_secret(text.encode()) for text in (*listed, *inspected))
 
 
-def test_no_log_of_a_pod_of_the_core_holds_one(baseline: WatchedRun) -> None:
+def test_no_pod_log_on_the_core_node_contains_a_secret(baseline: WatchedRun) -> None:
     cluster = open_main()
     logs = cluster.nodes.shell(cluster.core, f"cat /var/log/pods/{NAMESPACE}_*/*/*.log", timeout_s=60)
     assert "Vault server started" in logs
-    assert not baseline.found_in(logs.encode())
+    assert not baseline.has_secret(logs.encode())
 
 
 def test_users_were_served_through_the_balancer(baseline: WatchedRun) -> None:
@@ -75,7 +75,7 @@ def test_users_were_served_through_the_balancer(baseline: WatchedRun) -> None:
     assert asked["failed"] <= 0.01 * asked["n"]
 
 
-def codes() -> list[int]:
+def health_codes() -> list[int]:
     """Return the HTTP status of each instance's health check, or 0 while it does not answer."""
     found = []
     for number in range(INSTANCES[DEFAULT_STORAGE]):
@@ -87,12 +87,12 @@ def codes() -> list[int]:
 
 
 def test_instances_that_were_killed_come_back_sealed_and_up_unseals_them(baseline: WatchedRun) -> None:
-    assert sorted(codes()) == [200, 429]
+    assert sorted(health_codes()) == [200, 429]
     cluster, clock = open_main(), SystemClock()
     assert cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "vault"]).code == 0
     end_s = clock.now_s() + 120
-    while codes() != [503, 503]:
-        assert clock.now_s() < end_s, codes()
+    while health_codes() != [503, 503]:
+        assert clock.now_s() < end_s, health_codes()
         clock.sleep(1)
     assert lab("up").code == 0
-    assert sorted(codes()) == [200, 429]
+    assert sorted(health_codes()) == [200, 429]

@@ -12,7 +12,7 @@ from lab.platform.gossip_key import FOLDER
 from tests.cluster.command import LAB
 
 ALLOWED_S = 900.0
-LOOK_EVERY_S = 3.0
+SCAN_INTERVAL_S = 3.0
 """Reading some 700 processes takes 20 ms, so a shorter interval would add load that the run measures."""
 
 
@@ -21,40 +21,40 @@ class WatchedRun:
     """Holds the results of a finished run, and the secrets that it used.
 
     Args:
-        folder: of the run.
+        folder: the run's folder.
         code: its exit code.
-        said: all that it wrote to the terminal.
-        shown: whether a secret stood in a command line or an environment while it ran.
-        secrets: what opened the lab's Vault during it, and the keys of its gossip, in the clear.
+        output: all that it wrote to the terminal.
+        leaked_to_processes: whether a secret was in a command line or an environment during the run.
+        secrets: Vault's credentials and the gossip keys, in plain text.
     """
 
     folder: Path
     code: int
-    said: bytes
-    shown: bool
+    output: bytes
+    leaked_to_processes: bool
     secrets: tuple[bytes, ...] = field(repr=False)
 
-    def found_in(self, text: bytes) -> bool:
+    def has_secret(self, text: bytes) -> bool:
         """Return whether the content includes one of the secrets."""
         return any(secret in text for secret in self.secrets)
 
 
 def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
     """Run `experiment` into `folder` as a user would, with some fields set."""
-    said, clock, shown = folder.parent / "said", SystemClock(), False
-    with said.open("wb") as sink:
+    output, clock, leaked_to_processes = folder.parent / "output", SystemClock(), False
+    with output.open("wb") as sink:
         words = [word for change in changes for word in ("--set", change)]
         running = subprocess.Popen([*LAB, "run", experiment, "--out", str(folder), *words], stdout=sink, stderr=subprocess.STDOUT)
         end_s = clock.now_s() + ALLOWED_S
         try:
             while running.poll() is None and clock.now_s() < end_s:
                 known = _secrets()
-                shown = shown or any(secret in text for text in _processes() for secret in known)
-                clock.sleep(LOOK_EVERY_S)
+                leaked_to_processes = leaked_to_processes or any(secret in text for text in _processes() for secret in known)
+                clock.sleep(SCAN_INTERVAL_S)
         finally:
             running.terminate()
             code = running.wait()
-    return WatchedRun(folder, code, said.read_bytes(), shown, _secrets())
+    return WatchedRun(folder, code, output.read_bytes(), leaked_to_processes, _secrets())
 
 
 def _secrets() -> tuple[bytes, ...]:

@@ -51,14 +51,14 @@ def test_junit_is_valid_for_jenkins(stored: StoredRun) -> None:
 
 
 @NEEDS_PROMTOOL
-def test_promtool_finds_nothing_to_say_about_the_summary(stored: StoredRun, tmp_path: Path) -> None:
+def test_promtool_accepts_the_summary(stored: StoredRun, tmp_path: Path) -> None:
     text = (write(stored, "openmetrics", tmp_path) / "summary.txt").read_text(encoding="utf-8")
     checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")
 
 
 @NEEDS_PROMTOOL
-def test_prometheus_takes_the_series_as_the_past(cascade: StoredRun, tmp_path: Path) -> None:
+def test_prometheus_backfills_the_series(cascade: StoredRun, tmp_path: Path) -> None:
     write(cascade, "openmetrics", tmp_path)
     made = ran(PROMTOOL, "tsdb", "create-blocks-from", "openmetrics", "series.txt", "blocks", cwd=tmp_path)
     assert made.returncode == 0, made.stderr

@@ -38,7 +38,7 @@ def test_grafanas_own_types_know_every_field_of_the_dashboard(board: dict[str, A
     assert lost(board, through_grafana(board)) == []
 
 
-def test_a_field_that_grafana_does_not_know_would_be_found(board: dict[str, Any]) -> None:
+def test_the_check_finds_a_field_that_grafana_does_not_know(board: dict[str, Any]) -> None:
     board["panels"][0]["gridPos"]["width"] = 3
     board["refreshing"] = "5s"
     assert lost(board, through_grafana(board)) == [".panels[0].gridPos.width", ".refreshing"]
@@ -46,7 +46,7 @@ def test_a_field_that_grafana_does_not_know_would_be_found(board: dict[str, Any]
 
 @NEEDS_PROMTOOL
 @pytest.mark.parametrize("running", [True, False])
-def test_promtool_finds_nothing_to_say_about_the_endpoint(running: bool, tmp_path: Path) -> None:
+def test_promtool_accepts_the_metrics_endpoint(running: bool, tmp_path: Path) -> None:
     newest = LiveMetrics("20260115T093000Z-cascade")
     newest.observe(event for event in histories.cascade().history().events if event.kind != "end")
     text = prometheus_text(newest.families() if running else none_running()).decode()

@@ -94,7 +94,7 @@ def test_no_secret_is_in_the_history_the_verdict_or_the_report_of_a_run(tmp_path
         assert MARK not in text
 
 
-def test_no_repr_of_what_holds_a_secret_shows_it() -> None:
+def test_no_repr_shows_a_secret() -> None:
     platform = Platform()
     gossip = gossip_file(SecretStr(f"{MARK}-gossip"), verify=True)
     shown = [

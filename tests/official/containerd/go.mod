@@ -1,4 +1,4 @@
-// containerd as kind 0.31.0's node image has it (images/base/Dockerfile there), for look-alikes of that image.
+// containerd as kind 0.31.0's node image has it (images/base/Dockerfile there), for stand-ins of that image.
 
 module lab.local/containerd
 

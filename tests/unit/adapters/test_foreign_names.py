@@ -26,7 +26,7 @@ def docker(engine, tmp_path):
         docker.close()
 
 
-def test_a_stranger_s_network_container_and_cluster_stay_and_are_named(engine, docker):
+def test_foreign_network_container_and_cluster_are_kept_and_listed(engine, docker):
     engine.add("networks", NETWORK)
     engine.add("containers", AGENT)
     engine.add("volumes", AGENT_VOLUME)
@@ -43,7 +43,7 @@ def test_a_stranger_s_network_container_and_cluster_stay_and_are_named(engine, d
 
 
 @pytest.mark.parametrize("name", [NETWORK, "lab"])  # an earlier version's
-def test_the_lab_s_own_are_known_by_their_label(engine, docker, name):
+def test_the_labs_objects_are_recognised_by_their_label(engine, docker, name):
     engine.add("networks", name, OURS)
     engine.add("networks", "kind")
     engine.add("containers", AGENT, OURS)

@@ -91,7 +91,7 @@ def test_a_session_undoes_its_faults_when_its_input_ends(start, loop, tmp_path):
     assert list((tmp_path / "undo").iterdir()) == []
 
 
-def test_the_next_session_undoes_the_faults_of_a_killed_one_but_not_those_of_a_living_one(start, loop, tmp_path):
+def test_the_next_session_undoes_the_faults_of_a_killed_session_but_not_of_a_running_one(start, loop, tmp_path):
     session, other = start(), start()
     session.register_undo(loop)
     assert other.call("undo_all")["answer"] == []

@@ -15,7 +15,7 @@ from tests.fakes import FakeClock
 
 
 @pytest.mark.parametrize("heals", [True, False])
-def test_what_a_killed_run_left_is_healed_first_but_not_waited_for_for_ever(heals: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_reaper_heals_first_with_a_time_limit(heals: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     clock, told = FakeClock(), []
     begun_s = clock.now_s()
     healed_s = begun_s + (5 if heals else 1e9)
@@ -27,7 +27,7 @@ def test_what_a_killed_run_left_is_healed_first_but_not_waited_for_for_ever(heal
 
 
 @pytest.mark.parametrize(("is_up", "keep"), [(True, False), (False, True)])
-def test_a_cluster_that_is_there_or_is_to_stay_gets_no_remover(is_up: bool, keep: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_existing_or_kept_cluster_gets_no_reaper(is_up: bool, keep: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: is_up)
     lab = Lab(keep=keep, say=print)

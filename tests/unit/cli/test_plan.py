@@ -43,7 +43,7 @@ def test_every_fault_says_how_it_is_undone(fault: str) -> None:
     assert json.loads(lines[number + 2])["order"] in {"send_signal", "end_loop", "run"}
 
 
-def test_what_an_arm_needs_is_named_and_no_key_is_made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_dry_run_names_the_overlays_images_and_creates_no_key(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(gossip_key, "FOLDER", tmp_path / "secrets")
     lines = planned("gossip-cure", "consul.version=1.2.3", "consul.encryption=on", "vault.storage=raft")
     assert "image cascade-lab/vault:1.4.3: built by the lab if it is missing; loaded into the core nodes that lack it" in lines
@@ -54,7 +54,7 @@ def test_what_an_arm_needs_is_named_and_no_key_is_made(tmp_path: Path, monkeypat
     assert not (tmp_path / "secrets").exists()
 
 
-def test_it_leaves_nothing_behind_and_needs_no_cluster(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_dry_run_writes_nothing_and_needs_no_cluster(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no-engine")
     before = {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")}
     answer = lab("run", "shared-gossip", "--dry-run", "--out", "here-it-would-be")

@@ -60,7 +60,7 @@ def test_a_cluster_whose_nodes_have_no_address_yet_is_not_connected(docker):
     assert not main.connect()
 
 
-def test_a_dismissed_neighbour_leaves_no_node_no_route_and_no_file(docker):
+def test_a_removed_neighbour_leaves_no_node_route_or_file(docker):
     agent = FakeAgent()
     main, small, second = clusters(docker, agent)
     small.kubeconfig.touch()
@@ -75,7 +75,7 @@ def test_a_dismissed_neighbour_leaves_no_node_no_route_and_no_file(docker):
     assert not prepare.remove_neighbours(FakeProgress(), [main, small, second])
 
 
-def test_it_is_removed_even_if_the_nodes_do_not_answer(docker):
+def test_a_cluster_is_removed_even_if_its_nodes_do_not_answer(docker):
     assert prepare.remove_neighbours(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
     assert list(docker.clusters) == [MAIN]
 
@@ -105,7 +105,7 @@ def test_the_nodes_reach_each_other_without_the_user_s_proxy(docker, monkeypatch
     assert seen["NO_PROXY"].split(",") == ["intranet.example", host.RANGE]
 
 
-def test_a_creation_that_outlived_its_run_is_ended_and_what_only_looks_like_one_is_not(docker, monkeypatch, tmp_path):
+def test_an_orphaned_kind_create_is_killed_but_a_similar_process_is_not(docker, monkeypatch, tmp_path):
     """The orphaned kind process has not created a node yet."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     (tmp_path / "create").write_text("sleep 60; true")  # what a shell does with the command line of `kind create`
@@ -178,7 +178,7 @@ def test_settings_of_the_machine_are_restored_as_they_were_before_the_first_chan
     assert agent.asked[-2:] == [("restore_inotify", {"instances": 128}), ("blackhole", {"cidr": host.RANGE, "there": False})]
 
 
-def test_somebody_else_s_route_stays():
+def test_a_foreign_route_is_kept():
     agent = FakeAgent(has_blackhole=True)
     host.prepare(agent)
     host.restore(agent)

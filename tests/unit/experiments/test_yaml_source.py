@@ -50,7 +50,7 @@ SAVED: dict[str, Callable[[str], bytes]] = {
 
 
 @pytest.mark.parametrize("how", SAVED)
-def test_it_is_the_same_experiment_however_it_was_saved(how: str, tmp_path: Path) -> None:
+def test_an_experiment_loads_the_same_in_every_encoding_and_format(how: str, tmp_path: Path) -> None:
     saved = SAVED[how](CASCADE)
     assert saved != CASCADE.encode()
     (tmp_path / "mine.yaml").write_bytes(saved)

@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.report.folder import read
 from lab.runner.run import Request, RunContext, run_experiment
-from tests.fakes import FakeGuard, FakeProgress, FakeWorld
+from tests.fakes import FakeProgress, FakeWatchdog, FakeWorld
 
 COMMANDS = (
     "judge RUN",
@@ -43,7 +43,7 @@ def main() -> None:
     chosen = load_experiment("cascade", ["faults=[{fault: pause-balancer, heal_at_s: 40}]"])
     faults = [fault.model_copy(update={"heal_at_s": 0.5}) for fault in chosen.faults]
     brief = {"faults": faults, "steady_s": 0.5, "outage_s": 0.5, "flood_s": 0.2, "recovery_s": 0.2}
-    parts = RunContext(FakeWorld(), SystemClock(), FakeProgress(), FakeGuard())
+    parts = RunContext(FakeWorld(), SystemClock(), FakeProgress(), FakeWatchdog())
     outcome = run_experiment(Request(chosen.model_copy(update=brief), out=out, state=state), parts)
     if outcome.error:
         raise outcome.error

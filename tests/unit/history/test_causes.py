@@ -48,7 +48,7 @@ def test_the_whole_chain_leads_back_to_the_step(story: Story) -> None:
     assert story("member_change", member="b", state="alive")[1] == running
 
 
-def test_a_node_that_is_back_points_to_its_own_trouble(story: Story) -> None:
+def test_a_recovered_node_is_caused_by_its_own_failure(story: Story) -> None:
     story("step", step="flood", state="begin")
     down, _ = story("node", node="n1", ready="False")
     assert story("node", node="n1", ready="True")[1] == down

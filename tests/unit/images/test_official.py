@@ -9,7 +9,7 @@ from ruamel.yaml import YAML
 from lab.core.paths import project
 from lab.images.pull import OFFICIAL
 from lab.images.table import by_part
-from tests.official.look_alikes import FACTS, official
+from tests.official.stand_ins import FACTS, official
 
 BY_TAG = {by_part(part).tag: FACTS[official(by_part(part))[0]] for part in OFFICIAL}
 SHELLS = {"/bin/sh", "sh"}

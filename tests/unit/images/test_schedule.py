@@ -8,7 +8,7 @@ from lab.images.parts import Part, cached_result, stamp_path
 from tests.fakes import FakeClock, FakeProgress
 
 
-class Workshop:
+class PartFactory:
     """Creates parts that record the order in which they are built."""
 
     def __init__(self):
@@ -28,62 +28,62 @@ class Workshop:
 
 
 @pytest.fixture
-def shop():
-    return Workshop()
+def factory():
+    return PartFactory()
 
 
 def make(parts):
     return schedule.make_all(parts, FakeProgress(), FakeClock())
 
 
-def test_parts_are_built_once_and_after_their_dependencies(shop):
-    parts = [shop.part("image", "base"), shop.part("base")]
+def test_parts_are_built_once_and_after_their_dependencies(factory):
+    parts = [factory.part("image", "base"), factory.part("base")]
     assert make(parts) == make(parts)
-    assert shop.made == ["base", "image"]
+    assert factory.made == ["base", "image"]
     assert schedule.missing_parts(parts) == []
     assert build.timings() == {"base": 0.0, "image": 0.0}
 
 
-def test_an_identical_rebuild_does_not_rebuild_dependents(shop):
-    parts = [shop.part("base"), shop.part("image", "base")]
+def test_an_identical_rebuild_does_not_rebuild_dependents(factory):
+    parts = [factory.part("base"), factory.part("image", "base")]
     make(parts)
-    shop.gone = {"base"}
+    factory.gone = {"base"}
     make(parts)
-    assert shop.made == ["base", "image", "base"]
+    assert factory.made == ["base", "image", "base"]
 
 
-def test_a_changed_recipe_remakes_the_part(shop, tmp_path):
+def test_a_changed_recipe_remakes_the_part(factory, tmp_path):
     recipe = tmp_path / "recipe" / "deep" / "file"
     recipe.parent.mkdir(parents=True)
     recipe.write_text("FROM a")
-    parts = [shop.part("base"), shop.part("image", "base", files=(tmp_path / "recipe",))]
+    parts = [factory.part("base"), factory.part("image", "base", files=(tmp_path / "recipe",))]
     make(parts)
     recipe.write_text("FROM b")
     assert schedule.missing_parts(parts) == ["image"]
 
 
-def test_a_failed_build_resumes_after_the_finished_parts(shop):
-    parts = [shop.part("base"), shop.part("image", "base")]
-    shop.failing = {"image"}
+def test_a_failed_build_resumes_after_the_finished_parts(factory):
+    parts = [factory.part("base"), factory.part("image", "base")]
+    factory.failing = {"image"}
     with pytest.raises(LabError, match="told to fail"):
         make(parts)
-    shop.failing = set()
+    factory.failing = set()
     make(parts)
-    assert shop.made == ["base", "image"]
+    assert factory.made == ["base", "image"]
 
 
-def test_a_broken_stamp_counts_as_none(shop):
-    part = shop.part("base")
+def test_a_broken_stamp_counts_as_none(factory):
+    part = factory.part("base")
     make([part])
     stamp_path("base").write_text('{"key": ')
     assert cached_result(part, {}) is None
 
 
-def test_the_critical_path_starts_first(shop, monkeypatch):
+def test_the_critical_path_starts_first(factory, monkeypatch):
     monkeypatch.setattr(schedule, "WORKERS", 1)
-    short, long = shop.part("short", expect_s=5), shop.part("long", expect_s=1)
-    make([short, long, shop.part("node", "long", expect_s=50)])
-    assert shop.made == ["long", "node", "short"]
+    short, long = factory.part("short", expect_s=5), factory.part("long", expect_s=1)
+    make([short, long, factory.part("node", "long", expect_s=50)])
+    assert factory.made == ["long", "node", "short"]
 
 
 def test_two_parts_are_made_at_the_same_time():
@@ -92,16 +92,16 @@ def test_two_parts_are_made_at_the_same_time():
     assert make(parts) == {"a": {"waited": True}, "b": {"waited": True}}
 
 
-def test_tools_are_installed_only_for_what_has_to_be_made(shop, monkeypatch):
+def test_tools_are_installed_only_for_what_has_to_be_made(factory, monkeypatch):
     asked = []
     monkeypatch.setattr(schedule.packages, "ensure", lambda programs, progress: asked.append(programs))
-    parts = [shop.part("jars", tools=("mvn",)), shop.part("image", "jars")]
+    parts = [factory.part("jars", tools=("mvn",)), factory.part("image", "jars")]
     make(parts)
-    shop.gone = {"image"}
+    factory.gone = {"image"}
     make(parts)
     assert asked == [["mvn"], []]
 
 
-def test_a_second_builder_at_the_same_time_is_refused(shop):
+def test_a_second_builder_at_the_same_time_is_refused(factory):
     with pytest.raises(Refused, match="another process"):
-        make([Part("first", lambda _: make([shop.part("other")]), lambda _: True)])
+        make([Part("first", lambda _: make([factory.part("other")]), lambda _: True)])

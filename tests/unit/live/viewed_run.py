@@ -10,7 +10,7 @@ from lab.faults.pause_broker import PauseBroker
 from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.runner.run import Request, RunContext, run_experiment
-from tests.fakes import FakeGuard, FakeWorld
+from tests.fakes import FakeWatchdog, FakeWorld
 
 LONG_S = 3000.0
 
@@ -31,7 +31,7 @@ def main() -> int:
     console = LabConsole(clock)
     world = FakeWorld()
     with live_view(console.rich) as view:
-        parts = RunContext(world, clock, console, FakeGuard(), view.observers, view)
+        parts = RunContext(world, clock, console, FakeWatchdog(), view.observers, view)
         outcome = run_experiment(Request(chosen, out=out, state=state), parts)
     console.line(f"{outcome.status}, frozen: {world.frozen}")
     return LabError.exit_code if outcome.error else 0

@@ -8,7 +8,7 @@ from lab.core.errors import Refused
 from lab.platform.gossip_key import gossip_file, gossip_key
 
 
-def test_a_key_is_made_once_for_its_owner_alone(cluster, tmp_path):
+def test_a_key_is_created_once_and_only_its_owner_can_read_it(cluster, tmp_path):
     key = gossip_key(1)
     assert gossip_key(1) == key != gossip_key(2)
     assert len(base64.b64decode(key.get_secret_value())) == 16
@@ -17,7 +17,7 @@ def test_a_key_is_made_once_for_its_owner_alone(cluster, tmp_path):
 
 
 @pytest.mark.parametrize("content", ["not base64!", base64.b64encode(b"short").decode()])
-def test_what_is_no_key_is_refused_without_a_word_of_it(cluster, tmp_path, content):
+def test_an_invalid_key_is_refused_without_quoting_it(cluster, tmp_path, content):
     gossip_key(1)
     (tmp_path / "secrets/gossip-1.key").write_text(content)
     with pytest.raises(Refused, match="try: rm ") as caught:

@@ -26,7 +26,7 @@ def test_a_pod_that_is_not_ready_counts_unless_it_is_new_or_may_be_deleted(clust
         (0, 98, 20, "98 deleted pods are still running", 0),
     ],
 )
-def test_what_may_recover_is_waited_for_and_what_will_not_is_paused(cluster, lost_s, strays, stay_s, why, waited_s):
+def test_a_recoverable_cluster_is_awaited_and_an_unrecoverable_one_is_paused(cluster, lost_s, strays, stay_s, why, waited_s):
     kube, clock, began_s = cluster.api, cluster.clock, cluster.clock.now
     kube.lost_until_s = began_s + lost_s
     cluster.agent.pods = lambda nodes: ["kube-proxy", *range(strays if clock.now < began_s + stay_s else 0)]

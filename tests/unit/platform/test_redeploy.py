@@ -37,7 +37,7 @@ def restarts(cluster, kube):
     ("encryption", "verify", "number", "verifies"),
     [("off", True, 2, True), ("on", False, 2, False), ("on-without-verify", True, 2, False), ("same-key-everywhere", True, 1, True)],
 )
-def test_the_key_depends_on_how_the_pool_began_and_the_next_run_applies_its_arm(cluster, encryption, verify, number, verifies):
+def test_the_key_depends_on_the_initial_encryption_and_the_next_run_reapplies_its_overlay(cluster, encryption, verify, number, verifies):
     kube, arm, key = cluster.api, overlays.Overlay(encryption=encryption), gossip_key(number).get_secret_value()
     overlays.record_applied(kube, arm.annotation)
     RedeployAgents(remedy="redeploy-agents", verify=verify).inject(cluster)
@@ -66,7 +66,7 @@ def test_nothing_is_replaced_unless_the_servers_have_the_key(cluster, restarts, 
 
 
 @pytest.mark.parametrize(("new", "active"), [(0, True), (5, True), (20, False)])
-def test_it_is_under_way_until_all_pods_are_new_or_it_is_stopped_and_leaves_no_trace(cluster, kube, new, active):
+def test_a_rollout_lasts_until_all_pods_are_new_or_it_is_stopped_and_can_be_undone(cluster, kube, new, active):
     before = kube.get(APP)["spec"]
     REDEPLOY.heal(cluster)
     assert kube.get(APP)["spec"] == before

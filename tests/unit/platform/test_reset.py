@@ -23,14 +23,14 @@ def fresh(cluster, pods=2, **arm):
 @pytest.mark.parametrize(
     ("arm", "pods"), [({"logging": False}, 8), ({"vault": "raft"}, 10), ({"shippers": (SHIPPERS["rsyslog-daemonset"],)}, 11)]
 )
-def test_all_pods_are_replaced_when_an_arm_comes_stays_and_goes(cluster, kube, arm, pods):
+def test_all_pods_are_replaced_when_an_overlay_is_applied_kept_or_removed(cluster, kube, arm, pods):
     cluster.agent.tallies["old-pod"] = b""
     assert [(fresh(cluster, **wanted), len(kube.pods())) for wanted in (arm, arm, {})] == [(0, pods), (0, pods), (0, 9)]
     assert cluster.agent.tallies == {}
 
 
 @pytest.mark.parametrize(("pods", "arm", "kept"), [(1, {}, 8), (3, {}, 0), (1, {"consul": "1.2.3"}, 0)])
-def test_an_unused_cluster_is_kept_unless_it_has_more_pods_or_another_arm(cluster, pods, arm, kept):
+def test_an_unused_cluster_is_kept_unless_it_has_more_pods_or_another_overlay(cluster, pods, arm, kept):
     cluster.mark_pristine(pods)
     assert fresh(cluster, **arm) == kept
 
@@ -92,7 +92,7 @@ def test_a_pool_that_overloads_the_machine_is_removed(cluster, kube, name, value
     assert kube.sets["app"] == []
 
 
-def test_an_interrupted_change_of_the_arm_is_repeated(cluster, kube, monkeypatch):
+def test_an_interrupted_change_of_the_overlay_is_repeated(cluster, kube, monkeypatch):
     monkeypatch.setattr(shell, "run", silent)
     with pytest.raises(Unavailable):
         fresh(cluster, consul="1.2.3")

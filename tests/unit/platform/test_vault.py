@@ -79,7 +79,7 @@ def test_a_vault_whose_keys_are_not_here_is_refused(vaults, tmp_path):
         ensure(vaults, tmp_path)
 
 
-def test_a_vault_that_never_leads_is_given_up(vaults, tmp_path):
+def test_waiting_for_an_active_vault_times_out(vaults, tmp_path):
     vaults[1].leads = False
     with pytest.raises(Aborted, match="no active instance yet"):
         ensure(vaults, tmp_path)

@@ -94,7 +94,7 @@ def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, StoredRu
     assert b'cascade_lab_limit_broken{experiment="baseline",limit="users wait"' in files["refusing"]["summary.txt"]
 
 
-def test_python(arms: dict[str, Path]) -> None:
+def test_the_python_api_counts_unanswered_requests_as_slowest(arms: dict[str, Path]) -> None:
     runs = {arm: open_run(folder) for arm, folder in arms.items()}
     assert "request_latency_ms" in runs["fast"].series_names()
     assert [p99_of(run.series("request_latency_ms")["users"].value.tolist()) for run in runs.values()] == [5, 800, 10_000]

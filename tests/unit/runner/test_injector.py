@@ -14,7 +14,7 @@ from lab.history.history import History, HistoryWriter
 from lab.history.recorder import Recorder
 from lab.runner.injector import OVERDUE_S, FaultInjector
 from lab.runner.interrupts import Interrupts
-from tests.fakes import FakeClock, FakeCluster, FakeGuard, silent
+from tests.fakes import FakeClock, FakeCluster, FakeWatchdog, silent
 
 FAULT = PauseBroker(fault="pause-broker")
 
@@ -24,7 +24,7 @@ def parts(tmp_path: Path) -> Iterator[tuple[Any, Ledger, FaultInjector]]:
     cluster: Any = FakeCluster(clock=FakeClock())
     history = HistoryWriter(tmp_path / "history.jsonl", cluster.clock)
     ledger, recorder = Ledger(tmp_path / "ledger.jsonl"), Recorder(history, Interrupts().shielded)
-    yield cluster.agent, ledger, FaultInjector("run", cluster, ledger, recorder, FakeGuard())
+    yield cluster.agent, ledger, FaultInjector("run", cluster, ledger, recorder, FakeWatchdog())
     history.close()
 
 

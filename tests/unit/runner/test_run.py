@@ -19,7 +19,7 @@ from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
-from tests.fakes import FakeGuard, FakeProgress, FakeWorld, largest_file, silent
+from tests.fakes import FakeProgress, FakeWatchdog, FakeWorld, largest_file, silent
 
 
 class Harness:
@@ -27,7 +27,7 @@ class Harness:
 
     def __init__(self, tmp_path: Path) -> None:
         self.world = FakeWorld()
-        self.watchdog = FakeGuard()
+        self.watchdog = FakeWatchdog()
         self.state = tmp_path / "state"
         self.out = tmp_path / "run"
         self.ledger = Ledger(self.state / "ledger.jsonl")
@@ -142,7 +142,7 @@ def test_a_failure_aborts_the_run_with_its_reason_and_all_is_healed(
     assert (harness.world.frozen, harness.ledger.open_entries(), bool(list(harness.history.of("fault")))) == (False, [], opened)
 
 
-def test_a_fault_whose_effect_is_not_seen_has_no_witness(harness: Harness) -> None:
+def test_a_fault_without_a_visible_effect_is_not_recorded_as_witnessed(harness: Harness) -> None:
     harness.world.cluster.deaf = True
     assert harness.run().status == "completed"
     assert [e["change"] for e in harness.history.of("fault")] == ["open", "injected", "healed", "closed"]

@@ -23,7 +23,7 @@ GOOD = {
         ({("consul_read_ms", "servers"): [(99.0, None)]}, 1, ["the Consul servers did not answer a read"]),
     ],
 )
-def test_it_says_what_was_not_steady_within_its_window(changed, windows, wrong):
+def test_violations_within_the_window_are_reported(changed, windows, wrong):
     gate = SteadyStateCheck(pods=50)
     for (series, target), values in (GOOD | changed).items():
         for at_s, value in values:

@@ -10,7 +10,7 @@ import pytest
 PROGRAMS = Path(__file__).parents[3] / "images" / "workload"
 
 
-class Away(Exception):
+class FakeKafkaError(Exception):
     """The fake Kafka client raises this error."""
 
 
@@ -44,7 +44,7 @@ def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kafka: FakeKafka) 
         monkeypatch.setenv(name, value)
     (tmp_path / "tally").mkdir()
     shipping = ModuleType("shipping")
-    shipping.__dict__.update(KafkaError=Away, producer=lambda: kafka)
+    shipping.__dict__.update(KafkaError=FakeKafkaError, producer=lambda: kafka)
     monkeypatch.setitem(sys.modules, "shipping", shipping)
     names = ("tally", "app", "logger", "metrics")
     loaded = {name: importlib.import_module(name) for name in names}

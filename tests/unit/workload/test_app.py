@@ -62,7 +62,7 @@ def test_a_write_that_fails_leaves_no_line_behind(programs, monkeypatch):
         ("/else", "404", 0),
     ],
 )
-def test_paths(programs, target, status, written):
+def test_each_path_gets_its_response(programs, target, status, written):
     log = programs.app.LogFile()
     assert programs.app.answer(log, target)[0].startswith(status)
     assert log.written == written

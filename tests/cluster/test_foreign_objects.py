@@ -13,27 +13,27 @@ from tests.fakes import FakeProgress
 pytestmark = pytest.mark.cluster
 
 IMAGE = "cascade-lab/strangers:1"
-BESIDE = {
+UNRELATED = {
     "network": "lab",
     "volume": "cascade-lab",
     "container": "cascade-lab-bake-strangers",
     "image": IMAGE,
 }
-IN_THE_WAY = {"network": NETWORK, "container": AGENT, "volume": AGENT_VOLUME}
+CONFLICTING = {"network": NETWORK, "container": AGENT, "volume": AGENT_VOLUME}
 
 
-def make(kind: str, name: str) -> None:
+def create(kind: str, name: str) -> None:
     if kind == "image":
         subprocess.run(["docker", "import", "-", name], input=bytes(10240), check=True)  # an empty archive
     else:
         docker(kind, "create", *(["--name", name, IMAGE, "nothing"] if kind == "container" else [name]))
 
 
-def there(things: dict[str, str]) -> dict[str, str]:
+def object_ids(objects: dict[str, str]) -> dict[str, str]:
     """Return the id of each object; a recreated object of the same name would have another."""
     return {
         kind: docker(kind, "inspect", "--format", "{{.CreatedAt}}" if kind == "volume" else "{{.Id}}", name)
-        for kind, name in things.items()
+        for kind, name in objects.items()
     }
 
 
@@ -43,28 +43,28 @@ def foreign_objects() -> Iterator[dict[str, str]]:
     lab("down")
     engine.ensure(FakeProgress())
     for kind in ("image", "network", "volume", "container"):
-        make(kind, BESIDE[kind])
-    yield there(BESIDE)
+        create(kind, UNRELATED[kind])
+    yield object_ids(UNRELATED)
     engine.ensure(FakeProgress())
-    for kind, name in (*IN_THE_WAY.items(), *reversed(BESIDE.items())):  # some are gone after a passed test
+    for kind, name in (*CONFLICTING.items(), *reversed(UNRELATED.items())):  # some are gone after a passed test
         subprocess.run(["docker", kind, "rm", name], capture_output=True, check=False)
     lab("down")
 
 
 def test_foreign_objects_survive_up_and_down(foreign_objects: dict[str, str]) -> None:
-    for kind, name in IN_THE_WAY.items():
-        make(kind, name)
-    hindering = there(IN_THE_WAY)
+    for kind, name in CONFLICTING.items():
+        create(kind, name)
+    conflicting_ids = object_ids(CONFLICTING)
     refused = lab("up")
     assert refused.code == 2, refused.text
-    assert all(f"{kind} {name}" in refused.text for kind, name in IN_THE_WAY.items())
+    assert all(f"{kind} {name}" in refused.text for kind, name in CONFLICTING.items())
     assert lab("down").code == 0
     engine.ensure(FakeProgress())
-    assert there(IN_THE_WAY) == hindering
-    for kind, name in IN_THE_WAY.items():
+    assert object_ids(CONFLICTING) == conflicting_ids
+    for kind, name in CONFLICTING.items():
         docker(kind, "rm", name)
     assert lab("up", timeout_s=3600).code == 0
-    assert there(BESIDE) == foreign_objects
+    assert object_ids(UNRELATED) == foreign_objects
     assert lab("down").code == 0
     engine.ensure(FakeProgress())
-    assert there(BESIDE) == foreign_objects
+    assert object_ids(UNRELATED) == foreign_objects

@@ -1,7 +1,7 @@
 """Serves stand-ins for the official images on loopback, so that pulling can be tested without a network. They are built from the lab's
 own images.
 
-`.venv/bin/python -m tests.official.look_alikes` makes them (the lab's images must be built: `lab images build`), serves them until it is
+`.venv/bin/python -m tests.official.stand_ins` makes them (the lab's images must be built: `lab images build`), serves them until it is
 interrupted, and says how to use them. Root is needed, as for the lab.
 """
 
