@@ -18,7 +18,7 @@ _OWN_NAMES = {HOST, "localhost"}
 
 
 class ServedPage(Protocol):
-    """The server needs these parts of a reply."""
+    """Declares the parts of an HTTP reply that the server needs."""
 
     @property
     def status(self) -> int: ...

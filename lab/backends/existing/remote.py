@@ -36,7 +36,7 @@ COMMAND_WITHOUT_CONTEXT = re.compile(r"\blab (up|down|heal|status)\b(?! --| \(wi
 
 @dataclass(frozen=True, slots=True)
 class RemoteTarget:
-    """The existing cluster that the user has chosen, and how to get images onto it.
+    """Identifies the existing cluster that the user has chosen, and says how images get onto it.
 
     Args:
         context: the kubeconfig context of the cluster.
