@@ -14,7 +14,7 @@ from lab.cli.example_command import RECORDED
 from lab.experiments.fields import experiment_schema
 from lab.experiments.links import FILES
 from lab.history.history import History
-from lab.report.exports.stored import Stored
+from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
 from lab.report.folder import read as read_run
 from lab.report.run.page import render
@@ -59,7 +59,7 @@ def run(tmp_path: Path, added: None) -> Path:
 
 
 @pytest.mark.parametrize(
-    ("command", "said"),
+    ("command", "expected"),
     [
         ("judge RUN", ["link 99 Disks fill up                     fired at 115 s", "Disks fill up (a disk was full)"]),
         ("why RUN", ["link 99, Disks fill up: fired at 115.0 s, +68.0 s after link 1", "disk_used_ratio of worker: 100 %"]),
@@ -69,9 +69,9 @@ def run(tmp_path: Path, added: None) -> Path:
         ("run cascade --dry-run --set expected.links=[98]", ["expected.links.0 is 98; allowed: 0, 1, ", " or 99"]),
     ],
 )
-def test_each_command_shows_the_new_link(lab: Lab, run: Path, command: str, said: list[str]) -> None:
+def test_each_command_shows_the_new_link(lab: Lab, run: Path, command: str, expected: list[str]) -> None:
     text = lab(*command.replace("RUN", str(run)).split()).text.replace("\u00a0", " ")
-    assert [part for part in said if part not in text] == [], text
+    assert [part for part in expected if part not in text] == [], text
 
 
 def test_the_report_and_every_export_have_it(run: Path) -> None:
@@ -79,7 +79,7 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
     page = render(history, verdict)
     assert '<a href="#link-99">Disks fill up</a>' in page
     assert 'id="link-99"><th scope="row"><b>99</b> Disks fill up</th>' in page
-    stored = Stored("run", history, verdict)
+    stored = StoredRun("run", history, verdict)
     exported = {
         form: any(b"Disks fill up" in file for file in export(stored).values()) for form, export in FORMATS.items() if form != "parquet"
     }
