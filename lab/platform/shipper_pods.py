@@ -14,8 +14,11 @@ from lab.shippers.table import DEFAULT_SHIPPER, Shipper
 SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR})"
 """This label selector matches all pods that can have a shipper."""
 LOG_LINES = 12
-_EGRESS_RULE = "FORWARD -s 198.19.0.0/17 ! -d 198.19.0.0/16 -m conntrack --ctstate NEW -j REJECT"
-"""The first range is that of the pods, and the second also has the nodes and services (kind-config.yaml)."""
+_EGRESS_RULES = [
+    f"FORWARD -s 198.19.0.0/17 {destination} -m conntrack --ctstate NEW -j REJECT"
+    for destination in ("! -d 198.19.0.0/16", "-d 198.19.176.1", "-d 198.19.177.0/24")
+]
+"""These stop the pods from reaching anything outside the lab's range (kind-config.yaml), or the host's own addresses within it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,4 +99,5 @@ def _indented(log: str) -> str:
 
 def block_egress(nodes: Nodes, names: Sequence[str]) -> None:
     """Reject the pods' connections to addresses outside the lab, on these nodes of kind. This is idempotent."""
-    in_parallel(names, lambda node: nodes.shell(node, f"iptables -w -C {_EGRESS_RULE} 2>/dev/null || iptables -w -I {_EGRESS_RULE}"))
+    script = "\n".join(f"iptables -w -C {rule} 2>/dev/null || iptables -w -I {rule}" for rule in _EGRESS_RULES)
+    in_parallel(names, lambda node: nodes.shell(node, script))

@@ -100,7 +100,7 @@ class BacklogProbe:
                 by_node[node] += behind
                 worst = max(worst, behind)
             undelivered = sum(max(0, written[pod] - arrivals.distinct[pod]) for pod in running)
-            readings.append(Reading("shipper_undelivered_lines", shipper, undelivered))
+            readings.append(Reading("shipper_undelivered_lines", shipper, max(0, undelivered - arrivals.unread())))
         readings += [Reading("log_backlog_bytes", node, round(by_node[node] * line_bytes)) for node in self.app_nodes]
         return [*readings, Reading("log_backlog_bytes_max", "pod-max", round(worst * line_bytes))]
 

@@ -22,6 +22,7 @@ workload:
   consul_and_vault: false
   shipper: rsyslog
   compared_shippers:
+    - rsyslog
     - fluent-bit
     - fluent-bit-lossless
     - otel-collector

@@ -45,6 +45,18 @@ def test_backlog_leaves_out_dropped_lines_and_deleted_pods(clock):
     assert set(sampled(probe).values()) == {"timed out"}
 
 
+def test_lines_in_kafka_count_as_delivered_while_the_lab_is_still_reading_them(clock, monkeypatch):
+    cluster, reader = FakeCluster(clock=clock), FakeTopics(clock)
+    cluster.agent.tallies = {"a": tally_file(10)}
+    for first in (1, 3, 5, 7):
+        reader.send("logs", [line("a", first) + line("a", first + 1)])
+    fetches = iter([reader.fetch, silent])
+    monkeypatch.setattr(reader, "fetch", lambda *args: next(fetches)(*args))
+    topics = TopicFollower(SHIPPERS[:1], reader, clock)
+    probe = BacklogProbe(cluster.app_nodes, listed(PodWatch, pod("a", "one")), cluster.nodes, topics)
+    assert (sampled(probe)["shipper_undelivered_lines syslog-ng"], topics.lines()) == (2, 8)
+
+
 def test_usage_adds_cpu_takes_the_largest_container_and_survives_an_oom_kill(clock):
     cluster, watch = FakeCluster(clock=clock), listed(ShipperWatch, shipper_pod("a", "c1"), shipper_pod("b", "c2"))
     probe = UsageProbe(SHIPPERS, ["one"], watch, cluster.nodes, clock)
