@@ -68,6 +68,8 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
     manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
     yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
+    if not experiment.shape.capped:
+        return
     if experiment.shape.pinned:
         yield "run each app node on one core"
     known = sizing.cached(experiment, cluster.clock.utc())
@@ -90,7 +92,11 @@ def _images(overlay: Overlay) -> Iterator[str]:
         if image not in to_load:
             yield f"image {image}: part of the lab's node images"
             continue
-        source = "yours, must be in the local Docker" if image in user_images else "built by the lab if it is missing"
+        source = (
+            "yours, must be in the local Docker"
+            if image in user_images or not image.startswith("cascade-lab/")
+            else "built by the lab if it is missing"
+        )
         yield f"image {image}: {source}; loaded into the {' and '.join(to_load[image])} nodes that lack it"
 
 

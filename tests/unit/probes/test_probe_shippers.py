@@ -51,7 +51,7 @@ def test_lines_in_kafka_count_as_delivered_while_the_lab_is_still_reading_them(c
     for first in (1, 3, 5, 7):
         reader.send("logs", [line("a", first) + line("a", first + 1)])
     fetches = iter([reader.fetch, silent])
-    monkeypatch.setattr(reader, "fetch", lambda *args: next(fetches)(*args))
+    monkeypatch.setattr(reader, "fetch", lambda topic, offset: next(fetches)(topic, offset=offset))
     topics = TopicFollower(SHIPPERS[:1], reader, clock)
     probe = BacklogProbe(cluster.app_nodes, listed(PodWatch, pod("a", "one")), cluster.nodes, topics)
     assert (sampled(probe)["shipper_undelivered_lines syslog-ng"], topics.lines()) == (2, 8)
