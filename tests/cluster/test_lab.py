@@ -126,7 +126,9 @@ def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> 
     assert {len(init.cpu_affinity()) for init in inits} == {cluster.cores}
 
 
-@pytest.mark.parametrize("name", ACTIONS)  # the remedy is the last: it leaves the pods half replaced
+@pytest.mark.parametrize(
+    "name", [name for name in ACTIONS if name != "stop-broker"]
+)  # the remedy is the last: it leaves the pods half replaced
 def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str, tmp_path: Path) -> None:
     """The test uses the pods that baseline has left, once all have recovered from the previous fault."""
     settings = SETTINGS.get(name, {})
@@ -185,6 +187,22 @@ def test_a_killed_runner_leaves_no_fault_open(phase: str, tmp_path: Path, up: Ca
     while (seen := status())["open_faults"] or seen["leftovers"]:
         assert CLOCK.now_s() - killed_s < HEALED_WITHIN_S, seen
     assert _kafka_answers()
+
+
+def test_a_stopped_broker_is_started_again_when_its_runner_is_killed(tmp_path: Path, up: Callable[[], None]) -> None:
+    """This fault needs its own Kafka manifest, so it is tested in a run and not on the pods that baseline has left."""
+    up()
+    outage = ["--set", "outage_s=120", "--set", "faults=[{fault: stop-broker, heal_at_s: 120}]", "--set", "faults.0.heal_at_s=120"]
+    run = _small_cascade(tmp_path, *outage)
+    try:
+        _await_phase(tmp_path, "outage", run)
+        assert status()["open_faults"] == ["stop-broker"]
+        assert not _kafka_answers()
+    finally:
+        run.kill()
+        run.wait()
+    wait_for(lambda: not status()["open_faults"], HEALED_WITHIN_S)
+    wait_for(_kafka_answers, RECOVERED_WITHIN_S)
 
 
 def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Callable[[], None]) -> None:

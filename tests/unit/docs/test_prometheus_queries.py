@@ -24,6 +24,7 @@ SERIES = {
     'kube_pod_container_info{namespace="shop",pod="unlimited",container="app",image="app:1"}': "1x10",
     'kube_pod_container_resource_limits{namespace="shop",pod="limited",container="logger",resource="cpu",unit="core"}': "0.01x10",
     'kube_pod_container_resource_limits{namespace="shop",pod="unlimited",container="logger",resource="memory",unit="byte"}': "1e8x10",
+    'container_memory_working_set_bytes{namespace="shop",pod="unlimited",container="logger"}': "3e7x10",
     'kubelet_pleg_last_seen_seconds{node="a"}': "400x10",
     'consul_serf_member_flap{instance="server-0"}': "0+2x10",
     'consul_rpc_queries_blocking{instance="server-0"}': "200x10",
@@ -37,6 +38,7 @@ ANSWERS = [
     ('{node="a"}', 200),
     ("{}", 20),
     ("{}", 500),
+    ("{}", 0.3),
 ]
 """These are the labels and values that the queries must return, in the order of the page."""
 
