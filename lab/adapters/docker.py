@@ -28,12 +28,12 @@ AGENT_IMAGE: Final = "cascade-lab/node-agent:1"
 AGENT_VOLUME: Final = "cascade-lab-node-agent"
 """The agent stores its undo records in this volume, which only users of the engine can write to. The app nodes mount a folder of it for
 their pods' counters."""
-UNDO: Final = "/var/lib/lab-agent"
+UNDO_MOUNT_PATH: Final = "/var/lib/lab-agent"
 """The volume is mounted here; the path equals `lab.agent.undo.FOLDER`."""
-CONTAINERS: Final = "/var/lib/lab-engine/containers"
+CONTAINERS_MOUNT_PATH: Final = "/var/lib/lab-engine/containers"
 """The engine's container metadata is mounted here; the path equals `lab.agent.nodes.CONTAINERS`."""
-CGROUPS: Final = "/sys/fs/cgroup:/sys/fs/cgroup"
-_LABEL: Final = "io.x-k8s.kind.cluster"
+CGROUPS_MOUNT: Final = "/sys/fs/cgroup:/sys/fs/cgroup"
+_KIND_CLUSTER_LABEL: Final = "io.x-k8s.kind.cluster"
 """kind marks a cluster's containers with this label (kind pkg/cluster/internal/providers/docker/constants.go)."""
 _ROLE_LABEL: Final = "io.x-k8s.kind.role"
 _PART_OF: Final = "app.kubernetes.io/part-of=cascade-lab"
@@ -118,7 +118,7 @@ class Docker:
         it.
         """
         with _translate_errors("list the lab's nodes"):
-            containers = self._api.containers(all=True, filters={"label": f"{_LABEL}={cluster}"})
+            containers = self._api.containers(all=True, filters={"label": f"{_KIND_CLUSTER_LABEL}={cluster}"})
             networks = self._networks() if containers else []
         return [(container, _address(container, networks)) for container in containers]
 
@@ -173,7 +173,11 @@ class Docker:
                 network_mode="host",
                 userns_mode="host",  # An engine with userns-remap refuses privileged containers without this.
                 cpu_shares=AGENT_CPU_SHARES,
-                binds=[f"{AGENT_VOLUME}:{UNDO}", f"{self._api.info()['DockerRootDir']}/containers:{CONTAINERS}:ro", CGROUPS],
+                binds=[
+                    f"{AGENT_VOLUME}:{UNDO_MOUNT_PATH}",
+                    f"{self._api.info()['DockerRootDir']}/containers:{CONTAINERS_MOUNT_PATH}:ro",
+                    CGROUPS_MOUNT,
+                ],
                 init=True,
             )
             argv = ["sleep", "infinity"]
@@ -288,7 +292,11 @@ class Docker:
         """
         with _translate_errors("list the lab's containers, networks and volumes"):
             networks = self._networks()
-            kind = [entry for entry in self._api.containers(all=True, filters={"label": _LABEL}) if _address(entry, networks) is not None]
+            kind = [
+                entry
+                for entry in self._api.containers(all=True, filters={"label": _KIND_CLUSTER_LABEL})
+                if _address(entry, networks) is not None
+            ]
             own = self._api.containers(all=True, filters={"label": _PART_OF})
             volumes: Any = self._api.volumes(filters={"label": _PART_OF}).get("Volumes") or []
         containers = {_name(entry): entry for entry in (*kind, *own)}

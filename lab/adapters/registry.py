@@ -9,7 +9,7 @@ from docker.errors import DockerException
 
 from lab.adapters.engine_address import address
 
-_LOGIN = re.compile("toomanyrequests|unauthorized|authentication required|no basic auth", re.IGNORECASE)
+_LOGIN_REQUIRED = re.compile("toomanyrequests|unauthorized|authentication required|no basic auth", re.IGNORECASE)
 """Registries answer anonymous users with these words (docs.docker.com/docker-hub/usage). "denied" is not among them, because Docker Hub
 also uses it for a missing image."""
 
@@ -31,4 +31,4 @@ def lookup_error(image: str, timeout_s: float) -> str | None:
 
 def needs_login(refusal: str) -> bool:
     """Return whether `docker login` would fix this error."""
-    return bool(_LOGIN.search(refusal))
+    return bool(_LOGIN_REQUIRED.search(refusal))

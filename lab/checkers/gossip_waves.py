@@ -10,7 +10,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import after, peak, read
 from lab.history.history import Event, History
 
-GONE = ("failed", "left")
+GONE_STATES = ("failed", "left")
 
 
 def waves(history: History, times: RunTimes) -> dict[str, object]:
@@ -39,7 +39,7 @@ def waves(history: History, times: RunTimes) -> dict[str, object]:
 def _rejoin_events(history: History) -> Iterator[Event]:
     gone: set[str] = set()
     for event in history.of("member_change"):
-        if event["state"] in GONE:
+        if event["state"] in GONE_STATES:
             gone.add(event["member"])
         elif event["state"] == "alive" and event["member"] in gone:
             yield event

@@ -147,7 +147,7 @@ def _missed_links(history: History, links: Sequence[LinkResult], expected: Expec
 
 def _metastable(links: Sequence[LinkResult]) -> Metastable:
     last = next(result for result in links if result.link == metastable.NUMBER)
-    out = [result for result in links if result.link in metastable.EFFECTS and result.status == "fired"]
+    out = [result for result in links if result.link in metastable.LINKS_THAT_MUST_RECOVER and result.status == "fired"]
     return Metastable(
         verdict=None if last.status == "unknown" else last.status == "fired",
         reason=last.reason,

@@ -18,7 +18,7 @@ from lab.checkers.run_times import RunTimes
 from lab.experiments.neighbour import PREFIX, Found, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
-_WORST: Sequence[Found] = ("poisoned", "unknown", "calm")
+_CONDITIONS_WORST_FIRST: Sequence[Found] = ("poisoned", "unknown", "calm")
 FIRST_CLUSTER_EVENTS = ("node", "pod", "member_change", "kube_event", "locust", "accounting")
 """These kinds of events concern only the first cluster."""
 
@@ -40,7 +40,7 @@ def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | Non
     if not config.get("pods"):
         return None
     verdicts = [_judge(history, times, config["pool"], number + 1) for number in range(config.get("clusters", 1))]
-    return min(verdicts, key=lambda verdict: _WORST.index(verdict.condition))
+    return min(verdicts, key=lambda verdict: _CONDITIONS_WORST_FIRST.index(verdict.condition))
 
 
 def _judge(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:

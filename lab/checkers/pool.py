@@ -24,10 +24,10 @@ CALM_S = 30.0
 """The pool must stay calm for this many seconds, which is longer than the pause between two waves."""
 AT_SERVER, AT_ANY, AT_HEALTHY = "gossip_false_positives", "gossip_fp", "gossip_fp_minus"
 """These series count running members that are marked as failed, as seen by one server, by random agents, and by healthy agents."""
-MISSING = "gossip_missing"
+MISSING_MEMBERS_SERIES = "gossip_missing"
 LAST_S = 60.0
 """The figures for the end of a run cover this many seconds, which gives at least twelve samples."""
-HANDOFF = "gossip_handoff_dropped"
+DROPPED_MESSAGES_SERIES = "gossip_handoff_dropped"
 GAP_S_MAX = 15.0
 """A sample counts for at most this many seconds, which is the interval plus the time-out of the slowest probe."""
 
@@ -111,7 +111,7 @@ def measure(history: History, times: RunTimes) -> Pool | None:
         false_positives=_member_time(history, AT_SERVER, killed_s, times.end_s),
         false_positives_at_any=_member_time(history, AT_ANY, killed_s, times.end_s),
         false_positives_at_healthy=_member_time(history, AT_HEALTHY, killed_s, times.end_s),
-        missing=_member_time(history, MISSING, killed_s, times.end_s),
+        missing=_member_time(history, MISSING_MEMBERS_SERIES, killed_s, times.end_s),
         handoff_dropped=_dropped_messages(history, times),
         agent_reads_steady=_latency(history, "agent_read_ms", times.settled_s, times.steady_end_s),
         agent_reads_after=_latency(history, "agent_read_ms", killed_s, times.end_s),
@@ -185,7 +185,7 @@ def _member_time(history: History, series: str, begin_s: float, end_s: float) ->
 def _dropped_messages(history: History, times: RunTimes) -> int | None:
     """Return how much the nodes' counters of dropped messages grew since the steady phase."""
     grown: list[float] = []
-    for points in by_target(read(history, HANDOFF)).values():
+    for points in by_target(read(history, DROPPED_MESSAGES_SERIES)).values():
         counts = [(point.at_s, point.value) for point in points if point.value is not None and point.at_s <= times.end_s]
         before = [value for at_s, value in counts if at_s < times.steady_end_s]
         grown += [counts[-1][1] - (before[-1] if before else 0)] if counts else []
@@ -194,7 +194,7 @@ def _dropped_messages(history: History, times: RunTimes) -> int | None:
 
 def _mean_throttled_ratio(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the mean throttled share of the nodes that run agents, which are those with samples from agents' logs."""
-    nodes = set(history.targets(HANDOFF))
+    nodes = set(history.targets(DROPPED_MESSAGES_SERIES))
     shares = values(point for point in between(read(history, "node_throttled_ratio"), begin_s, end_s) if point.target in nodes)
     return round(fmean(shares), 3) if shares else None
 

@@ -11,7 +11,7 @@ import typer
 from lab.backends.parallel import on_all_cores
 from lab.backends.simulator import digest, ensure_compiled
 from lab.checkers.judge import judge
-from lab.cli.help import GIVEN_UP, command
+from lab.cli.help import ABORT_EXIT_CODES, command
 from lab.cli.output import path_option, write_output
 from lab.core import paths
 from lab.core.errors import Refused
@@ -29,7 +29,7 @@ from lab.sim.chain.world import simulate
 from lab.sim.fit.by_simulation import fit_dynamics, measure
 from lab.sim.fit.equations import Estimate, fit
 from lab.sim.fit.observed import observe
-from lab.sim.fit.store import OWN, Fit, FittedRun, newest
+from lab.sim.fit.store import USER_CALIBRATION_FILE, Fit, FittedRun, newest
 
 READ_ALLOWED_S, SOLVE_ALLOWED_S, SIMULATE_ALLOWED_S = 300.0, 120.0, 3600.0
 """These time limits are several times the duration on two cores."""
@@ -39,7 +39,7 @@ READ_ALLOWED_S, SOLVE_ALLOWED_S, SIMULATE_ALLOWED_S = 300.0, 120.0, 3600.0
     "lab calibrate",
     "lab calibrate --pods 50",
     "lab calibrate --sim runs/20260101T120000Z-cascade runs/20260101T130000Z-baseline",
-    exits=GIVEN_UP,
+    exits=ABORT_EXIT_CODES,
     see=("lab up", "lab run", "lab compare-worlds"),
 )
 def calibrate(
@@ -58,7 +58,7 @@ def calibrate(
     instead, and store them with their uncertainty.
     """
     if sim:
-        _fit(runs or [], out or paths.cache() / OWN, seeds)
+        _fit(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
     elif runs or out:
         raise Refused("calibrate", "RUN and --out only work with --sim", "lab calibrate --sim RUN..., or lab calibrate without arguments")
     else:
@@ -112,7 +112,7 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
     for name, estimate in sorted(estimates.items()):
         how = f"{estimate.n:,} observations" if estimate.seen else "mostly its default: these runs have little evidence"
         console.line(f"{name} | {estimate.value:.4g} | {estimate.low:.4g} .. {estimate.high:.4g} | {how}")
-    console.line(f"saved in {out}; simulated runs now use it" if out.name == OWN else f"saved in {out}")
+    console.line(f"saved in {out}; simulated runs now use it" if out.name == USER_CALIBRATION_FILE else f"saved in {out}")
 
 
 def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str, Estimate], seeds: int) -> dict[str, Estimate]:

@@ -11,7 +11,7 @@ from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
 from lab.backends.kind import local_lab, prepare
 from lab.cli.context_options import ContextName, Kubeconfig, context_of, with_context_options
-from lab.cli.help import GIVEN_UP, HEALED, command
+from lab.cli.help import ABORT_EXIT_CODES, HEAL_EXIT_CODES, command
 from lab.cli.image_commands import Registry
 from lab.clusters.kind import bring_up, doctor, engine
 from lab.clusters.kind.cluster import open_all
@@ -21,19 +21,19 @@ from lab.core.ledger import Ledger
 from lab.experiments.runtime import Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER
 from lab.images import auto, build
-from lab.images.auto import REGISTRY
+from lab.images.auto import REGISTRY_VARIABLE
 from lab.images.state import missing as missing_images
 from lab.live import command_log
 from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
 from lab.runner.lock import run_lock
 
-MARKS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
+LEVEL_LABELS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
 RUNTIME_HELP = (
     "container runtime of the app nodes: containerd or dockerd; a running lab with the other one is recreated; "
     "default: keep the current one"
 )
-CACHED = ("engine", "bin", "work", "logs", "simulator")
+CACHE_FOLDERS = ("engine", "bin", "work", "logs", "simulator")
 """`lab down --all` removes these cache folders in addition to the build results."""
 AsJson = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
@@ -51,7 +51,7 @@ def doctor_command(as_json: AsJson = False) -> None:
     else:
         for finding in findings:
             fix = f"\n{'':22}{finding.fix}" if finding.fix else ""
-            console.rich.print(f"{MARKS[finding.level]} {finding.subject:<13}{finding.saw}{fix}")
+            console.rich.print(f"{LEVEL_LABELS[finding.level]} {finding.subject:<13}{finding.saw}{fix}")
     if any(finding.level == "missing" for finding in findings):
         raise typer.Exit(Refused.exit_code)
 
@@ -60,7 +60,7 @@ def doctor_command(as_json: AsJson = False) -> None:
     "lab up",
     "lab up --images build",
     "lab up --context staging --pull-secret login.json",
-    exits=GIVEN_UP,
+    exits=ABORT_EXIT_CODES,
     see=("lab doctor", "lab run", "lab images", "lab down"),
 )
 @with_context_options
@@ -92,7 +92,7 @@ def up(  # one parameter an option; Typer reads them from the signature
     console.line("Next: lab run cascade (about 6 minutes) or lab run baseline. To remove it: lab down")
 
 
-@command("lab down", "lab down --all", "lab down --context staging", exits=GIVEN_UP, see=("lab status", "lab heal"))
+@command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))
 def down(
     *,
     everything: Annotated[bool, typer.Option("--all", help="also remove the lab's images, downloads, logs and measurements")] = False,
@@ -124,13 +124,13 @@ def _remove_images_and_cache(console: LabConsole) -> None:
         engine.ensure(console)
         build.remove_built_images(console)
     engine.stop(console)
-    for name in CACHED:
+    for name in CACHE_FOLDERS:
         shutil.rmtree(paths.cache() / name, ignore_errors=True)
     for file in paths.cache().glob("*.json"):
         file.unlink()
 
 
-@command("lab heal", "lab heal --context staging", exits=HEALED, see=("lab status",))
+@command("lab heal", "lab heal --context staging", exits=HEAL_EXIT_CODES, see=("lab status",))
 def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
@@ -153,7 +153,7 @@ def _registry() -> list[doctor.Finding]:
     """Check whether missing images can be pulled; return no finding if none is missing or no engine is running."""
     if not missing_images() or engine.find() is None:
         return []
-    registry = os.environ.get(REGISTRY, "")
+    registry = os.environ.get(REGISTRY_VARIABLE, "")
     refusal = auto.registry_error(registry)
     if refusal and (fix := auto.login_advice(refusal, registry)):
         return [doctor.Finding("registry", "missing", refusal, fix)]

@@ -10,7 +10,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from lab.cli import completion
-from lab.cli.help import LOADED, examples
+from lab.cli.help import LOADED_COMMANDS, examples
 from lab.core.errors import Refused
 from lab.experiments.dump import copy_with_overrides, resolved, write_new
 from lab.experiments.experiment import Experiment
@@ -55,7 +55,7 @@ group = typer.Typer(
 )
 
 
-LOADED.add_typer(group, name="experiments")
+LOADED_COMMANDS.add_typer(group, name="experiments")
 
 
 @group.callback()

@@ -5,17 +5,17 @@ from typing import Any
 
 import typer
 
-LOADED = typer.Typer(rich_markup_mode=None)
+LOADED_COMMANDS = typer.Typer(rich_markup_mode=None)
 """A command is registered here when `lab.cli.on_demand` imports its module."""
 HEADING = "Examples:"
-DONE = "0 done, 2 usage or refused"
-GIVEN_UP = f"{DONE}, 4 failed or interrupted"
-HEALED = f"{GIVEN_UP}, 5 not healed"
+BASIC_EXIT_CODES = "0 done, 2 usage or refused"
+ABORT_EXIT_CODES = f"{BASIC_EXIT_CODES}, 4 failed or interrupted"
+HEAL_EXIT_CODES = f"{ABORT_EXIT_CODES}, 5 not healed"
 """These texts describe the exit codes of `lab.core.errors`."""
-JUDGED = "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown"
+VERDICT_EXIT_CODES = "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown"
 
 
-def examples(*commands: str, exits: str = DONE, see: Sequence[str] = ()) -> str:
+def examples(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = ()) -> str:
     r"""Return the epilog of a command's help. `\\b` keeps each example on its own line.
 
     Args:
@@ -27,6 +27,6 @@ def examples(*commands: str, exits: str = DONE, see: Sequence[str] = ()) -> str:
     return "\n\n".join([*([f"Exit codes: {exits}."] if exits else []), *shown, *([f"See also: {', '.join(see)}."] if see else [])])
 
 
-def command(*lines: str, exits: str = DONE, see: Sequence[str] = (), name: str | None = None) -> Callable[[Any], Any]:
+def command(*lines: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = (), name: str | None = None) -> Callable[[Any], Any]:
     """Register a function as a command of `lab`, by default under the function's name. The other arguments go to `examples`."""
-    return LOADED.command(name, epilog=examples(*lines, exits=exits, see=see))
+    return LOADED_COMMANDS.command(name, epilog=examples(*lines, exits=exits, see=see))

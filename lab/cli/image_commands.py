@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from lab.cli.help import GIVEN_UP, LOADED, examples
+from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, examples
 from lab.clusters.kind import engine
 from lab.core.errors import Refused
 from lab.experiments.consul import ConsulVersion
@@ -13,13 +13,13 @@ from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, Shipper
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import auto, build, shippers, state, versions
-from lab.images.auto import REGISTRY
+from lab.images.auto import REGISTRY_VARIABLE
 from lab.live.console import terminal
 from lab.shippers.table import SHIPPERS
 
 Registry = Annotated[
     str,
-    typer.Option(envvar=REGISTRY, help="HOST:PORT of a registry with the official images; default: the engine's own"),
+    typer.Option(envvar=REGISTRY_VARIABLE, help="HOST:PORT of a registry with the official images; default: the engine's own"),
 ]
 
 images = typer.Typer(
@@ -29,10 +29,12 @@ images = typer.Typer(
 )
 
 
-LOADED.add_typer(images, name="images")
+LOADED_COMMANDS.add_typer(images, name="images")
 
 
-@images.command("ensure", epilog=examples("lab images ensure", "lab images ensure --mode pull", exits=GIVEN_UP, see=("lab images list",)))
+@images.command(
+    "ensure", epilog=examples("lab images ensure", "lab images ensure --mode pull", exits=ABORT_EXIT_CODES, see=("lab images list",))
+)
 def ensure(
     mode: Annotated[
         auto.Mode,
@@ -60,7 +62,7 @@ def ensure(
         "lab images build --shipper rsyslog",
         "lab images build --vault raft",
         "lab images build --runtime dockerd",
-        exits=GIVEN_UP,
+        exits=ABORT_EXIT_CODES,
         see=("lab images list",),
     ),
 )
@@ -92,7 +94,8 @@ def build_command(
 
 
 @images.command(
-    "pull", epilog=examples("lab images pull", "lab images pull --registry 127.0.0.1:5000", exits=GIVEN_UP, see=("lab images build",))
+    "pull",
+    epilog=examples("lab images pull", "lab images pull --registry 127.0.0.1:5000", exits=ABORT_EXIT_CODES, see=("lab images build",)),
 )
 def pull_command(registry: Registry = "") -> None:
     """Pull the official images.
@@ -104,7 +107,7 @@ def pull_command(registry: Registry = "") -> None:
     auto.ensure(console, "pull", registry)
 
 
-@images.command("push", epilog=examples("lab images push registry.example/team", exits=GIVEN_UP, see=("lab up", "lab run")))
+@images.command("push", epilog=examples("lab images push registry.example/team", exits=ABORT_EXIT_CODES, see=("lab up", "lab run")))
 def push_command(
     registry: Annotated[str, typer.Argument(metavar="REGISTRY", help="HOST[:PORT][/PATH]; log in first with docker login")],
 ) -> None:

@@ -8,7 +8,7 @@ from typer import BadParameter
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_group
 
-from lab.cli.help import LOADED
+from lab.cli.help import LOADED_COMMANDS
 
 GROUPS: Mapping[str, Mapping[str, tuple[str, str]]] = {
     "First steps": {
@@ -59,7 +59,7 @@ class LazyGroup(TyperGroup):
         """Import and return a command, or return None if it does not exist."""
         if cmd_name in COMMANDS and cmd_name not in self.commands:
             import_module(f"lab.cli.{COMMANDS[cmd_name][0]}")
-            self.commands.update(get_group(LOADED).commands)
+            self.commands.update(get_group(LOADED_COMMANDS).commands)
         return super().get_command(ctx, cmd_name)
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # signature of the base class

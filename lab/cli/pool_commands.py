@@ -91,7 +91,7 @@ def validate(
     console.line("SIMULATED, compared with published results:")
     console.line(validation.render(rows))
     for target in (row.target for row in rows if not row.passes):
-        console.line(f"{target}: {validation.EXPLAINED.get(target, 'NOT EXPLAINED')}")
+        console.line(f"{target}: {validation.KNOWN_DEVIATIONS.get(target, 'NOT EXPLAINED')}")
     if quick:
         console.line("skipped: the rows of the Lifeguard paper")
     if out is not None:

@@ -32,11 +32,17 @@ PORT = 8321
 """This port is unassigned, and the lab's cluster does not use it."""
 NICENESS = 10
 """The server runs at a low priority, so that it does not delay probes, nodes and load."""
-RUN = "runs/20260101T120000Z-cascade"
+EXAMPLE_RUN_FOLDER = "runs/20260101T120000Z-cascade"
 EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, pod or member; default: all links that fired"
 
 
-@command(f"lab why {RUN}", f"lab why {RUN} link4", f"lab why {RUN} worker3", f"lab why {RUN} 4420", see=("lab judge", "lab report"))
+@command(
+    f"lab why {EXAMPLE_RUN_FOLDER}",
+    f"lab why {EXAMPLE_RUN_FOLDER} link4",
+    f"lab why {EXAMPLE_RUN_FOLDER} worker3",
+    f"lab why {EXAMPLE_RUN_FOLDER} 4420",
+    see=("lab judge", "lab report"),
+)
 def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None) -> None:
     """Explain what caused an event of a stored run.
 
@@ -58,8 +64,8 @@ def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVE
 
 
 @command(
-    f"lab diff {RUN} runs/20260102T120000Z-baseline",
-    f"lab diff {RUN} runs/20260102T120000Z-cascade --page both.html",
+    f"lab diff {EXAMPLE_RUN_FOLDER} runs/20260102T120000Z-baseline",
+    f"lab diff {EXAMPLE_RUN_FOLDER} runs/20260102T120000Z-cascade --page both.html",
     see=("lab sweep", "lab serve"),
 )
 def diff(
@@ -79,7 +85,9 @@ def diff(
     terminal().line(f"page: {target}")
 
 
-@command(f"lab export {RUN} --format junit", f"lab export {RUN} --format parquet --out series", see=("lab serve",))
+@command(
+    f"lab export {EXAMPLE_RUN_FOLDER} --format junit", f"lab export {EXAMPLE_RUN_FOLDER} --format parquet --out series", see=("lab serve",)
+)
 def export(
     run: RunFolder,
     form: Annotated[Format, typer.Option("--format", help="output format", show_default=False)],

@@ -17,7 +17,7 @@ from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import with_context_options
 from lab.cli.experiment_commands import Changes, Named
-from lab.cli.help import JUDGED, command
+from lab.cli.help import VERDICT_EXIT_CODES, command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment, read
@@ -57,7 +57,7 @@ World = Annotated[
     "lab run cascade --world sim --repeat 10",
     "lab run cascade --json > result.json",
     "lab run cascade --context staging",
-    exits=f"{JUDGED}, 4 aborted or interrupted, 5 not healed",
+    exits=f"{VERDICT_EXIT_CODES}, 4 aborted or interrupted, 5 not healed",
     see=("lab experiments", "lab watch", "lab why", "lab sweep", "lab heal"),
 )
 @with_context_options
@@ -116,7 +116,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     exit_for(*verdicts.values())
 
 
-@command("lab judge runs/20260101T120000Z-cascade", exits=JUDGED, see=("lab why", "lab report"))
+@command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"))
 def judge(run: RunFolder) -> None:
     """Judge a stored run again and write verdict.json.
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from lab.core.requests import TIMEOUT_MS
 
-GAP = "\u00a0"
+NBSP = "\u00a0"
 """This no-break space keeps a number and its unit on one line."""
 
 _BYTES = ("B", "kB", "MB", "GB", "TB")
@@ -23,11 +23,11 @@ def number(value: float | None, unit: str = "") -> str:
         case "B":
             return _bytes(value)
         case "share":
-            return f"{100 * value:.2g}{GAP}%" if 0 < 100 * value < 1 else f"{100 * value:.0f}{GAP}%"
+            return f"{100 * value:.2g}{NBSP}%" if 0 < 100 * value < 1 else f"{100 * value:.0f}{NBSP}%"
         case "nodes" | "pods" | "members" | "links" | "deploys" | "backends" if value == 1:
-            return f"1{GAP}{unit[:-1]}"
+            return f"1{NBSP}{unit[:-1]}"
         case _:
-            return f"{_short(value)}{GAP}{unit}".rstrip(GAP)
+            return f"{_short(value)}{NBSP}{unit}".rstrip(NBSP)
 
 
 def format_range(low: float, high: float, unit: str) -> str:
@@ -38,7 +38,7 @@ def format_range(low: float, high: float, unit: str) -> str:
 
 def seconds(value: float | None) -> str:
     """Format a time or duration to a tenth of a second."""
-    return "-" if value is None else f"{value:.1f}{GAP}s"
+    return "-" if value is None else f"{value:.1f}{NBSP}s"
 
 
 def join_with_and(parts: Sequence[str]) -> str:
@@ -63,7 +63,7 @@ def _short(value: float) -> str:
 
 
 def _milliseconds(value: float) -> str:
-    return f"{value / 1000:.3g}{GAP}s" if abs(value) >= 1000 else f"{value:.3g}{GAP}ms"
+    return f"{value / 1000:.3g}{NBSP}s" if abs(value) >= 1000 else f"{value:.3g}{NBSP}ms"
 
 
 def _bytes(value: float) -> str:
@@ -71,4 +71,4 @@ def _bytes(value: float) -> str:
         if abs(value) < 1000 or unit == _BYTES[-1]:
             break
         value /= 1000
-    return f"{value:.3g}{GAP}{unit}"
+    return f"{value:.3g}{NBSP}{unit}"

@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.durations import seconds
 from lab.experiments.fields import Schema, experiment_schema, fault_schema, resolved
 
-_TRUTH = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_BOOLEAN_WORDS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _DURATION = ["number", "string"]
 
 
@@ -40,7 +40,7 @@ def _scalar(text: str, schema: Schema) -> Any:
         return _choice(text, schema.get("enum", [schema.get("const")]))
     kind, number = schema.get("type"), _number(text)
     if kind == "boolean":
-        return _TRUTH.get(text.strip().casefold(), text)
+        return _BOOLEAN_WORDS.get(text.strip().casefold(), text)
     if kind == "integer" and number is not None and number.is_integer():
         return int(text) if text.strip().isdecimal() else int(number)  # A float would keep only 15 digits.
     if kind == _DURATION and number is None:

@@ -13,12 +13,12 @@ from ruamel.yaml.comments import CommentedMap
 
 from lab.core.errors import Refused
 from lab.core.paths import project
-from lab.experiments.experiment import NAME, Experiment
+from lab.experiments.experiment import NAME_PATTERN, Experiment
 from lab.experiments.fields import Location
 from lab.experiments.load import SCHEMA, apply_overrides, read, validate
 from lab.experiments.yaml_source import text_parser
 
-MARK = "# yaml-language-server: $schema="
+SCHEMA_COMMENT = "# yaml-language-server: $schema="
 """This first line tells an editor's YAML language server which schema to use."""
 WIDTH = 120
 
@@ -43,8 +43,8 @@ def copy_with_overrides(target: Path, base: str, overrides: Sequence[str]) -> st
     for location in changed:
         _uncomment(tree, location)
     text = _to_yaml(tree, text_parser())
-    body = text.split("\n", 1)[1] if text.startswith(MARK) else text
-    return f"{MARK}{schema_for(target)}\n{body}"
+    body = text.split("\n", 1)[1] if text.startswith(SCHEMA_COMMENT) else text
+    return f"{SCHEMA_COMMENT}{schema_for(target)}\n{body}"
 
 
 def _uncomment(tree: Any, location: Location) -> None:
@@ -63,7 +63,7 @@ def name_of(target: Path) -> str:
         Refused: the file name has no letter to begin with.
     """
     name = re.sub(r"[^a-z0-9]+", "-", target.stem.casefold()).strip("-")
-    if re.match(NAME, name):
+    if re.match(NAME_PATTERN, name):
         return name
     what = "an experiment is named after its file; the name must begin with a letter a to z and have at most 41 characters"
     raise Refused(f"write the experiment {target}", what, f"lab experiments new {shlex.quote(str(target.with_name('mine.yaml')))}")
@@ -88,7 +88,7 @@ def write_new(target: Path, text: str) -> None:
 
 def resolved(experiment: Experiment) -> str:
     """Return the experiment with every default filled in, as YAML that can be run again from any folder of this machine."""
-    return f"{MARK}{SCHEMA}\n{_to_yaml(experiment.model_dump(mode='json'), YAML())}"
+    return f"{SCHEMA_COMMENT}{SCHEMA}\n{_to_yaml(experiment.model_dump(mode='json'), YAML())}"
 
 
 def schema_for(target: Path) -> str:

@@ -25,7 +25,7 @@ from lab.shippers.objects import read_config
 
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
-NAME = r"^[a-z][a-z0-9-]{0,40}$"
+NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
 
 
 def _existing_link(link: int, info: ValidationInfo) -> int:
@@ -185,7 +185,7 @@ class Experiment(Strict):
     """An experiment has four phases: steady, outage, flood and recovery."""
 
     name: Annotated[str, SIMULATED] = Field(
-        pattern=NAME, description="lower-case letters, digits and hyphens, at most 41; begins with a letter"
+        pattern=NAME_PATTERN, description="lower-case letters, digits and hyphens, at most 41; begins with a letter"
     )
     title: Annotated[str, SIMULATED]
     hypothesis: Annotated[str, SIMULATED]

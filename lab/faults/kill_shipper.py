@@ -5,7 +5,7 @@ from typing import Literal
 from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 
-KILLED = "/run/lab-kill-shipper.count"
+KILL_COUNT_FILE = "/run/lab-kill-shipper.count"
 """While the fault is active, this file on the core node has the number of killed processes. Otherwise it is empty or missing."""
 
 
@@ -22,13 +22,13 @@ class KillShipper(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         if not self.is_active(cluster):
-            cluster.nodes.write(cluster.core, KILLED, str(cluster.nodes.kill_shippers(cluster.app_nodes)))
+            cluster.nodes.write(cluster.core, KILL_COUNT_FILE, str(cluster.nodes.kill_shippers(cluster.app_nodes)))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.write(cluster.core, KILLED, "")
+        cluster.nodes.write(cluster.core, KILL_COUNT_FILE, "")
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.run(cluster.core, ["test", "-s", KILLED]).code == 0
+        return cluster.nodes.run(cluster.core, ["test", "-s", KILL_COUNT_FILE]).code == 0
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return int(cluster.nodes.read(cluster.core, KILLED) or 0) > 0
+        return int(cluster.nodes.read(cluster.core, KILL_COUNT_FILE) or 0) > 0

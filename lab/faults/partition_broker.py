@@ -7,16 +7,16 @@ from pydantic import Field
 from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 
-CHAIN = "LAB-CUT"
+IPTABLES_CHAIN = "LAB-CUT"
 """This iptables chain in the core node drops packets to the broker."""
 PORTS = (9092, 19092)
 """The broker listens on these ports for the loggers and for the host (manifests/core/kafka-config.yaml). Both are cut, so that the lab's
 probe sees what the loggers see."""
-HEAL = f"""
-iptables -w -S {CHAIN} >/dev/null 2>&1 || exit 0
-while iptables -w -D FORWARD -j {CHAIN} 2>/dev/null; do :; done
-iptables -w -F {CHAIN}
-iptables -w -X {CHAIN}
+HEAL_SCRIPT = f"""
+iptables -w -S {IPTABLES_CHAIN} >/dev/null 2>&1 || exit 0
+while iptables -w -D FORWARD -j {IPTABLES_CHAIN} 2>/dev/null; do :; done
+iptables -w -F {IPTABLES_CHAIN}
+iptables -w -X {IPTABLES_CHAIN}
 """
 
 
@@ -35,17 +35,17 @@ class PartitionBroker(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         chance = f"-m statistic --mode random --probability {self.loss_ratio:.4f} " if self.loss_ratio < 1 else ""
-        rules = [f"iptables -w -A {CHAIN} -p tcp --dport {port} {chance}-j DROP" for port in PORTS]
-        begin = [f"iptables -w -S {CHAIN} >/dev/null 2>&1 && exit 0", f"iptables -w -N {CHAIN}"]
-        cluster.nodes.shell(cluster.core, "\n".join([*begin, *rules, f"iptables -w -I FORWARD -j {CHAIN}"]))
+        rules = [f"iptables -w -A {IPTABLES_CHAIN} -p tcp --dport {port} {chance}-j DROP" for port in PORTS]
+        begin = [f"iptables -w -S {IPTABLES_CHAIN} >/dev/null 2>&1 && exit 0", f"iptables -w -N {IPTABLES_CHAIN}"]
+        cluster.nodes.shell(cluster.core, "\n".join([*begin, *rules, f"iptables -w -I FORWARD -j {IPTABLES_CHAIN}"]))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.shell(cluster.core, HEAL)
+        cluster.nodes.shell(cluster.core, HEAL_SCRIPT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.run(cluster.core, ["iptables", "-w", "-S", CHAIN]).code == 0
+        return cluster.nodes.run(cluster.core, ["iptables", "-w", "-S", IPTABLES_CHAIN]).code == 0
 
     def has_effect(self, cluster: Cluster) -> bool:
         """Return whether any packets were dropped."""
-        rules = cluster.nodes.shell(cluster.core, f"iptables -w -L {CHAIN} -v -x -n").splitlines()
+        rules = cluster.nodes.shell(cluster.core, f"iptables -w -L {IPTABLES_CHAIN} -v -x -n").splitlines()
         return any(int(rule.split()[0]) for rule in rules if " DROP " in rule)

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
 from lab.core.errors import Refused
-from lab.experiments.experiment import NAME, Expected, Experiment, Shape, Workload
+from lab.experiments.experiment import NAME_PATTERN, Expected, Experiment, Shape, Workload
 from lab.experiments.limits import Limit
 
 FORMAT = 1
@@ -43,7 +43,7 @@ class _Remedy(_Lenient):
 
 
 class _Experiment(_Lenient):
-    name: str = Field(pattern=NAME)
+    name: str = Field(pattern=NAME_PATTERN)
     title: str = ""
     hypothesis: str = ""
     hypothesis_links: list[int] = Field(default_factory=list)

@@ -16,7 +16,7 @@ from lab.images.table import by_part
 
 Mode = Literal["auto", "pull", "build"]
 
-REGISTRY = "CASCADE_LAB_REGISTRY"
+REGISTRY_VARIABLE = "CASCADE_LAB_REGISTRY"
 """This environment variable holds HOST:PORT of a registry with the official images."""
 REGISTRY_TIMEOUT_S = 5.0
 """A reachable registry answers in under a second; behind a firewall it never answers."""

@@ -26,9 +26,9 @@ from lab.images.table import IMAGES, by_part
 CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 """Debian and Red Hat keep the host's trusted certificates in these files."""
 
-NODE_SETTINGS = (*nodes.UNUSED, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_HOOK)
+NODE_SETTINGS = (*nodes.UNUSED_IMAGES, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_HOOK)
 
-PLAIN = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20, "syslog-ng": 30}
+SIMPLE_IMAGE_BUILD_S = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20, "syslog-ng": 30}
 """These images need only their folder below images/. The values are build times in seconds."""
 
 
@@ -129,7 +129,7 @@ def _built_part(name: str) -> Part:
         _from_dockerfile("otel-collector", 3, {"otelcol-contrib": golang.binary("otelcol-contrib")}, "Dockerfile"),
         _from_dockerfile(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary("fluentd-collector")}),
         *(_from_dockerfile(vault, 3, {"vault": golang.binary(vault)}, "Dockerfile") for vault in vaults),
-        *(_from_dockerfile(part, expect_s, {}) for part, expect_s in PLAIN.items()),
+        *(_from_dockerfile(part, expect_s, {}) for part, expect_s in SIMPLE_IMAGE_BUILD_S.items()),
         *(_image_part(consul, partial(_build_consul, consul), 3, _recipe("consul", "Dockerfile"), (linked.LABEL,)) for consul in consuls),
     )
     return next(part for part in table if part.name == name)
@@ -187,7 +187,7 @@ def remove_built_images(progress: Progress) -> None:
             if "tag" in made and containers.image_id(made["tag"]) == made["image"]:
                 step.say(made["tag"])
                 shell.attempt(["docker", "image", "rm", "--force", made["tag"]], timeout_s=120)
-        shell.attempt(["docker", "image", "prune", "--force", "--filter", f"label={containers.STAGE}"], timeout_s=600)
+        shell.attempt(["docker", "image", "prune", "--force", "--filter", f"label={containers.BUILD_STAGE_LABEL}"], timeout_s=600)
         for name in ("stamps", "bin", "jars", "maven", "go"):
             step.say(name)
             _empty_folder(cache() / name)

@@ -25,12 +25,12 @@ BUILD_S_MAX = 1800.0
 REMOVE_TRIES = 3
 """The engine waits 10 s for a killed container, and a busy container can take longer."""
 
-BAKE = "cascade-lab.bake=now"
+TEMPORARY_CONTAINER_LABEL = "cascade-lab.bake=now"
 """Temporary containers carry this label."""
-BAKED = "LABEL cascade-lab.bake=done"
+COMMITTED_IMAGE_LABEL = "LABEL cascade-lab.bake=done"
 """A commit overwrites the label, because the image and every node made from it would otherwise inherit it."""
 
-STAGE = "cascade-lab.stage"
+BUILD_STAGE_LABEL = "cascade-lab.stage"
 """Temporary stages in images/*/Dockerfile carry this label; the engine keeps them as a build cache."""
 
 PROXIES = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
@@ -143,7 +143,21 @@ def _pack(path: Path, folder: Path, extra: Mapping[str, Path]) -> None:
 def container(image: str) -> Iterator[str]:
     """Run an idle temporary container and yield its name; remove it and its volumes on exit."""
     name = f"cascade-lab-bake-{uuid.uuid4().hex[:8]}"
-    argv = ["docker", "run", "--detach", "--name", name, "--label", BAKE, "--network", "none", "--entrypoint", "sleep", image, "infinity"]
+    argv = [
+        "docker",
+        "run",
+        "--detach",
+        "--name",
+        name,
+        "--label",
+        TEMPORARY_CONTAINER_LABEL,
+        "--network",
+        "none",
+        "--entrypoint",
+        "sleep",
+        image,
+        "infinity",
+    ]
     try:
         shell.run(argv, timeout_s=300)
         yield name

@@ -15,7 +15,7 @@ from lab.images.table import by_part
 ARCHIVE, PAUSE = "/kind/docker-images.tar", "/kind/pause-image"
 """images/node-dockerd/lab-cri-dockerd reads these files."""
 
-WANTED = ("kube-proxy", "pause", "workload", "consul")
+APP_NODE_IMAGES = ("kube-proxy", "pause", "workload", "consul")
 """An app node needs these images in this order. Each is the last component of an image name."""
 
 
@@ -35,6 +35,6 @@ def node_dockerd(context: BuildContext) -> dict[str, Any]:
 
 
 def wanted(stored: list[str]) -> list[str]:
-    """Return the tagged names of the images in `WANTED`, in that order."""
+    """Return the tagged names of the images in `APP_NODE_IMAGES`, in that order."""
     tagged = [name for name in stored if "@" not in name and not name.startswith("sha256:")]
-    return [name for word in WANTED for name in tagged if name.rpartition(":")[0].rpartition("/")[2] == word]
+    return [name for word in APP_NODE_IMAGES for name in tagged if name.rpartition(":")[0].rpartition("/")[2] == word]

@@ -25,7 +25,7 @@ class BuildRequirements:
     minutes: int
 
 
-NEEDS: dict[ImageSource, BuildRequirements] = {
+BUILD_REQUIREMENTS: dict[ImageSource, BuildRequirements] = {
     "pull": BuildRequirements(10 * GIB, 8),
     "build": BuildRequirements(12 * GIB, 6),
     "compile": BuildRequirements(15 * GIB, 12),
@@ -39,7 +39,7 @@ DISK_TO_RUN = 5 * GIB
 
 def disk_bytes(way: ImageSource, missing: float) -> int:
     """Return the disk space needed if this share (0 to 1) of the images is missing."""
-    return round(DISK_TO_RUN + missing * (NEEDS[way].disk_bytes - DISK_TO_RUN))
+    return round(DISK_TO_RUN + missing * (BUILD_REQUIREMENTS[way].disk_bytes - DISK_TO_RUN))
 
 
 def require_disk_space(way: ImageSource, missing: float) -> None:

@@ -24,7 +24,7 @@ from lab.images.table import by_part
 VERSION = f"v{versions.KUBERNETES}"
 NO_PROXY = "ENV " + " ".join(f'{name}=""' for name in containers.PROXIES)
 """The docker command gives the user's proxies to every container, and a committed image would keep them for good."""
-AS_NODE = ('ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]', "CMD []", NO_PROXY, containers.BAKED)
+AS_NODE = ('ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]', "CMD []", NO_PROXY, containers.COMMITTED_IMAGE_LABEL)
 IMPORT_S_MAX = 600.0
 """Importing 1 GB takes 20 s on 2 cores."""
 
@@ -32,10 +32,10 @@ MISSING_LAYER = "Docker's containerd image store did not download a layer that a
 MISSING_LAYER_FIX = "lab images build; or upgrade to a Docker that has the fix moby/moby#53615, then: lab down --all && lab up"
 
 CONTAINERD_S_MAX = 60.0
-LOADER = Path("/lib64/ld-linux-x86-64.so.2")
+DYNAMIC_LOADER = Path("/lib64/ld-linux-x86-64.so.2")
 """The kernel needs this dynamic loader to start conda-forge's programs, although they use no library."""
 
-UNUSED = (
+UNUSED_IMAGES = (
     "kube-apiserver",
     "kube-controller-manager",
     "kube-scheduler",
@@ -111,7 +111,7 @@ def build_node_image(part: str, context: BuildContext) -> dict[str, Any]:
         for unit in sorted((project() / "images" / part).glob("*.service")):
             shell.run(["docker", "cp", str(unit), f"{container}:/etc/systemd/system/{unit.name}"], timeout_s=60)
             containers.exec_in(container, ["systemctl", "enable", unit.name])
-        import_images(context, container, [by_part(need).tag for need in by_part(part).needs if need != "kindest-node"], drop=UNUSED)
+        import_images(context, container, [by_part(need).tag for need in by_part(part).needs if need != "kindest-node"], drop=UNUSED_IMAGES)
         return commit(container, by_part(part).tag)
 
 
@@ -213,8 +213,8 @@ def _tar_program(tar: Path, program: Path, path: str) -> None:
         users.size, users.mode = len(text), 0o644
         packed.addfile(users, BytesIO(text))
         packed.add(program, path.lstrip("/"), filter=_owned_by_root)
-        if LOADER.exists():
-            packed.add(LOADER.resolve(), str(LOADER).lstrip("/"), filter=_owned_by_root)
+        if DYNAMIC_LOADER.exists():
+            packed.add(DYNAMIC_LOADER.resolve(), str(DYNAMIC_LOADER).lstrip("/"), filter=_owned_by_root)
 
 
 def _owned_by_root(member: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -238,6 +238,8 @@ def _wait_for_containerd(container: str) -> None:
 def clean_work() -> None:
     """Remove the work folders and containers of interrupted builds."""
     shutil.rmtree(cache() / "work", ignore_errors=True)
-    left = shell.run(["docker", "ps", "--all", "--quiet", "--filter", f"label={containers.BAKE}"], timeout_s=60).split()
+    left = shell.run(
+        ["docker", "ps", "--all", "--quiet", "--filter", f"label={containers.TEMPORARY_CONTAINER_LABEL}"], timeout_s=60
+    ).split()
     for container in left:
         containers.remove(container)

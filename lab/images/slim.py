@@ -5,7 +5,9 @@ import shutil
 from collections.abc import Collection
 from pathlib import Path
 
-USED = frozenset(["approle", "cert", "consul", "database", "file", "inmem", "kv", "pki", "plugin", "token", "totp", "transit", "userpass"])
+KEPT_BACKENDS = frozenset(
+    ["approle", "cert", "consul", "database", "file", "inmem", "kv", "pki", "plugin", "token", "totp", "transit", "userpass"]
+)
 """These backends are kept. Each is the last component of a package name."""
 
 BACKEND = re.compile(
@@ -16,7 +18,7 @@ BACKEND = re.compile(
 )
 """This matches the import of a backend, and captures its alias, if any, and the last component of its name."""
 
-LISTS = ("command/commands.go", "command/agent.go", "helper/builtinplugins/registry.go")
+BACKEND_LIST_FILES = ("command/commands.go", "command/agent.go", "helper/builtinplugins/registry.go")
 """These files list all backends, one per line."""
 
 SEALS = "command/server/seal"
@@ -29,8 +31,8 @@ def copy_without_backends(source: Path, target: Path) -> None:
     for folder in (target, *(entry for entry in target.rglob("*") if entry.is_dir())):
         folder.chmod(0o755)  # The module cache is read-only.
     (target / "go.mod").write_text("module github.com/hashicorp/vault\n")
-    for name in LISTS:
-        (target / name).write_text(strip_backends(target.joinpath(name).read_text(), USED))
+    for name in BACKEND_LIST_FILES:
+        (target / name).write_text(strip_backends(target.joinpath(name).read_text(), KEPT_BACKENDS))
     for entry in (target / SEALS).glob("server_seal_*.go"):
         if entry.stem != "server_seal_transit":
             entry.unlink()

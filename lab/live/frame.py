@@ -5,19 +5,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
-from lab.core.formatting import GAP, number, short_node
+from lab.core.formatting import NBSP, number, short_node
 from lab.live.strips import Glyphs, Measure, Piece, Scale, merge_pieces, node_strip, ruler, sparkline
 from lab.report.run.state import LinkStatus, OpenFault, RunState
 from lab.runner.injector import OVERDUE_S
 
 Line = list[Piece]
 
-WIDE = 64
+WIDE_COLUMNS_MIN = 64
 """From this width on, figures stand to the right of the rows, which leaves 26 columns for time. Below it they move into the labels."""
 LABEL, VALUE = 9, 28
 """The value column fits `28 alive, 40 failed, 22 left`."""
 NARROW_LABEL = 14
-CELL = 20
+LINK_COLUMNS = 20
 """One link takes this many columns for its symbol, number, name and time."""
 NODE_ROWS_MIN = 2
 MEASURES = {
@@ -81,9 +81,9 @@ def figures(snapshot: RunState) -> dict[str, str]:
     steady = "" if snapshot.p99_steady_ms is None else f" (steady {number(snapshot.p99_steady_ms, 'ms')})"
     backlog = snapshot.values.get(("log_backlog_bytes_max", "pod-max"))
     return {
-        "p99": "?" if snapshot.p99_ms is None else f"{number(snapshot.p99_ms, 'answer ms')}{steady}".replace(GAP, " "),
+        "p99": "?" if snapshot.p99_ms is None else f"{number(snapshot.p99_ms, 'answer ms')}{steady}".replace(NBSP, " "),
         "members": _counts(snapshot, "pool", alive="members_alive", failed="members_failed", left="members_left"),
-        "backlog": "?" if backlog is None else f"{number(backlog, 'B')} in fullest pod".replace(GAP, " "),
+        "backlog": "?" if backlog is None else f"{number(backlog, 'B')} in fullest pod".replace(NBSP, " "),
     }
 
 
@@ -115,7 +115,7 @@ def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
     left = "" if snapshot.left_s is None else f"{seconds(snapshot.left_s)} left"
     dash = f" {canvas.glyphs.dash} "
     style = "bold" if not snapshot.ended else "bold yellow"
-    if canvas.width >= WIDE:
+    if canvas.width >= WIDE_COLUMNS_MIN:
         return [
             [
                 (title, style),
@@ -129,13 +129,13 @@ def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
 
 
 def _scale(snapshot: RunState, canvas: Canvas) -> Scale:
-    columns = canvas.width - (LABEL + VALUE + 1 if canvas.width >= WIDE else NARROW_LABEL)
+    columns = canvas.width - (LABEL + VALUE + 1 if canvas.width >= WIDE_COLUMNS_MIN else NARROW_LABEL)
     phases, end_s = snapshot.plan()
     return Scale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
 
 
 def _row(label: str, strip: Sequence[Piece], value: str, canvas: Canvas) -> Line:
-    if canvas.width >= WIDE:
+    if canvas.width >= WIDE_COLUMNS_MIN:
         return [(label[: LABEL - 1].ljust(LABEL), "dim"), *strip, (f" {value}", "")]
     return [(label[: NARROW_LABEL - 1].ljust(NARROW_LABEL), "dim"), *strip]
 
@@ -175,7 +175,7 @@ def _series(snapshot: RunState, canvas: Canvas) -> list[Line]:
         strip = sparkline(row, scale, canvas.glyphs, MEASURES[name])
         label = (
             name
-            if canvas.width >= WIDE
+            if canvas.width >= WIDE_COLUMNS_MIN
             else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _shorten_figure(texts[name])}"
         )
         lines.append(_row(label, strip, texts[name], canvas))
@@ -189,15 +189,15 @@ def _shorten_figure(figure: str) -> str:
 
 def _pods(snapshot: RunState, canvas: Canvas) -> list[Line]:
     """Return the pod counts in one line, or in two on a narrow terminal."""
-    width = LABEL if canvas.width >= WIDE else 6
+    width = LABEL if canvas.width >= WIDE_COLUMNS_MIN else 6
     rows = textwrap.wrap(pods(snapshot), max(canvas.width - width, 1)) or [""]
     return [[(("pods" if number == 0 else "").ljust(width), "dim"), (row, "")] for number, row in enumerate(rows[:2])]
 
 
 def _faults(snapshot: RunState, canvas: Canvas) -> list[Line]:
     texts = [(fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()] or [("none open", "")]
-    width = LABEL if canvas.width >= WIDE else 6
-    if canvas.width >= WIDE:
+    width = LABEL if canvas.width >= WIDE_COLUMNS_MIN else 6
+    if canvas.width >= WIDE_COLUMNS_MIN:
         return [[("faults".ljust(width) if number == 0 else " " * width, "dim"), entry] for number, entry in enumerate(texts)]
     lines: list[Line] = []
     for text, style in texts:
@@ -212,7 +212,7 @@ def _chain(snapshot: RunState, canvas: Canvas) -> list[Line]:
     """Return the links that the run measures, as many per line as fit."""
     if snapshot.links is None:
         return [[("chain".ljust(LABEL), "dim"), ("not judged yet", "dim")]]
-    per_line = max((canvas.width + 1) // CELL, 1)
+    per_line = max((canvas.width + 1) // LINK_COLUMNS, 1)
     cells = [_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
     return [merge_pieces([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)]
 
@@ -221,10 +221,10 @@ def _cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> Line:
     name = LINKS[link_status.link].short
     if link_status.fired_at_s is None:
         style = "" if link_status.link in snapshot.experiment.get("expected", {}).get("links", ()) else "dim"
-        return [(f"{glyphs.quiet} {link_status.link} {name}"[: CELL - 1].ljust(CELL), style)]
+        return [(f"{glyphs.quiet} {link_status.link} {name}"[: LINK_COLUMNS - 1].ljust(LINK_COLUMNS), style)]
     when = f" {link_status.fired_at_s - snapshot.origin_s:.0f}s"
-    text = f"{glyphs.fired} {link_status.link} {name}"[: CELL - 1 - len(when)] + when
-    return [(text.ljust(CELL), "bold red" if link_status.recovered_at_s is None else "yellow")]
+    text = f"{glyphs.fired} {link_status.link} {name}"[: LINK_COLUMNS - 1 - len(when)] + when
+    return [(text.ljust(LINK_COLUMNS), "bold red" if link_status.recovered_at_s is None else "yellow")]
 
 
 def _help(canvas: Canvas) -> list[Line]:

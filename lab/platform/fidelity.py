@@ -23,7 +23,7 @@ SCALED_TIMERS = {
 }
 """These timers and rates are set in kind-config.yaml and manifests/. The defaults are in brackets."""
 
-_CONSULS = {
+_CONSUL_NOTES = {
     "1.2.2": "a version from before Target's upgrade to 1.2.3",
     "1.2.2-newgossip": "1.2.2 with the gossip libraries of 1.2.3",
     "1.2.3": "what Target moved to after the incident",
@@ -49,7 +49,7 @@ _FIDELITY = (
 )
 """The sources are D. Woods (2019) and J. Engelman (2019)."""
 
-_VAULTS: Mapping[Storage, str] = {
+_VAULT_NOTES: Mapping[Storage, str] = {
     "consul": "Vault 1.1.2 stores data and lock in Consul, with default timers (session, lock wait and lock delay 15 s)",
     "raft": "Vault 1.4.3, of 2020, stores its data on three instances with raft, without Consul",
 }
@@ -60,7 +60,9 @@ _LOGGING_DRIVER = (
     "In this run pods have no logging sidecar: they write their lines to stdout, and Docker's logging driver fluentd sends them to a "
     "collector on the node, which stands in for fluentd. Its buffer and the socket's are small, so that they fill within seconds."
 )
-_COMPARED = "In this run {count} shippers ship the same lines side by side. They share the machine, which lengthens their time to catch up."
+_COMPARED_SHIPPERS_NOTE = (
+    "In this run {count} shippers ship the same lines side by side. They share the machine, which lengthens their time to catch up."
+)
 _UNCAPPED = "In this run the nodes have no CPU caps and keep their default weights, unlike described above."
 _NO_CONSUL = "This run has no Consul, no Vault and no load balancer, unlike described above."
 _SHARED_POD = "In this run each pod has {agents} Consul agents in one container. Each is a member with its own name and port."
@@ -70,13 +72,15 @@ _SLOW_GOSSIP = (
     "carry a large pool; push/pull keeps its interval of 30 s or more."
 )
 _LOG_BURST = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
-_WATCHED = "In this run clients outside the cluster keep {watches} blocking queries for the app's instances open at the Consul servers."
+_BLOCKING_QUERIES_NOTE = (
+    "In this run clients outside the cluster keep {watches} blocking queries for the app's instances open at the Consul servers."
+)
 _NEIGHBOUR = (
     "In this run a second cluster with one control plane and one app node runs on the same machine. It has {pods} pods with the app and "
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
 )
 _POOLS = {"shared": "the gossip pool of the first cluster and ask its Consul servers", "own": "their own pool, with one Consul server"}
-_EXISTING = (
+_EXISTING_CLUSTER_NOTES = (
     (
         "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is "
         "not used. Kubernetes marks a node NotReady after 40 or 50 s by default; only the lab's pods leave it 10 s later instead "
@@ -93,7 +97,10 @@ _EXISTING = (
 def on_existing(experiment: Experiment, app_nodes: int) -> list[str]:
     """Return the fidelity statement of a run on an existing cluster."""
     workload, consul = experiment.workload, experiment.consul.version
-    own = [sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul) for sentence in _EXISTING]
+    own = [
+        sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul)
+        for sentence in _EXISTING_CLUSTER_NOTES
+    ]
     return [*own, *on_kind(experiment)[len(_FIDELITY) :]]
 
 
@@ -103,9 +110,9 @@ def on_kind(experiment: Experiment) -> list[str]:
     runtime, pods_weight = runtime_for(experiment.shape.runtime, workload.shipper), experiment.shape.pods_weight
     values = {
         "consul": consul,
-        "which": _CONSULS[consul],
+        "which": _CONSUL_NOTES[consul],
         "shipper": workload.shipper,
-        "vault": _VAULTS[storage],
+        "vault": _VAULT_NOTES[storage],
         "runtime": "containerd" if runtime == CONTAINERD else f"{runtime.display_name} on the app nodes",
         "not_theirs": "containerd instead of dockerd, " if runtime == CONTAINERD else "",
         "pods_weight": pods_weight,
@@ -115,9 +122,9 @@ def on_kind(experiment: Experiment) -> list[str]:
     shared = [_SHARED_POD.format(agents=workload.agents_per_pod)] if workload.agents_per_pod > 1 else []
     slow = [_SLOW_GOSSIP.format(times=workload.gossip_slowdown)] if workload.gossip_slowdown > 1 else []
     collected = [_LOGGING_DRIVER if shipper.service else _DAEMONSET for shipper in workload.shippers if shipper.per_node][:1]
-    collected += [_COMPARED.format(count=len(workload.shippers))] if len(workload.shippers) > 1 else []
+    collected += [_COMPARED_SHIPPERS_NOTE.format(count=len(workload.shippers))] if len(workload.shippers) > 1 else []
     absent = {_NO_KAFKA: workload.logging, _NO_CONSUL: workload.consul_and_vault, _UNCAPPED: experiment.shape.capped}
     burst = [_LOG_BURST.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
-    watched = [_WATCHED.format(watches=workload.watches)] if workload.watches else []
+    watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches)] if workload.watches else []
     second = [_NEIGHBOUR.format(pods=neighbour.pods, pool=_POOLS[neighbour.pool])] if neighbour.pods else []
     return [*common, *shared, *slow, *collected, *burst, *watched, *second, *(text for text, present in absent.items() if not present)]

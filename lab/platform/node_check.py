@@ -15,7 +15,7 @@ from lab.platform.cluster import PlatformCluster
 
 CAP_TOLERANCE = 0.01
 """A quota is a whole number of microseconds, so a cap is much more exact than this share."""
-FILL = "lab-fill-node"
+FILL_LOOP = "lab-fill-node"
 FILL_GROUP = f"{PODS}/kubelet-kubepods-besteffort.slice"
 """Best-effort pods take only what the other pods leave, so the fill starves the system services and not the workload."""
 FILL_S = 6
@@ -54,18 +54,18 @@ def system_share(progress: Progress, cluster: PlatformCluster, normal_cores: flo
     """
     node, nodes = cluster.app_nodes[-1], cluster.nodes
     undo: list[dict[str, Any]] = []
-    nodes.recording(undo).end(FILL)
+    nodes.recording(undo).end(FILL_LOOP)
     with progress.step("Measuring the CPU that kubelet and runtime keep on a full node") as step:
-        nodes.register_undo(FILL, undo, FILL_S_MAX)
+        nodes.register_undo(FILL_LOOP, undo, FILL_S_MAX)
         try:
-            nodes.start(BackgroundScript(FILL, [node], "while :; do :; done", FILL_GROUP))
+            nodes.start(BackgroundScript(FILL_LOOP, [node], "while :; do :; done", FILL_GROUP))
             readings = []
             for _ in range(FILL_S):
                 cluster.clock.sleep(1)
                 readings.append(read_cpu(cluster, [node])[node])
         finally:
-            nodes.end(FILL)
-            nodes.clear_undo(FILL)
+            nodes.end(FILL_LOOP)
+            nodes.clear_undo(FILL_LOOP)
         share = max(0.0, median(after.cores_since(before)[1] for before, after in pairwise(readings))) / normal_cores
         step.say(f"{share:.0%} of their normal use")
     return round(share, 3)

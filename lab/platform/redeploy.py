@@ -18,7 +18,7 @@ from lab.core.errors import Aborted, LabError, Unavailable
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_file, gossip_key
 
-MARK = "cascade-lab/redeployed"
+REDEPLOYED_ANNOTATION = "cascade-lab/redeployed"
 """This annotation marks the replaced pods, and the servers that must read their files again."""
 APP = f"{DEPLOYMENTS}/app"
 SERVER = "consul"
@@ -51,7 +51,7 @@ class RollingRedeployment:
         cluster = self._cluster
         with contextlib.closing(self._open_kube()) as kube:
             deployment = kube.get(APP)
-            if _annotations(deployment["spec"]["template"]).get(MARK) == mark:
+            if _annotations(deployment["spec"]["template"]).get(REDEPLOYED_ANNOTATION) == mark:
                 return
             encryption = _mark_changed(kube, mark)
             if key == "new":
@@ -59,7 +59,7 @@ class RollingRedeployment:
             if not cluster.nodes.signal([cluster.core], SERVER, signal.SIGTERM):
                 raise LabError("restart the Consul servers", "no server process found", "lab status")
             rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": f"{round(share * 100)}%", "maxSurge": 0}}
-            marked = {"metadata": {"annotations": {MARK: mark}}}
+            marked = {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: mark}}}
             kube.merge(APP, {"spec": {"paused": False, "strategy": rolling, "template": marked}})
 
     def is_under_way(self) -> bool:
@@ -79,9 +79,9 @@ class RollingRedeployment:
         The pods are counted, because the deployment's status lags by seconds on a busy cluster.
         """
         with contextlib.closing(self._open_kube()) as kube:
-            mark = _annotations(kube.get(APP)["spec"]["template"]).get(MARK)
+            mark = _annotations(kube.get(APP)["spec"]["template"]).get(REDEPLOYED_ANNOTATION)
             pods = kube.pods(label_selector("app")) if mark else []
-        return sum(_annotations(pod).get(MARK) == mark and "deletionTimestamp" not in pod["metadata"] for pod in pods)
+        return sum(_annotations(pod).get(REDEPLOYED_ANNOTATION) == mark and "deletionTimestamp" not in pod["metadata"] for pod in pods)
 
     def _distribute_key(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
         """Put the key into the Secret, and wait until the servers' files have it."""
@@ -103,7 +103,9 @@ class RollingRedeployment:
             if waited_s >= attempts * ANNOTATE_EVERY_S:
                 attempts += 1
                 for pod in servers:
-                    kube.merge(f"{PODS}/{pod['metadata']['name']}", {"metadata": {"annotations": {MARK: f"{mark}.{attempts}"}}})
+                    kube.merge(
+                        f"{PODS}/{pod['metadata']['name']}", {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: f"{mark}.{attempts}"}}}
+                    )
             self._cluster.clock.sleep(POLL_S)
 
     def _count_updated(self, files: Sequence[str], digest: str) -> int:
@@ -126,13 +128,13 @@ def _mark_changed(kube: Kube, mark: str) -> str:
 def restore_deployment(kube: Kube) -> None:
     """Undo a redeployment's changes to the deployment. Call it after the pods are gone. Idempotent."""
     usual = {"type": "Recreate", "rollingUpdate": None}
-    kube.merge(APP, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {MARK: None}}}}})
+    kube.merge(APP, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: None}}}}})
 
 
 def rollout_in_progress(deployment: Object) -> bool:
     """Return whether a redeployment is neither complete nor paused."""
     spec, status = deployment["spec"], deployment.get("status", {})
-    if MARK not in _annotations(spec["template"]) or spec.get("paused"):
+    if REDEPLOYED_ANNOTATION not in _annotations(spec["template"]) or spec.get("paused"):
         return False
     wanted = int(spec.get("replicas", 1))
     counts = [int(status.get(name, 0)) for name in ("updatedReplicas", "replicas", "availableReplicas")]

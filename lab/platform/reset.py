@@ -43,7 +43,7 @@ CORE_ALLOWED_S = 120.0
 BALANCED_ALLOWED_S = 240.0
 """The balancer has all pods within 28 s. If it queries a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
 SERVERS = 3
-GONE = ("failed", "left")
+GONE_STATES = ("failed", "left")
 CORE_PODS = {"vault": INSTANCES[DEFAULT_STORAGE], "balancer": 1, "consul": SERVERS, "kafka": 1}
 """These services restart before a run, with this many pods, in this order. Vault is deleted before Consul, so that no old instance takes
 the new lock.
@@ -201,7 +201,7 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
     if not absent and not foreign and not surplus:
         return None, []
     text = f"{alive.total()} alive, {absent} missing, {len(foreign) + surplus} unexpected"
-    return text, sorted(name for name in foreign if members[name] in GONE)
+    return text, sorted(name for name in foreign if members[name] in GONE_STATES)
 
 
 def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay, *, change: bool) -> None:

@@ -11,7 +11,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.shippers.table import Shipper
 
-MARKER = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
+LINE_ID_PATTERN = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
 """The message of each line starts with its pod and sequence number (images/workload/app.py). JSON, MessagePack and protobuf all store
 these characters unchanged, at any depth and in any order of fields."""
 LINE_START = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
@@ -72,7 +72,7 @@ class Arrivals:
             self.gaps_changed_s = now_s
 
     def _lines(self, batch: Batch) -> list[tuple[bytes, bytes]]:
-        lines = MARKER.findall(batch.payload) or LINE_START.findall(batch.payload)
+        lines = LINE_ID_PATTERN.findall(batch.payload) or LINE_START.findall(batch.payload)
         if batch.records and not lines:
             self.unreadable = batch.payload[:SAMPLE_BYTES]
         # A record that has a line both raw and parsed has its marker twice in a row, which is no duplicate.

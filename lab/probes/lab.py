@@ -11,9 +11,9 @@ from lab.probes.polling import FIRST_READING, reason
 
 Family = Callable[[], Mapping[int, tuple[str, float]]]
 """This function returns the lab's processes: it maps each pid to the command line and the CPU seconds used, excluding children."""
-LOAD = re.compile(r"\bloadtests/\w+[.]py\b")
+LOAD_COMMAND_PATTERN = re.compile(r"\bloadtests/\w+[.]py\b")
 """This matches the command lines of Locust and of the program that keeps blocking queries open."""
-ENGINE = re.compile(r"\S*\b(dockerd|containerd|docker-proxy)\s")
+ENGINE_COMMAND_PATTERN = re.compile(r"\S*\b(dockerd|containerd|docker-proxy)\s")
 """This matches the programs of a container engine, which are children of the lab if it started the engine."""
 
 
@@ -45,8 +45,8 @@ class LabCpu:
         last, self._last = self._last, (now[0], {**(self._last[1] if self._last else {}), **now[1]})
         if last is None or now[0] <= last[0]:
             return _unknown(FIRST_READING)
-        load = {pid for pid, (command, _) in family.items() if LOAD.search(command)}
-        engine = {pid for pid, (command, _) in family.items() if ENGINE.match(command)}
+        load = {pid for pid, (command, _) in family.items() if LOAD_COMMAND_PATTERN.search(command)}
+        engine = {pid for pid, (command, _) in family.items() if ENGINE_COMMAND_PATTERN.match(command)}
         return [
             Reading("lab_cpu_cores", "lab", _cores(last, now, family.keys() - load - engine)),
             Reading("locust_cpu_cores", "locust", _cores(last, now, load)),

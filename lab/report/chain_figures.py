@@ -94,13 +94,13 @@ CLAIMS_IN_FULL = (
     CLAIMS[3],
 )
 """This variant of `CLAIMS` has both latencies instead of their ratio."""
-COSTS = (
+COST_FIGURES = (
     Figure("users' requests after the steady phase: failed", "requests_failed_share", "share", _failed),
     Figure("users' requests after the steady phase: p99", "requests_ms_p99", "answer ms", _latency),
     Figure("logs behind for", "logs_behind_s", "s", _behind),
     Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered),
 )
 """A remedy could make these figures worse."""
-STARVED = Figure("CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _services)
+SYSTEM_CPU_FIGURE = Figure("CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _services)
 """This figure is a ratio, so it can be compared between hosts."""
-FIGURES = (*CLAIMS, STARVED, *COSTS)
+FIGURES = (*CLAIMS, SYSTEM_CPU_FIGURE, *COST_FIGURES)

@@ -25,15 +25,15 @@ CALM_S, CHURN_S, WATCH_S = 30, 180, 360
 CURE_AFTER_S = 60
 MOVED_PER_MIN = 0.5
 """This share of the pods is replaced in each minute of the churn; in the lab's cascades all are replaced within two or three minutes."""
-WAITING = 0.3
+STARVED_AGENT_SHARE = 0.3
 """This share of the agents is on full nodes. In the lab's cascades it is 1, but that leaves no healthy members to measure at."""
-UNMANAGED = 0.1
+UNMANAGED_AGENT_SHARE = 0.1
 """This share of the evicted agents is assumed to keep running; the incident's figure is not known."""
 PODS_PER_NODE = 7
 PHANTOMS_MAX = 0.01
 """The pool has forgotten its dead when fewer than this share of its running members are phantoms."""
 SERVERS = 3
-KEYED = 1
+GOSSIP_KEY_NUMBER = 1
 """This is the number of the only gossip key; 0 is plaintext."""
 
 
@@ -123,21 +123,21 @@ def _script(arm: PoolArm, agents: int, rng: np.random.Generator, costs: Costs) -
     for number, at_ms in enumerate(moments_ms):
         place = int(rng.integers(len(alive)))
         gone, new = alive[place], members + number
-        if rng.random() >= UNMANAGED:
+        if rng.random() >= UNMANAGED_AGENT_SHARE:
             moved.append((int(at_ms), script.KILL, gone, 0))
         moved.append((int(at_ms), script.START, new, number % SERVERS))
         alive[place] = new
     if arm.encrypted:  # Every managed agent gets a key at once, and from then on accepts only encrypted messages.
         cure_ms = 1000 * (CALM_S + CHURN_S + CURE_AFTER_S)
         for member in (*range(SERVERS), *alive):
-            moved += [(cure_ms, script.KEY, member, KEYED), (cure_ms, script.ACCEPT, member, 1 << KEYED)]
+            moved += [(cure_ms, script.KEY, member, GOSSIP_KEY_NUMBER), (cure_ms, script.ACCEPT, member, 1 << GOSSIP_KEY_NUMBER)]
     actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _block_actions(members + moves, rng, costs)])
     return Size(members, members + moves), actions
 
 
 def _block_actions(names: int, rng: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
     """Return the script rows that block the agents on full nodes, starting each second until the churn ends."""
-    waiting = SERVERS + np.flatnonzero(rng.random(names - SERVERS) < WAITING)
+    waiting = SERVERS + np.flatnonzero(rng.random(names - SERVERS) < STARVED_AGENT_SHARE)
     at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_S), 1000 * (CALM_S + CHURN_S), list[NDArray[np.int64]]()
     while len(waiting):
         waits_ms = np.ceil(costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(waiting))).astype(np.int64)
@@ -177,5 +177,5 @@ def scenario(agents: int) -> str:
     """Describe what all arms have in common."""
     return (
         f"SIMULATED: {agents:,} agents, one run per arm; {MOVED_PER_MIN:.0%} of the pods replaced per minute for {CHURN_S} s, "
-        f"{WAITING:.0%} of the agents on full nodes, {UNMANAGED:.0%} of the evicted agents keep running"
+        f"{STARVED_AGENT_SHARE:.0%} of the agents on full nodes, {UNMANAGED_AGENT_SHARE:.0%} of the evicted agents keep running"
     )

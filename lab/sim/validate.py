@@ -33,7 +33,7 @@ BYTE_RATIOS = {"LHA-Probe": 0.9003, "LHA-Suspicion": 1.0652, "Buddy System": 0.9
 BLOCKED_MS = (128, 512, 2048, 8192, 16384, 32768)
 FREE_MS = (1, 4, 16, 64, 256, 1024, 4096, 16384)
 """These are the paper's lists of anomaly lengths and intervals, from memory and not verified."""
-ANOMALOUS = (2, 8, 16, 24, 32)
+ANOMALY_COUNTS = (2, 8, 16, 24, 32)
 """The grid uses only these numbers of concurrent anomalies, so that it takes minutes. The paper's list is, from memory, 1 to 32."""
 GRID_CAVEAT = "the paper's anomaly grid is from memory, C is a subset, one run a cell and seed instead of ten"
 
@@ -85,7 +85,7 @@ class Anomaly(NamedTuple):
     members: int
 
 
-GRID = [Anomaly(*cell) for cell in itertools.product(BLOCKED_MS, FREE_MS, ANOMALOUS)]
+GRID = [Anomaly(*cell) for cell in itertools.product(BLOCKED_MS, FREE_MS, ANOMALY_COUNTS)]
 """The grid has every anomaly of the interval experiment."""
 
 
@@ -283,7 +283,7 @@ def exchanges_per_s(members: int, seconds: int, rng: np.random.Generator) -> flo
     return pool.total("exchanges") / seconds
 
 
-EXPLAINED = {
+KNOWN_DEVIATIONS = {
     "share of periods with fewer than 5 messages, N = 28": "98.1 % if members are probed at random: 1 + a Poisson number of acks",
     "periods until first detection, N = 8": "7 others in round robin find it after 7 / 8 + 1 periods, less than chance would take",
     "coverage at 1.2 transmissions a carrier": "the law gives every carrier the same number of transmissions; see the row after it",
@@ -312,7 +312,7 @@ def cells(row: Row) -> tuple[str, ...]:
 
 def unexplained(rows: Sequence[Row]) -> list[Row]:
     """Return the rows that should pass and do not."""
-    return [row for row in rows if not row.passes and row.target not in EXPLAINED]
+    return [row for row in rows if not row.passes and row.target not in KNOWN_DEVIATIONS]
 
 
 SHORT_PARTS = {"SWIM: messages and detection": swim_rows, "timers of whole pools": timer_rows, "capacity": capacity_rows}

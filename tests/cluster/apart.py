@@ -39,7 +39,7 @@ def engine_apart():
             first.terminate()
         outer.wait(120)
         shutil.rmtree(folder)
-        engine._remove_cgroup(engine.GROUP)
+        engine._remove_cgroup(engine.PARENT_CGROUP)
         address.cache_clear()
 
 

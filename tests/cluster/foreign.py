@@ -137,7 +137,9 @@ class Foreign:
         ranges = network.ranges(NODES, PODS)
         for node in NODES:
             routes = [f"ip route replace {ranges[other]} via {addresses[other]}" for other in NODES if other != node]
-            script = "; ".join([f"ip route replace unreachable {SERVICES}", *routes, f'mkdir -p /etc/cni/net.d; echo "$0" > {network.CNI}'])
+            script = "; ".join(
+                [f"ip route replace unreachable {SERVICES}", *routes, f'mkdir -p /etc/cni/net.d; echo "$0" > {network.CNI_CONFIG_FILE}']
+            )
             docker("exec", node, "sh", "-ec", script, network.conflist(ranges[node]))
 
     def _serve_images(self):

@@ -22,15 +22,15 @@ engine_address.DEFAULT = f"unix://{engine_address.SOCKET}"
 from lab.clusters.kind import engine, firewall, obstacles
 from tests.fakes import FakeProgress
 
-engine.RUN, obstacles.DOCKERD_PID = place / "run", place / "docker.pid"
+engine.ENGINE_RUN_FOLDER, obstacles.DOCKERD_PID = place / "run", place / "docker.pid"
 
 
 def seen():
     rules = [line for table in firewall.TABLES for line in shell.attempt(["iptables", "-t", table, "-S"], timeout_s=10).out.splitlines()]
     mounts = [line for line in pathlib.Path("/proc/self/mounts").read_text().splitlines() if str(place) in line]
     links = sorted(line.split(":")[0].strip() for line in pathlib.Path("/proc/net/dev").read_text().splitlines()[2:])
-    return {"rules": rules, "mounts": mounts, "links": links, "forward": firewall.FORWARD.read_text().strip(),
-            "socket": engine.SOCKET.exists(), "run": engine.RUN.exists(), "pid": engine.our_pid()}
+    return {"rules": rules, "mounts": mounts, "links": links, "forward": firewall.IP_FORWARD_FILE.read_text().strip(),
+            "socket": engine.SOCKET.exists(), "run": engine.ENGINE_RUN_FOLDER.exists(), "pid": engine.our_pid()}
 
 
 before = seen()

@@ -291,7 +291,7 @@ def _kill_engine() -> None:
 
     A runc that is killed while it has frozen a cgroup leaves processes behind (see `thaw`), which a power cut would not.
     """
-    mark = str(engine.RUN)
+    mark = str(engine.ENGINE_RUN_FOLDER)
     with contextlib.closing(Docker()) as docker:
         nodes = docker.nodes()
         inits = [docker.inspect(node.name)["State"]["Pid"] for node in nodes]

@@ -15,13 +15,13 @@ from lab.sim.chain.plan import Scenario, arrivals
 from lab.sim.chain.platform import Demand, Platform
 from lab.sim.chain.pods import EVICTED, FREE, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
-from lab.sim.fit.store import COMMITTED, load
+from lab.sim.fit.store import BUILTIN_CALIBRATION, load
 
 COSTS = Costs()
 
 
 def judged(name: str, seed: int = 20190115) -> Verdict:
-    outcome = simulate(load_experiment(name, [f"seed={seed}"]), load(COMMITTED).costs())
+    outcome = simulate(load_experiment(name, [f"seed={seed}"]), load(BUILTIN_CALIBRATION).costs())
     return judge(History(outcome.events), parse(outcome.requests))
 
 

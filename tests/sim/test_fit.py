@@ -60,7 +60,7 @@ def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) 
 
 
 def test_measure_sums_pending_pods_and_lost_nodes() -> None:
-    outcome = simulate(load_experiment("log-burst"), store.load(store.COMMITTED).costs())
+    outcome = simulate(load_experiment("log-burst"), store.load(store.BUILTIN_CALIBRATION).costs())
     waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.measure(History(outcome.events))
     assert 0 < waited_s < since_s
     assert lost_s > losses > 0

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from lab.sim.chain.balancer import BalancerModel
-from lab.sim.chain.consul import CHANNEL, Servers, Watches
+from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, Servers, Watches
 from lab.sim.chain.deploys import Deploys
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import Change
@@ -36,7 +36,7 @@ def test_a_full_pass_finds_what_was_dropped() -> None:
     found.step(1, failing(300), [], 0.0)
     for at_s in range(2, 60):
         found.step(at_s, [], [], 0.0)
-    assert PODS - int(found.node.sum()) == CHANNEL
+    assert PODS - int(found.node.sum()) == RECONCILE_QUEUE_SIZE
     for at_s in range(60, 64):
         found.step(at_s, [], [], 0.0)
     assert PODS - int(found.node.sum()) == 300
@@ -65,7 +65,7 @@ def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones
     found = Servers(1, PODS, EXACT, np.random.default_rng(1), Watches(0, 1, CORE_CAP, EXACT))
     new = range(1, PODS)
     found.step(1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [Change("pod", "a", "running", pod) for pod in new], 0.0)
-    assert found.node.sum() < CHANNEL
+    assert found.node.sum() < RECONCILE_QUEUE_SIZE
     assert np.flatnonzero(~found.passing(11)).tolist() == [1]
 
 

@@ -17,8 +17,8 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
-from lab.images.auto import REGISTRY
-from lab.images.needs import NEEDS, disk_bytes
+from lab.images.auto import REGISTRY_VARIABLE
+from lab.images.needs import BUILD_REQUIREMENTS, disk_bytes
 from lab.live.console import LabConsole
 from lab.runner.lock import run_lock
 
@@ -30,7 +30,7 @@ def host() -> doctor.Host:
     unusable = obstacle(info, ours=running is not None and running.ours)
     usable = running is not None and not unusable
     names = engine.names_taken() if usable else []
-    routes = [] if engine.RUN.exists() or (usable and engine.has_agent()) else firewall.routes(RANGE)
+    routes = [] if engine.ENGINE_RUN_FOLDER.exists() or (usable and engine.has_agent()) else firewall.routes(RANGE)
     return doctor.read_host(
         info,
         unusable,
@@ -85,13 +85,13 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
         console.line(f"{startup_notice()}. To remove it later: lab down")
     elif not images.missing() and not bring_up.why_unusable(open_all()[0]):
         return
-    registry = os.environ.get(REGISTRY, "")
+    registry = os.environ.get(REGISTRY_VARIABLE, "")
     bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
 
 
 def startup_notice() -> str:
     """Return a sentence that says that the lab is started first, and how long that takes."""
-    pulled, built = (NEEDS[way].minutes for way in ("pull", "build"))
+    pulled, built = (BUILD_REQUIREMENTS[way].minutes for way in ("pull", "build"))
     takes = f"images are missing: {pulled} minutes to pull them, {built} to build them" if images.missing() else "about a minute"
     return f"The lab is not running, so it is started first ({takes})"
 

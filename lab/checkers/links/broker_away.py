@@ -7,14 +7,14 @@ from lab.checkers.run_times import RunTimes, has_kafka
 from lab.checkers.series import Series, after, peak, read, recovery_time_s, seconds_since, steady_range, values
 from lab.history.history import History
 
-CONSECUTIVE = 2
+CONSECUTIVE_FAILURES = 2
 """This many consecutive unanswered requests fire the link, because a busy host can lose a single answer."""
 SILENCE_S = 5
 """The broker must be silent for this many seconds. On a starved node it can be silent for 2 s; a real outage takes much longer."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires at the first of `CONSECUTIVE` unanswered metadata requests over `SILENCE_S`; a missing sample counts as unanswered."""
+    """Fire at the first of `CONSECUTIVE_FAILURES` unanswered or missing metadata requests that span `SILENCE_S`."""
     if not has_kafka(history):
         return LINK.result("quiet", "this experiment runs without Kafka")
     probes = read(history, "kafka_answer_ms")
@@ -41,7 +41,7 @@ def answered_at_s(history: History, since_s: float) -> float | None:
 
 def _fired_at_s(probes: Series) -> float | None:
     rows = (list(row) for silent, row in groupby(probes, key=lambda point: point.value is None) if silent)
-    return next((row[0].at_s for row in rows if len(row) >= CONSECUTIVE and row[-1].at_s - row[0].at_s >= SILENCE_S), None)
+    return next((row[0].at_s for row in rows if len(row) >= CONSECUTIVE_FAILURES and row[-1].at_s - row[0].at_s >= SILENCE_S), None)
 
 
 LINK = Link(

@@ -10,7 +10,7 @@ from lab.checkers.series import Series, after, peak, quantile, read, recovery_ti
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History
 
-CONSECUTIVE = 2
+CONSECUTIVE_FAILURES = 2
 """This many consecutive failures fire the link, because users retry once and two failures in a row are not chance."""
 DEPLOYS_MIN = 3
 """The steady phase must have this many deploys; the shortest one has six."""
@@ -19,7 +19,7 @@ FAILED = "failed at "
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires when `CONSECUTIVE` deploys in a row fail at any step."""
+    """The link fires when `CONSECUTIVE_FAILURES` deploys in a row fail at any step."""
     started = [point for point in read(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILED)]
     before, later = steady(started, times), after(started, times)
     if len(before) < DEPLOYS_MIN or not later or not values(before):
@@ -27,13 +27,13 @@ def check(history: History, times: RunTimes) -> LinkResult:
     usual = SteadyRange(low=0, high=max(values(consecutive_failures(before))), n=len(before))
     failed, steps = consecutive_failures(later), _steps(later)
     common = {"steady": usual, "peak": peak(failed), "evidence": _evidence(before, later)}
-    reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE), None)
+    reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE_FAILURES), None)
     if reached is None:
-        some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE} in a row"
+        some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE_FAILURES} in a row"
         return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
     reason = f"up to {peak(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
-    first_s = failed[reached - CONSECUTIVE + 1].at_s
+    first_s = failed[reached - CONSECUTIVE_FAILURES + 1].at_s
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from operator import itemgetter
 from statistics import median_low
 
-from lab.checkers.gossip_waves import GONE, waves
+from lab.checkers.gossip_waves import GONE_STATES, waves
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -29,7 +29,7 @@ AGENT_LOSS_FAULTS = {name for name, act in ACTIONS.items() if act.agents_lost}
 
 WINDOW_S = 20
 """The sliding window is this many seconds long, about as long as a false suspicion lasts and much shorter than the flood."""
-SHARE = 0.10
+CHURN_SHARE_MIN = 0.10
 """This share of the pool must change within the window, or be gone at the same time. It is above normal flapping and below the loss of
 one node in five."""
 MEMBERS_MIN = 4
@@ -39,14 +39,14 @@ SUSTAINED_S = 2
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires when `SHARE` of the steady pool changes within `WINDOW_S`, or is gone at the same time, beyond the steady state."""
+    """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `WINDOW_S`, or is gone at the same time, beyond the steady state."""
     churn, gone = churn_share(history, times), gone_share(history, times)
     usual = steady_range(churn, times)
     later = after(churn, times)
     pool = steady_pool(history, times)
     if usual is None or not values(later) or not pool:
         return LINK.result("unknown", "too few member samples")
-    least = max(SHARE, MEMBERS_MIN / pool)
+    least = max(CHURN_SHARE_MIN, MEMBERS_MIN / pool)
     evidence = _evidence(history, times, pool)
     common = {"steady": usual, "peak": peak(later), "evidence": evidence}
     gone_high = max(values(steady(gone, times)), default=0.0)
@@ -83,7 +83,7 @@ def members_changed(changes: Sequence[tuple[float, str]], at_s: float) -> int:
 
 def gone_members(history: History, times: RunTimes) -> set[str]:
     """Return the distinct members that failed or left after the steady phase."""
-    return {str(event["member"]) for event in history.of("member_change") if times.covers(event.at_s) and event["state"] in GONE}
+    return {str(event["member"]) for event in history.of("member_change") if times.covers(event.at_s) and event["state"] in GONE_STATES}
 
 
 def steady_pool(history: History, times: RunTimes) -> int:

@@ -10,7 +10,7 @@ from lab.checkers.series import latest
 from lab.history.history import History
 
 NUMBER = 10
-EFFECTS = tuple(link for link in range(3, 100) if link != NUMBER)
+LINKS_THAT_MUST_RECOVER = tuple(link for link in range(3, 100) if link != NUMBER)
 """These links must recover, including any that are added later. Links 0 to 2 only show the outage, the flood and its load."""
 
 
@@ -25,7 +25,7 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
         return LINK.result("unknown", "the broker did not answer again before the run ended")
     judged_s = calm_s + float(history.header["experiment"]["metastable_after_s"])
     evidence: dict[str, Any] = {"cause_gone_at_s": calm_s, "judged_at_s": judged_s}
-    effects = [result for result in earlier if result.link in EFFECTS]
+    effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
     if judged_s > times.end_s and any(result.status == "fired" and result.recovered_at_s is None for result in effects):
         return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell", evidence=evidence)
     out = [result for result in effects if result.status == "fired" and (result.recovered_at_s is None or result.recovered_at_s > judged_s)]
@@ -63,7 +63,7 @@ LINK = Link(
     short="no calm",
     measure="links from 3 on still out of their steady range after the cause is gone",
     unit="links",
-    causes=EFFECTS,
+    causes=LINKS_THAT_MUST_RECOVER,
     check=None,
     describe=None,
 )

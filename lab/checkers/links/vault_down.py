@@ -25,12 +25,12 @@ SILENCE_S = 6
 which waits for Consul's lock delay of 15 s."""
 SEALED_S = 2
 """An instance must be sealed for this many seconds (two samples). Only a restart or Vault itself seals it."""
-LOGINS = 3
+FAILED_LOGINS_MIN = 3
 """This many consecutive failed logins fire the link. Logins go to all instances in turn, so one bad instance is not enough."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires when no instance is active for `SILENCE_S`, an unsealed instance becomes sealed, or `LOGINS` in a row fail."""
+    """Fire when no instance is active for `SILENCE_S`, an unsealed instance becomes sealed, or `FAILED_LOGINS_MIN` logins in a row fail."""
     health = read(history, "vault_health_code")
     silence = seconds_since(health, lambda code: code == ACTIVE)
     later = after(silence, times)
@@ -51,7 +51,7 @@ def _conditions(history: History, times: RunTimes, silence: Series) -> list[Cond
     return [
         Condition(silence, SILENCE_S, SILENCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
         Condition(after(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S),
-        Condition(after(failed, times), LOGINS, 0, "up to {peak} logins in a row failed"),
+        Condition(after(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed"),
     ]
 
 

@@ -18,7 +18,7 @@ from lab.platform import overlays
 from lab.platform.reset import pod_ready, waiting_reasons
 from lab.platform.wait import wait_until
 
-RECORD = "installation"
+INSTALLATION_CONFIGMAP = "installation"
 """Later commands find the installation by this ConfigMap, also from another machine."""
 AGENT_PODS = "(node-agent,coordinator)"
 START_TIMEOUT_S = 300.0
@@ -32,7 +32,7 @@ CLOCK = SystemClock()
 
 def find_installation(kube: ScopedKube) -> Installation | None:
     """Return the current installation, if any."""
-    record = kube.find(f"{KINDS['ConfigMap']}/{RECORD}") if _lab_namespace(kube) else None
+    record = kube.find(f"{KINDS['ConfigMap']}/{INSTALLATION_CONFIGMAP}") if _lab_namespace(kube) else None
     if record is None or RUN_LABEL not in record["metadata"].get("labels", {}):
         return None
     return Installation(record["metadata"]["labels"][RUN_LABEL], record["data"]["registry"], bool(record["data"].get("login")))
@@ -71,9 +71,9 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
         "nodes": json.dumps({"tolerated_taints": installation.tolerated_taints, "selinux": installation.selinux}),
     }
     with contextlib.closing(cluster.kube()) as kube:
-        if (previous := kube.find(f"{KINDS['ConfigMap']}/{RECORD}")) and previous["data"] != record:
+        if (previous := kube.find(f"{KINDS['ConfigMap']}/{INSTALLATION_CONFIGMAP}")) and previous["data"] != record:
             overlays.record_applied(kube, overlays.UNFINISHED)  # The next reset applies the platform again, with the new settings.
-        objects = [manifests.v1_object("ConfigMap", RECORD, data=record)]
+        objects = [manifests.v1_object("ConfigMap", INSTALLATION_CONFIGMAP, data=record)]
         if pull_secret:
             content = {".dockerconfigjson": pull_secret}
             objects.append(manifests.v1_object("Secret", PULL_SECRET, type="kubernetes.io/dockerconfigjson", stringData=content))

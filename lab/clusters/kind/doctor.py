@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from lab.adapters import packages, shell
-from lab.adapters.capabilities import NAMES, cores, missing_capabilities
+from lab.adapters.capabilities import CAPABILITY_NAMES, cores, missing_capabilities
 from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_free
 from lab.adapters.packages import Distribution
@@ -263,7 +263,7 @@ def _check_cgroup(host: Host) -> Finding:
 def _check_capabilities(host: Host) -> Finding:
     if not host.capabilities_withheld:
         return Finding("capabilities", "ok", "full set")
-    names = ", ".join(f"CAP_{NAMES[number]}" for number in host.capabilities_withheld)
+    names = ", ".join(f"CAP_{CAPABILITY_NAMES[number]}" for number in host.capabilities_withheld)
     return Finding(
         "capabilities",
         "warn",

@@ -25,7 +25,7 @@ from lab.core.files import write_atomically
 from lab.core.paths import cache, project
 from lab.core.progress import Progress
 
-RUN = Path("/run/cascade-lab-engine")
+ENGINE_RUN_FOLDER = Path("/run/cascade-lab-engine")
 """This folder holds the pid file, sockets and saved state of the lab's engine; a reboot removes it."""
 
 BRIDGE_ADDRESS = "198.19.177.1/24"
@@ -34,7 +34,7 @@ BRIDGE_ADDRESS = "198.19.177.1/24"
 NETWORK_POOL = "base=198.19.184.0/21,size=24"
 """Networks without a given range get one from this pool, which does not overlap with the lab's own ranges."""
 
-GROUP = "docker"
+PARENT_CGROUP = "docker"
 """dockerd leaves this parent cgroup behind (Docker's reference, dockerd, "Default cgroup parent")."""
 
 READY_S_MAX = 60.0
@@ -82,7 +82,7 @@ def stop(progress: Progress, clock: Clock | None = None) -> bool:
     The images stay in the cache. An engine that the lab did not start is never stopped.
     """
     pid = our_pid()
-    if pid is None and (os.geteuid() != 0 or not RUN.exists()):
+    if pid is None and (os.geteuid() != 0 or not ENGINE_RUN_FOLDER.exists()):
         return False
     with progress.step("Stopping the lab's own container engine", STOP_S_MAX) as step:
         if pid is not None:
@@ -94,7 +94,7 @@ def stop(progress: Progress, clock: Clock | None = None) -> bool:
 
 def has_leftovers() -> bool:
     """Return whether the lab's engine ended without `stop` (a reboot, SIGKILL). Only a running engine can remove its leftovers."""
-    return os.geteuid() == 0 and our_pid() is None and (RUN.exists() or any((cache() / "engine" / "containers").glob("*")))
+    return os.geteuid() == 0 and our_pid() is None and (ENGINE_RUN_FOLDER.exists() or any((cache() / "engine" / "containers").glob("*")))
 
 
 def our_pid() -> int | None:
@@ -102,11 +102,11 @@ def our_pid() -> int | None:
     reused.
     """
     try:
-        pid = int((RUN / "dockerd.pid").read_text())
+        pid = int((ENGINE_RUN_FOLDER / "dockerd.pid").read_text())
         words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
     except (FileNotFoundError, PermissionError, ProcessLookupError, ValueError):
         return None
-    return pid if str(RUN / "dockerd.pid").encode() in words else None
+    return pid if str(ENGINE_RUN_FOLDER / "dockerd.pid").encode() in words else None
 
 
 def info(running: Engine | None) -> dict[str, Any]:
@@ -137,10 +137,10 @@ def _start(progress: Progress, clock: Clock) -> Engine:
     log = cache() / "logs" / "engine.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     log.unlink(missing_ok=True)
-    RUN.mkdir(mode=0o700, parents=True, exist_ok=True)
-    (RUN / "dockerd.pid").unlink(missing_ok=True)  # dockerd does not start if another program has this pid now
-    if not (RUN / "before.json").exists():  # After a killed engine, keep the state from before its start.
-        write_atomically(RUN / "before.json", json.dumps(firewall.state()))
+    ENGINE_RUN_FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
+    (ENGINE_RUN_FOLDER / "dockerd.pid").unlink(missing_ok=True)  # dockerd does not start if another program has this pid now
+    if not (ENGINE_RUN_FOLDER / "before.json").exists():  # After a killed engine, keep the state from before its start.
+        write_atomically(ENGINE_RUN_FOLDER / "before.json", json.dumps(firewall.state()))
     with progress.step("Starting the lab's own container engine", READY_S_MAX) as step:
         step.say(f"log {log}")
         pid = shell.spawn(_command(), log=log)
@@ -156,8 +156,8 @@ def _start(progress: Progress, clock: Clock) -> Engine:
 
 
 def _command() -> list[str]:
-    argv = ["dockerd", "--host", f"unix://{SOCKET}", "--data-root", str(cache() / "engine"), "--exec-root", str(RUN / "exec")]
-    argv += ["--pidfile", str(RUN / "dockerd.pid"), "--bip", BRIDGE_ADDRESS, "--default-address-pool", NETWORK_POOL]
+    argv = ["dockerd", "--host", f"unix://{SOCKET}", "--data-root", str(cache() / "engine"), "--exec-root", str(ENGINE_RUN_FOLDER / "exec")]
+    argv += ["--pidfile", str(ENGINE_RUN_FOLDER / "dockerd.pid"), "--bip", BRIDGE_ADDRESS, "--default-address-pool", NETWORK_POOL]
     argv += ["--log-opt", "max-size=16m", "--log-opt", "max-file=2"]
     return argv + (["--add-runtime", f"boundcaps={_install_shim()}", "--default-runtime", "boundcaps"] if missing_capabilities() else [])
 
@@ -174,7 +174,7 @@ def _install_shim() -> Path:
 
 def _stop_daemons(pid: int, clock: Clock) -> None:
     """Stop dockerd and its containerd with SIGTERM, and then with SIGKILL."""
-    containerd_pid = RUN / "exec" / "containerd" / "containerd.pid"
+    containerd_pid = ENGINE_RUN_FOLDER / "exec" / "containerd" / "containerd.pid"
     pids = [pid, *([int(containerd_pid.read_text())] if containerd_pid.exists() else [])]
     for sign in (signal.SIGTERM, signal.SIGKILL):
         for daemon in pids if sign == signal.SIGKILL else [pid]:
@@ -205,14 +205,14 @@ def _is_running(pid: int) -> bool:
 
 def _remove_leftovers() -> None:
     """Remove what dockerd leaves behind."""
-    below = [str(RUN), str(cache() / "engine")]
+    below = [str(ENGINE_RUN_FOLDER), str(cache() / "engine")]
     mounts = [line.split()[1] for line in Path("/proc/self/mounts").read_text().splitlines()]
     for mount in sorted((place for place in mounts if any(place == root or place.startswith(f"{root}/") for root in below)), reverse=True):
         shell.attempt(["umount", "--lazy", mount], timeout_s=10)
-    _remove_cgroup(GROUP)
-    firewall.restore(json.loads((RUN / "before.json").read_text()) if (RUN / "before.json").exists() else {})
+    _remove_cgroup(PARENT_CGROUP)
+    firewall.restore(json.loads((ENGINE_RUN_FOLDER / "before.json").read_text()) if (ENGINE_RUN_FOLDER / "before.json").exists() else {})
     SOCKET.unlink(missing_ok=True)
-    shell.attempt(["rm", "-rf", str(RUN)], timeout_s=30)
+    shell.attempt(["rm", "-rf", str(ENGINE_RUN_FOLDER)], timeout_s=30)
 
 
 def _remove_cgroup(name: str, groups: Path = Path("/sys/fs/cgroup")) -> None:

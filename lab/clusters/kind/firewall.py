@@ -8,8 +8,8 @@ from typing import Any
 
 from lab.adapters import shell
 
-FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
-NET = Path("/sys/class/net")
+IP_FORWARD_FILE = Path("/proc/sys/net/ipv4/ip_forward")
+INTERFACES_FOLDER = Path("/sys/class/net")
 BRIDGE = "docker0"
 TABLES = ("nat", "filter", "raw", "mangle")
 RULE_MARKERS = ("DOCKER", "docker0", "198.18.", "198.19.")
@@ -24,7 +24,7 @@ def state() -> dict[str, Any]:
     policy = next((line.split()[2] for line in rules if line.startswith("-P FORWARD")), "ACCEPT")
     docker_before = any("DOCKER" in line for line in rules)
     return {
-        "ip_forward": FORWARD.read_text().strip(),
+        "ip_forward": IP_FORWARD_FILE.read_text().strip(),
         "forward_policy": policy,
         "docker_before": docker_before,
         "veths": veths(),
@@ -57,7 +57,7 @@ def routes(cidr: str) -> list[str]:
 
 def veths() -> list[str]:
     """Return the host's virtual interfaces (veth) of containers."""
-    return sorted(place.name for place in NET.glob("veth*"))
+    return sorted(place.name for place in INTERFACES_FOLDER.glob("veth*"))
 
 
 def orphaned_veths(earlier: list[str]) -> list[str]:
@@ -65,7 +65,7 @@ def orphaned_veths(earlier: list[str]) -> list[str]:
 
     Interfaces of other engines are on a bridge, and older ones stay.
     """
-    return [name for name in veths() if name not in earlier and not (NET / name / "master").exists()]
+    return [name for name in veths() if name not in earlier and not (INTERFACES_FOLDER / name / "master").exists()]
 
 
 def restore(before: dict[str, Any]) -> None:
@@ -84,7 +84,7 @@ def restore(before: dict[str, Any]) -> None:
     if before.get("bridge") is None:
         shell.attempt(["ip", "link", "delete", BRIDGE], timeout_s=10)
     if before.get("ip_forward") == "0":
-        FORWARD.write_text("0\n")
+        IP_FORWARD_FILE.write_text("0\n")
 
 
 def _restore_bridge(address: str | None) -> None:

@@ -19,14 +19,14 @@ EARLIER_RANGE = "198.18.0.0/15"
 """A saved record without the key `blackhole` stands for a route to this range."""
 
 
-RECORD = "machine"
+SAVED_SETTINGS_NAME = "machine"
 """The node agent saves the old values under this name, on the engine's machine."""
 
 
 def _saved_settings(agent: Transport) -> str:
     """Return the saved old values, from the node agent or else from the local state folder; "" if nothing was changed."""
     earlier = paths.STATE / "host.json"
-    return send(agent, Handlers.load_text, name=RECORD) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
+    return send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
 
 
 def prepare(agent: Transport) -> None:
@@ -36,7 +36,7 @@ def prepare(agent: Transport) -> None:
             "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),
             "blackhole": send(agent, Handlers.has_blackhole, cidr=RANGE),
         }
-        send(agent, Handlers.save_text, name=RECORD, text=json.dumps(before))
+        send(agent, Handlers.save_text, name=SAVED_SETTINGS_NAME, text=json.dumps(before))
     send(agent, Handlers.raise_inotify, at_least=INOTIFY_INSTANCES)
     send(agent, Handlers.blackhole, cidr=RANGE, there=True)
 

@@ -12,7 +12,7 @@ from lab.core import paths
 from lab.core.ledger import Ledger
 
 WATCHDOG = "lab.runner.watchdog"
-LOADS = f"{paths.project() / 'loadtests'}/"
+LOADTESTS_PREFIX = f"{paths.project() / 'loadtests'}/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ def processes() -> list[str]:
 
 def _is_ours(argv: Sequence[str]) -> bool:
     """Return whether this command line belongs to the watchdog, Locust or the Consul watchers."""
-    return "python" in argv[0] and (WATCHDOG in argv or any(word.startswith(LOADS) for word in argv)) if argv else False
+    return "python" in argv[0] and (WATCHDOG in argv or any(word.startswith(LOADTESTS_PREFIX) for word in argv)) if argv else False
 
 
 def _files() -> list[str]:

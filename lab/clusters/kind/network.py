@@ -15,11 +15,11 @@ SUBNET = "198.19.176.0/24"
 (`KIND_EXPERIMENTAL_DOCKER_NETWORK`)."""
 GATEWAY = "198.19.176.1"
 """The engine's machine has this address on the bridge."""
-PREFIX = 24
+NODE_PREFIX_LENGTH = 24
 """This allows 254 pods per node, which is Kubernetes' default for IPv4 (`--node-cidr-mask-size`)."""
 ROUTES_ALLOWED_S = 60.0
 """Adding routes takes milliseconds on an idle machine, and seconds while all nodes boot on 2 cores."""
-CNI = "/etc/cni/net.d/10-lab.conflist"
+CNI_CONFIG_FILE = "/etc/cni/net.d/10-lab.conflist"
 
 
 def ranges(nodes: Sequence[str], pods: str) -> dict[str, str]:
@@ -28,9 +28,9 @@ def ranges(nodes: Sequence[str], pods: str) -> dict[str, str]:
     Raises:
         ValueError: there are more nodes than ranges.
     """
-    subnets = list(ipaddress.ip_network(pods).subnets(new_prefix=PREFIX))
+    subnets = list(ipaddress.ip_network(pods).subnets(new_prefix=NODE_PREFIX_LENGTH))
     if len(nodes) > len(subnets):
-        raise ValueError(f"{pods} has {len(subnets)} ranges of /{PREFIX}, but there are {len(nodes)} nodes")
+        raise ValueError(f"{pods} has {len(subnets)} ranges of /{NODE_PREFIX_LENGTH}, but there are {len(nodes)} nodes")
     return {node: str(subnets[place]) for place, node in enumerate(nodes)}
 
 
@@ -51,7 +51,7 @@ def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str]
         routes = [f"ip route replace unreachable {services}"]
         routes += [f"ip route replace {cidr} via {addresses[other]}" for other, cidr in cidrs.items() if other != node]
         nodes.shell(node, "\n".join(routes), timeout_s=ROUTES_ALLOWED_S)
-        nodes.write(node, CNI, conflist(cidrs[node]))
+        nodes.write(node, CNI_CONFIG_FILE, conflist(cidrs[node]))
 
     in_parallel(cidrs, one)
 

@@ -17,7 +17,7 @@ from lab.core.nodes import Nodes
 from lab.core.progress import Progress
 from lab.experiments.runtime import NodeRuntime
 
-MARKS = "/run/lab-images"
+LOADED_IMAGES_FOLDER = "/run/lab-images"
 """This folder in each node records the id of each loaded image, so that a rebuilt image is noticed. It is in memory, so a reboot empties
 it."""
 IMPORT_ALLOWED_S = 180.0
@@ -81,9 +81,9 @@ def _import_image(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage,
     names = nodes.run(node, runtime.listing, timeout_s=EXEC_TIMEOUT_S).output.split()
     if not any(f"/{name}".endswith(f"/{image.tag}") for name in names):
         raise LabError(f"load {image.tag} into {node}", f"the node only has {', '.join(names)[:300]}", "lab down && lab up")
-    note = f"mkdir -p {MARKS} && printf %s {image.id} > {_mark(image)}"
+    note = f"mkdir -p {LOADED_IMAGES_FOLDER} && printf %s {image.id} > {_mark(image)}"
     nodes.shell(node, note, timeout_s=EXEC_TIMEOUT_S)
 
 
 def _mark(image: EngineImage) -> str:
-    return f"{MARKS}/{image.tag.replace('/', '_')}"
+    return f"{LOADED_IMAGES_FOLDER}/{image.tag.replace('/', '_')}"

@@ -21,7 +21,7 @@ CAVEAT = "One run of each: a difference may be chance. Times are in seconds, rel
 _IGNORED_SETTINGS = ("started_utc", "command", "seed", "title", "hypothesis")
 """These settings always differ and explain nothing."""
 
-_REPEATED = "settings.workload."
+_DUPLICATE_SETTINGS_PREFIX = "settings.workload."
 """Settings with this prefix repeat the experiment's."""
 
 CELL_MAX = 44
@@ -104,7 +104,11 @@ def _line(cells: Sequence[str], widths: Sequence[int]) -> str:
 
 def _settings(run: Side) -> dict[str, str]:
     every = {f"{group}.{name}": value for group, rows in settings(run.history) for name, value in rows}
-    return {name: value for name, value in every.items() if not name.endswith(_IGNORED_SETTINGS) and not name.startswith(_REPEATED)}
+    return {
+        name: value
+        for name, value in every.items()
+        if not name.endswith(_IGNORED_SETTINGS) and not name.startswith(_DUPLICATE_SETTINGS_PREFIX)
+    }
 
 
 def _verdict(run: Side) -> dict[str, str]:

@@ -8,7 +8,7 @@ from lab.core.series import HELP, REQUESTS
 
 PREFIX = "cascade_lab_"
 
-_ENDINGS = (("_per_s", "_per_second", 1.0), ("_ms", "_seconds", 1e-3), ("_s", "_seconds", 1.0))
+_UNIT_SUFFIXES = (("_per_s", "_per_second", 1.0), ("_ms", "_seconds", 1e-3), ("_s", "_seconds", 1.0))
 """Each entry maps the suffix of a series to that of the metric and a factor. The first match counts."""
 
 
@@ -33,7 +33,7 @@ def metric_of(series: str) -> Metric:
     meaning = {**HELP, **REQUESTS}.get(series, f"The series {series} of the lab.")
     if series.endswith("_total"):
         return Metric(PREFIX + series.removesuffix("_total"), 1.0, counter=True, unit="", help=meaning)
-    ending, suffix, factor = next(((e, w, f) for e, w, f in _ENDINGS if series.endswith(e)), ("", "", 1.0))
+    ending, suffix, factor = next(((e, w, f) for e, w, f in _UNIT_SUFFIXES if series.endswith(e)), ("", "", 1.0))
     name = PREFIX + series.removesuffix(ending) + suffix
     unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
     return Metric(name, factor, counter=False, unit=unit, help=meaning)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.result import LinkResult
-from lab.core.formatting import GAP, number, short_node
+from lab.core.formatting import NBSP, number, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.state import OpenFault, RunState
@@ -132,7 +132,7 @@ def _gauges(state: RunState, nodes: Sequence[Box], active_links: set[int]) -> li
     total = sum(filter(None, backlog)) if backlog and None not in backlog else None
     return [
         (number(total, "B"), "log backlog", 1 in active_links),
-        (f"{ready:,}{GAP}of{GAP}{len(nodes):,}" if nodes else "-", "app nodes Ready", ready < len(nodes)),
+        (f"{ready:,}{NBSP}of{NBSP}{len(nodes):,}" if nodes else "-", "app nodes Ready", ready < len(nodes)),
         (number(state.values.get(("pods_running", "lab"))), "pods running", 4 in active_links),
         (number(state.p99_ms, "answer ms"), "Consul read p99", 6 in active_links),
     ]

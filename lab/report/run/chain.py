@@ -14,8 +14,8 @@ from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
 
-CLOCK = "seconds since steady state began"
-ROW = 38
+TIME_AXIS_LABEL = "seconds since steady state began"
+ROW_HEIGHT_PX = 38
 """A link's row is this many pixels high, enough for a line of text and a bar."""
 STRIPS_MAX = 24
 """This many strips fit on a screen. A simulated cluster has thousands of nodes."""

@@ -43,7 +43,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     sentence, key_figures = summarize_run(history, verdict), tiles(verdict)
     return fill(
         "page.html.j2",
-        chain.chart_data(time, chain.CLOCK, timeline["shades"], [*charts, *neighbour_charts]),
+        chain.chart_data(time, chain.TIME_AXIS_LABEL, timeline["shades"], [*charts, *neighbour_charts]),
         live=None,
         run=history.header,
         experiment=history.header["experiment"],
@@ -119,7 +119,7 @@ def render_live(run: PartialRun, version: str) -> str:
     layout = repr((header.get("started_utc"), run.axis, [(panel.id, [line.label for line in panel.lines]) for panel in charts]))
     return fill(
         "page.html.j2",
-        chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), chain.CLOCK, run.shades, charts),
+        chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), chain.TIME_AXIS_LABEL, run.shades, charts),
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, figures(panel, times)) for panel in charts],
@@ -136,12 +136,12 @@ def render_live_parts(run: PartialRun) -> str:
 def _timeline(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
     """Return the graphics that are drawn without a script. `until_s` is the present time of a run in progress."""
     return {
-        "clock": chain.CLOCK,
+        "clock": chain.TIME_AXIS_LABEL,
         "ticks": time.ticks(),
         "phases": chain.phases(history, time),
         "shades": chain.shaded_periods(history, RunTimes.of(history), time),
         "marks": chain.marks(links, time, until_s),
-        "row_px": chain.ROW,
+        "row_px": chain.ROW_HEIGHT_PX,
         "strips": chain.node_strips(history, time, until_s),
     }
 
@@ -174,7 +174,7 @@ def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
     if claims is None:
         return []
     ratio = claims.agent_read_p99_ratio
-    slower = "-" if ratio is None else f"{ratio:,.{0 if ratio >= 10 else 1}f}{formatting.GAP}x"
+    slower = "-" if ratio is None else f"{ratio:,.{0 if ratio >= 10 else 1}f}{formatting.NBSP}x"
     before, after = (
         formatting.number(p99, "answer ms") for p99 in (claims.agent_read_ms_p99_steady, claims.agent_read_ms_p99_after_release)
     )

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS
-from lab.checkers.links.metastable import EFFECTS
+from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
@@ -52,7 +52,7 @@ def _describe_events(history: History, verdict: Verdict) -> str:
     if not _fired(verdict):
         return _describe_no_effect(history, times, verdict)
     fired = [result for result in verdict.links if result.status == "fired"]
-    first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in EFFECTS), default=times.end_s)
+    first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in LINKS_THAT_MUST_RECOVER), default=times.end_s)
     opening, outcome = _describe_fault(history, verdict, times, first_s), _describe_recovery(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
     room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
@@ -155,7 +155,7 @@ def _describe_fault(history: History, verdict: Verdict, times: RunTimes, first_s
 def _describe_recovery(verdict: Verdict, first_s: float) -> str:
     """Say whether the system recovered, and how long after the first effect."""
     recovery = verdict.metastable
-    if recovery.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in EFFECTS):
+    if recovery.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in LINKS_THAT_MUST_RECOVER):
         return ""
     if recovery.recovered_at_s is None:
         return "; the system did not recover" if recovery.verdict else "; the system recovered"

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.checkers.shippers import ShipperResult
-from lab.core.formatting import GAP, number
+from lab.core.formatting import NBSP, number
 from lab.report.run.chain import TimeAxis
 
 COLUMNS = ("Lost", "Duplicated", "Still waiting", "Peak memory", "Peak disk", "CPU per line", "CPU burst", "Time to catch up", "Restarts")
@@ -19,9 +19,9 @@ def cells(result: ShipperResult) -> list[str]:
         f"{result.backlog:,}",
         number(result.memory_bytes_max, "B"),
         number(result.disk_bytes_max, "B"),
-        "-" if result.cpu_us_per_line is None else f"{result.cpu_us_per_line:,.0f}{GAP}µs",
+        "-" if result.cpu_us_per_line is None else f"{result.cpu_us_per_line:,.0f}{NBSP}µs",
         number(result.cpu_burst_cores, "cores"),
-        "-" if result.catch_up_s is None else f"{result.catch_up_s:.0f}{GAP}s",
+        "-" if result.catch_up_s is None else f"{result.catch_up_s:.0f}{NBSP}s",
         f"{result.restarts} ({result.oom_kills} OOM)" if result.oom_kills else str(result.restarts),
     ]
 

@@ -19,7 +19,7 @@ P99_OVER_S = 60.0
 """A minute has 120 reads, which is enough for a p99."""
 READS_KEPT = 4000
 """This many reads cover a steady phase of half an hour."""
-PLANNED = ("steady", "outage", "flood", "recovery")
+TIMED_PHASES = ("steady", "outage", "flood", "recovery")
 SERIES = {
     "agent_read_ms": "p99",
     "members_alive": "members",
@@ -101,16 +101,16 @@ class RunState:
 
     def planned_s(self, phase: str) -> float | None:
         """Return the planned length of a phase, or None if it has none."""
-        return self.experiment.get(f"{phase}_s") if phase in PLANNED else None
+        return self.experiment.get(f"{phase}_s") if phase in TIMED_PHASES else None
 
     def plan(self) -> tuple[list[tuple[str, float]], float]:
         """Return the timed phases with their real or planned start, and the planned end. The list is empty before the steady phase."""
-        phases = [(phase, begin_s) for phase, begin_s in self.begun.items() if phase in PLANNED]
+        phases = [(phase, begin_s) for phase, begin_s in self.begun.items() if phase in TIMED_PHASES]
         if not phases:
             return [], self.at_s
         current, begin_s = phases[-1]
         end_s = begin_s + (self.planned_s(current) or 0.0)
-        for phase in PLANNED[PLANNED.index(current) + 1 :]:
+        for phase in TIMED_PHASES[TIMED_PHASES.index(current) + 1 :]:
             if length_s := self.planned_s(phase):
                 phases.append((phase, end_s))
                 end_s += length_s

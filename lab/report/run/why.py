@@ -22,7 +22,7 @@ from lab.report.run.chain import lag_reference
 
 REPORTED_WITHIN_S = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""
-BACKLOG = "log_backlog_bytes"
+BACKLOG_SERIES = "log_backlog_bytes"
 
 
 WITHIN_S = 30.0
@@ -71,9 +71,11 @@ def _cause_via_backlog(history: History, event: Event) -> Event | None:
         return _sample(reversed(_events_between(history, healed, event)), "lease_gap_s", event["node"])
     if event.kind != "sample":
         return None
-    if event["series"] == BACKLOG:
+    if event["series"] == BACKLOG_SERIES:
         return healed
-    backlog = _sample(_events_between(history, healed, event), BACKLOG, event["target"]) if event["series"] in LINKS[2].shown_if else None
+    backlog = (
+        _sample(_events_between(history, healed, event), BACKLOG_SERIES, event["target"]) if event["series"] in LINKS[2].shown_if else None
+    )
     return backlog if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN else None
 
 

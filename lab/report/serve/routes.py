@@ -23,7 +23,7 @@ from lab.report.serve.live_page import HTML, JSON, LivePage, Reply
 from lab.report.serve.run_index import FILES, RunIndex, display_name
 from lab.report.template import FOLDER, fill
 
-METRICS = "text/plain; version=0.0.4; charset=utf-8"
+METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 SPEED, SPEED_MIN, SPEED_MAX = 5.0, 0.1, 1000.0
 """At the default speed, the replay of a cascade takes about a minute."""
 LIVE_PAGES_MAX = 4
@@ -58,7 +58,7 @@ class Site:
                 return Reply(200, HTML, fill("site.html.j2", None, entries=self._index.entries()).encode())
             case ["metrics"]:
                 metrics = self._index.live_metrics()
-                return Reply(200, METRICS, prometheus_text(metrics.families() if metrics else none_running()))
+                return Reply(200, METRICS_CONTENT_TYPE, prometheus_text(metrics.families() if metrics else none_running()))
             case ["dashboard.json"]:
                 return Reply(200, JSON, (FOLDER / "dashboard.json").read_bytes())
             case ["diff"]:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.report.template import fill
-from lab.sim.validate import EXPLAINED, Row, cells
+from lab.sim.validate import KNOWN_DEVIATIONS, Row, cells
 
 FACTOR = 4.0
 """The plots reach from 1 / FACTOR to FACTOR times the published value; rows pass within a factor of two."""
@@ -29,7 +29,8 @@ class Plot:
 def render_page(rows: Sequence[Row]) -> str:
     """Render the page."""
     table = [
-        (cells(row), plot(row), row.passes, EXPLAINED.get(row.target, "") if not row.passes else row.caveat, row.source) for row in rows
+        (cells(row), plot(row), row.passes, KNOWN_DEVIATIONS.get(row.target, "") if not row.passes else row.caveat, row.source)
+        for row in rows
     ]
     passing = sum(row.passes for row in rows)
     return fill("validation.html.j2", None, rows=table, passing=passing, total=len(rows), factor=f"{FACTOR:g}")

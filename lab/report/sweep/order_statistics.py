@@ -5,7 +5,7 @@ import statistics
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-LEVEL = 0.9
+CONFIDENCE_LEVEL = 0.9
 """Intervals have at least this confidence level if there are enough values. Five runs reach 0.94."""
 
 
@@ -17,7 +17,7 @@ class Median:
         middle: the median; infinity if more than half of the values are.
         low: lower end of the interval.
         high: upper end; infinity if unknown.
-        level: probability that the interval has the true median; below `LEVEL` only with fewer than five values.
+        level: probability that the interval has the true median; below `CONFIDENCE_LEVEL` only with fewer than five values.
         runs: number of values.
     """
 
@@ -29,7 +29,7 @@ class Median:
 
 
 def median(values: Sequence[float]) -> Median | None:
-    """Return the median with the narrowest interval between two values that reaches `LEVEL`, or None without values.
+    """Return the median with the narrowest interval between two values that reaches `CONFIDENCE_LEVEL`, or None without values.
 
     The number of values below the true median is binomial with p = 0.5 for any distribution. Use infinity for a value that is only known to
     be larger than the others.
@@ -39,7 +39,7 @@ def median(values: Sequence[float]) -> Median | None:
     if not values:
         return None
     ordered, runs = sorted(values), len(values)
-    cut = max((k for k in range(1, (runs + 1) // 2 + 1) if level(runs, k) >= LEVEL), default=1)
+    cut = max((k for k in range(1, (runs + 1) // 2 + 1) if level(runs, k) >= CONFIDENCE_LEVEL), default=1)
     return Median(statistics.median(ordered), ordered[cut - 1], ordered[runs - cut], level(runs, cut), runs)
 
 

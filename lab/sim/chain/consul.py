@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import Change
 
-CHANNEL = 256
+RECONCILE_QUEUE_SIZE = 256
 """This many changes can wait for the leader's loop (leader.go reconcileChSize)."""
 PASS_EVERY_S = 60
 """The leader makes a full pass this often (consul config ReconcileInterval)."""
@@ -170,7 +170,7 @@ class Servers:
                 continue
             self.names_used = max(self.names_used, pod + 1)
             self.member[pod], self.gone[pod] = state == "alive", state != "alive"
-            if len(self.waiting) < CHANNEL:
+            if len(self.waiting) < RECONCILE_QUEUE_SIZE:
                 self.waiting.append(pod)
 
     def _apply_pod_changes(self, at_s: int, changes: Iterable[Change]) -> None:

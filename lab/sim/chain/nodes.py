@@ -18,7 +18,7 @@ from numpy.typing import NDArray
 from lab.sim.chain.parameters import Costs, Timers
 
 Floats = NDArray[np.float64]
-ROUNDS = 8
+WATER_FILL_ROUNDS_MAX = 8
 """Water filling takes at most this many rounds, after which less than a thousandth of a core is left over."""
 
 FULL_S = 3
@@ -174,7 +174,7 @@ def per_node(of: NDArray[np.int64], amounts: Floats, count: int) -> Floats:
 def water_fill(room: Floats, of: NDArray[np.int64], asks: Floats) -> Floats:
     """Return the (E,) CPU that each container gets of its node. The shares are equal, but none gets more than it asked for."""
     got, left, room = np.zeros(len(asks)), asks.copy(), np.maximum(room, 0.0)
-    for _ in range(ROUNDS):
+    for _ in range(WATER_FILL_ROUNDS_MAX):
         waiting = np.flatnonzero(left > 1e-9)
         at = of[waiting]
         many = np.bincount(at, minlength=len(room))

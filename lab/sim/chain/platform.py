@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from lab.sim.chain.nodes import AppNodes, lines_shipped, logger_demand, per_node, water_fill
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import LINES_EACH
-from lab.sim.chain.pods import CREATING, EVICTED, FREE, NOWHERE, PENDING, REMOVING, RUNNING, STARTING, STOPPING, Pods
+from lab.sim.chain.pods import CREATING, EVICTED, FREE, NO_NODE, PENDING, REMOVING, RUNNING, STARTING, STOPPING, Pods
 
 Rows = NDArray[np.int64]
 WORK_SPREAD = 0.3
@@ -116,7 +116,7 @@ class Platform:
 
     def backlog_lines(self) -> NDArray[np.float64]:
         """Return the (N,) lines on each node that have not been shipped."""
-        return per_node(self.pods.node - NOWHERE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
+        return per_node(self.pods.node - NO_NODE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
 
     def _scale(self, wanted: int | None) -> None:
         """Add pods or remove the youngest ones, until the Deployment has the number that it asks for."""
@@ -221,7 +221,7 @@ class Platform:
         self.lines.gone += float(self.pods.backlog[row])
         self.pods.backlog[row] = 0.0
         self.pods.put(row, FREE)
-        self.pods.node[row] = NOWHERE
+        self.pods.node[row] = NO_NODE
 
     def _mark_ready(self, posted: Rows) -> None:
         """Mark nodes as Ready again when their kubelet has posted a status."""
@@ -272,4 +272,4 @@ class Platform:
 
     def _report(self, row: int, what: str) -> None:
         node = int(self.pods.node[row])
-        self.changes.append(Change("pod", "" if node == NOWHERE else self.nodes.names[node], what, int(self.pods.number[row])))
+        self.changes.append(Change("pod", "" if node == NO_NODE else self.nodes.names[node], what, int(self.pods.number[row])))

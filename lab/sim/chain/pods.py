@@ -8,8 +8,8 @@ FREE, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(
 ready. EVICTED: deleted in the API while its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have
 stopped and are being removed."""
 STATES = 8
-NOWHERE = -1
-GROWTH = 64
+NO_NODE = -1
+GROWTH_ROWS_MIN = 64
 """The arrays grow by at least this many rows when all are used."""
 
 
@@ -41,7 +41,7 @@ class Pods:
         """Add `count` pending pods, and return their rows in the order of their numbers."""
         free = np.flatnonzero(self.state == FREE)
         if len(free) < count:
-            more = max(GROWTH, count - len(free), len(self.state) // 2)
+            more = max(GROWTH_ROWS_MIN, count - len(free), len(self.state) // 2)
             for name in ("number", "state", "node", "to_do_s", "to_start_s", "backlog"):
                 setattr(self, name, np.pad(getattr(self, name), (0, more)))
             free = np.flatnonzero(self.state == FREE)
@@ -49,7 +49,7 @@ class Pods:
         self.number[rows] = np.arange(self.made, self.made + count)
         self.made += count
         self.put(rows, PENDING)
-        self.node[rows] = NOWHERE
+        self.node[rows] = NO_NODE
         self.to_do_s[rows] = self.to_start_s[rows] = self.backlog[rows] = 0.0
         return rows
 

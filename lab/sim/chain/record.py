@@ -9,7 +9,7 @@ from lab.faults.fault import Fault
 from lab.history.history import Event
 from lab.sim.chain.plan import Scenario
 from lab.sim.chain.platform import Platform
-from lab.sim.chain.pods import NOWHERE
+from lab.sim.chain.pods import NO_NODE
 
 FIDELITY = (
     "SIMULATED: no container ran. Every figure is a model's.",
@@ -24,8 +24,8 @@ EFFECT_AFTER_S = 1.0
 """A fault has a visible effect this long after its injection. In the model every fault has one."""
 
 
-RANK = {"run": 0, "phase": 1, "step": 2, "fault": 3}
-OTHERS = 4
+EVENT_RANKS = {"run": 0, "phase": 1, "step": 2, "fault": 3}
+DEFAULT_EVENT_RANK = 4
 """Events of the same moment have this order: the opening event, phases, steps, faults, then all others as they were added."""
 
 
@@ -38,7 +38,7 @@ class Record:
 
     def add(self, at_s: float, kind: str, **fields: Any) -> None:
         """Add an event."""
-        self._events.append((round(at_s, 4), RANK.get(kind, OTHERS), len(self._events), kind, fields))
+        self._events.append((round(at_s, 4), EVENT_RANKS.get(kind, DEFAULT_EVENT_RANK), len(self._events), kind, fields))
 
     def sample(self, at_s: float, series: str, target: str, value: float | None, reason: str = "timed out after 10 s") -> None:
         """Add a sample. None means that the value is missing, because of `reason`."""
@@ -88,7 +88,7 @@ def _accounting(platform: Platform) -> dict[str, int]:
     """Return the rounded numbers of log lines. The backlog is counted at the pods."""
     lines = platform.lines
     written, gone = round(lines.written), round(lines.gone)
-    backlog = round(float(platform.pods.backlog[platform.pods.node != NOWHERE].sum()))
+    backlog = round(float(platform.pods.backlog[platform.pods.node != NO_NODE].sum()))
     delivered = written - backlog - gone
     if abs(delivered - lines.delivered) > 2:
         raise ArithmeticError(f"{lines.delivered:.1f} lines were delivered, {delivered} are left over")

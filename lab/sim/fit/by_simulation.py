@@ -20,13 +20,13 @@ from lab.sim.fit.equations import Estimate
 from lab.sim.fit.observed import Floats
 
 FITTED = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
-FLOOR = 0.01
+LOG_OFFSET = 0.01
 """This is added to each measure before its logarithm is taken, so that values below a hundredth count as zero."""
-STEP = 0.35
+DERIVATIVE_STEP = 0.35
 """The derivative uses this step in the logarithms, which is larger than the random difference between two simulations."""
-ROUNDS = 6
+SOLVER_STEPS_MAX = 6
 """The solver takes at most this many steps, because each costs six times `seeds` simulations."""
-SCATTER = 0.5
+RUN_TO_RUN_SCATTER = 0.5
 """A measure has this relative scatter between two runs of one experiment on containers."""
 
 
@@ -61,7 +61,7 @@ def log_measures(sums: Floats) -> Floats:
     """Return the (5,) logarithms of the measures, in the order of `FITTED`."""
     waited_s, staying_s, ending_s, since_s, lost_s, losses, failed, member_s = sums
     shares = np.array([waited_s, staying_s, ending_s]) / max(since_s, 1e-9)
-    return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + FLOOR)
+    return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + LOG_OFFSET)
 
 
 def fit_dynamics(
@@ -88,10 +88,10 @@ def fit_dynamics(
         say(f"{len(seeds)} seeds with {', '.join(f'{name} {value:.3g}' for name, value in named.items())}")
         sums = np.sum([measure(simulated(experiment, replace(costs, **named), seed)) for seed in seeds], axis=0)
         return np.concatenate(
-            [(log_measures(sums) - log_measures(total)) * math.sqrt(len(real)) / SCATTER, (values - start) / math.log(10)]
+            [(log_measures(sums) - log_measures(total)) * math.sqrt(len(real)) / RUN_TO_RUN_SCATTER, (values - start) / math.log(10)]
         )
 
-    solved = least_squares(residuals, start, diff_step=STEP / np.maximum(np.abs(start), 1e-3), max_nfev=ROUNDS)
+    solved = least_squares(residuals, start, diff_step=DERIVATIVE_STEP / np.maximum(np.abs(start), 1e-3), max_nfev=SOLVER_STEPS_MAX)
     errors = np.sqrt(np.diag(np.linalg.inv(solved.jac.T @ solved.jac)))
     estimates = {}
     for name, value, error in zip(FITTED, np.exp(solved.x), errors, strict=True):

@@ -9,8 +9,8 @@ from lab.core.errors import Refused
 from lab.sim.chain.parameters import Costs
 from lab.sim.fit.equations import Estimate
 
-COMMITTED = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
-OWN = "simulator-calibration.json"
+BUILTIN_CALIBRATION = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
+USER_CALIBRATION_FILE = "simulator-calibration.json"
 """The user's own calibration has this name in the cache."""
 
 
@@ -71,5 +71,5 @@ def newest(cache: Path) -> tuple[Fit, Path]:
     Raises:
         Refused: the file exists but is not a calibration.
     """
-    path = cache / OWN if (cache / OWN).exists() else COMMITTED
+    path = cache / USER_CALIBRATION_FILE if (cache / USER_CALIBRATION_FILE).exists() else BUILTIN_CALIBRATION
     return load(path), path

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from lab.core.formatting import GAP, join_with_and, pluralize
+from lab.core.formatting import NBSP, join_with_and, pluralize
 from lab.report.exports.junit import Case, Outcome, document
 from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, round_to_two_digits
 
@@ -75,7 +75,7 @@ def _unknown_runs(search: Search) -> Iterator[str]:
 
 
 def _with_unit(search: Search, value: float) -> str:
-    return f"{value:g}{GAP}s" if search.field.endswith("_s") and not search.field.endswith("_per_s") else f"{value:g}"
+    return f"{value:g}{NBSP}s" if search.field.endswith("_s") and not search.field.endswith("_per_s") else f"{value:g}"
 
 
 def _list_values(search: Search, values: Iterable[float]) -> str:

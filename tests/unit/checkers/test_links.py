@@ -5,7 +5,7 @@ import pytest
 from lab.checkers.links.nodes_not_ready import join_names
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import SteadyRange
-from lab.core.formatting import GAP
+from lab.core.formatting import NBSP
 from lab.experiments.links import FILES
 from lab.report.run.sentence import extra_sentences
 from tests import histories
@@ -202,7 +202,7 @@ def test_the_cpu_that_kubelet_and_runtime_got_is_told_as_a_share_of_their_use_at
     story.series("system_services_cpu_cores", histories.NODES[0], constant(0.01), 2)
     found = story.link(2)
     assert found.evidence["system_services_share"] == {lost: 0.25, other: 0.75}
-    assert found.reason.endswith(f"kubelet and runtime got 25{GAP}% of the CPU that they use at rest")
+    assert found.reason.endswith(f"kubelet and runtime got 25{NBSP}% of the CPU that they use at rest")
 
 
 def test_a_link_has_the_number_by_which_experiments_name_it() -> None:

@@ -48,6 +48,6 @@ def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
     assert "it is a simulated run" in lab("compare-worlds", "simulated").text
     assert "it is not a run" in lab("calibrate", "--sim", ".").text
     assert "they ran different experiments" in lab("compare-worlds", RECORDED, "simulated").text
-    for damaged in ("{}", store.COMMITTED.read_text().replace("pod_cores", "speed")):
-        Path(store.OWN).write_text(damaged)
+    for damaged in ("{}", store.BUILTIN_CALIBRATION.read_text().replace("pod_cores", "speed")):
+        Path(store.USER_CALIBRATION_FILE).write_text(damaged)
         assert "fit it again" in lab("compare-worlds", RECORDED).text

@@ -11,7 +11,7 @@ from lab.sim.gossip import script
 from lab.sim.validate import Row
 from tests.command_line import Lab
 
-EXPLAINED, WHY = next(iter(validate.EXPLAINED.items()))
+EXPLAINED, WHY = next(iter(validate.KNOWN_DEVIATIONS.items()))
 
 
 def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:

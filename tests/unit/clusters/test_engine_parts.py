@@ -40,7 +40,7 @@ def test_docker_rules_are_deleted_before_its_chains_and_other_rules_stay():
 
 @pytest.fixture
 def run(tmp_path, monkeypatch):
-    monkeypatch.setattr(engine, "RUN", tmp_path)
+    monkeypatch.setattr(engine, "ENGINE_RUN_FOLDER", tmp_path)
     return tmp_path
 
 
@@ -68,7 +68,7 @@ def test_only_new_veths_without_a_bridge_are_orphaned(tmp_path, monkeypatch):
     for name in ("veth0ld", "vethdead", "veththeirs", "eth0"):
         (tmp_path / name).mkdir()
     (tmp_path / "veththeirs" / "master").mkdir()
-    monkeypatch.setattr(firewall, "NET", tmp_path)
+    monkeypatch.setattr(firewall, "INTERFACES_FOLDER", tmp_path)
     assert firewall.orphaned_veths(["veth0ld"]) == ["vethdead"]
 
 

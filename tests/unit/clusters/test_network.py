@@ -19,5 +19,5 @@ def test_a_node_has_routes_to_the_pods_of_the_others():
     network.connect(nodes, {"a": "198.18.1.2", "b": "198.18.1.3"}, network.ranges(["a", "b"], "198.19.0.0/17"), "198.19.192.0/20")
     assert agent.ran["a"] == ["ip route replace unreachable 198.19.192.0/20", "ip route replace 198.19.1.0/24 via 198.18.1.3"]
     (written,) = [words for order, words in agent.asked if order == "write" and words["node"] == "b"]
-    assert written["path"] == network.CNI
+    assert written["path"] == network.CNI_CONFIG_FILE
     assert json.loads(written["text"])["plugins"][0]["ipam"]["ranges"] == [[{"subnet": "198.19.1.0/24"}]]

@@ -9,7 +9,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.core.paths import project
-from lab.experiments.dump import MARK, copy_with_overrides, schema_for, write_new
+from lab.experiments.dump import SCHEMA_COMMENT, copy_with_overrides, schema_for, write_new
 from lab.experiments.load import EXPERIMENTS, SCHEMA, load_experiment
 
 
@@ -19,8 +19,8 @@ def test_a_draft_copies_its_base_with_comments_and_matches_the_schema(tmp_path: 
     write_new(mine, copy_with_overrides(mine, base, []))
     found, known = load_experiment(str(mine)), load_experiment(base)
     assert (found.name, known.name) == ("mine", base)
-    assert mine.read_text().startswith(f"{MARK}{SCHEMA}\n")
-    assert EXPERIMENTS[base].read_text().startswith(f"{MARK}../{SCHEMA.name}\n")
+    assert mine.read_text().startswith(f"{SCHEMA_COMMENT}{SCHEMA}\n")
+    assert EXPERIMENTS[base].read_text().startswith(f"{SCHEMA_COMMENT}../{SCHEMA.name}\n")
     jsonschema.Draft202012Validator(json.loads(SCHEMA.read_text())).validate(YAML(typ="safe").load(mine))
     assert found.model_dump(exclude={"name"}) == known.model_dump(exclude={"name"})
     comments = [line.split("# ", 1)[1] for line in EXPERIMENTS[base].read_text().splitlines()[1:] if "# " in line]

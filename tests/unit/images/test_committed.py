@@ -10,4 +10,4 @@ def test_a_committed_image_has_no_proxy_variables_or_temporary_label(monkeypatch
     nodes.commit("container", "cascade-lab/node:1")
     changes = " ".join(said[-1])
     assert all(f'{name}=""' in changes for name in ("HTTP_PROXY", "https_proxy", "NO_PROXY"))
-    assert containers.BAKE not in changes
+    assert containers.TEMPORARY_CONTAINER_LABEL not in changes

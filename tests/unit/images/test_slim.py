@@ -1,6 +1,6 @@
 """Cloud and database backends are removed from Vault's source."""
 
-from lab.images.slim import USED, strip_backends
+from lab.images.slim import KEPT_BACKENDS, strip_backends
 
 SOURCE = """\
 import (
@@ -22,7 +22,7 @@ import (
 
 
 def test_unused_backends_are_removed_with_all_their_references():
-    left = strip_backends(SOURCE, USED)
+    left = strip_backends(SOURCE, KEPT_BACKENDS)
     assert "physConsul.NewConsulBackend" in left
     assert "approle.NewApproleAuthMethod" in left
     assert "logicalKv" in left

@@ -11,7 +11,7 @@ from lab.core.errors import LabError
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
-from lab.platform.redeploy import APP, MARK
+from lab.platform.redeploy import APP, REDEPLOYED_ANNOTATION
 from lab.platform.reset import reset_platform
 from tests.fakes import FakeProgress, silent
 
@@ -23,7 +23,7 @@ def restarts(cluster, kube):
     """Record the signals to the servers. Their kubelet writes the new key only after their pods have changed for the second time."""
 
     def sha256sum(node, argv, timeout_s):
-        nudged = kube.objects.get(f"{PODS}/consul-2", {}).get("metadata", {}).get("annotations") == {MARK: "1.2"}
+        nudged = kube.objects.get(f"{PODS}/consul-2", {}).get("metadata", {}).get("annotations") == {REDEPLOYED_ANNOTATION: "1.2"}
         digest = hashlib.sha256(json.dumps(kube.secrets["gossip"] if nudged else {}).encode()).hexdigest()
         return 0, "\n".join(f"{digest}  {file}" for file in argv[1:])
 
@@ -72,8 +72,8 @@ def test_a_rollout_lasts_until_all_pods_are_new_or_it_is_stopped_and_can_be_undo
     assert kube.get(APP)["spec"] == before
     REDEPLOY.inject(cluster)
     kube.merge(APP, {"status": {"observedGeneration": 2, "replicas": 20, "updatedReplicas": new, "availableReplicas": 20}})
-    marked = {"annotations": {MARK: "1"}}
-    kube.sets["app"] += [{"annotations": {MARK: "0"}}, {**marked, "deletionTimestamp": "soon"}, *[marked] * new]
+    marked = {"annotations": {REDEPLOYED_ANNOTATION: "1"}}
+    kube.sets["app"] += [{"annotations": {REDEPLOYED_ANNOTATION: "0"}}, {**marked, "deletionTimestamp": "soon"}, *[marked] * new]
     assert (REDEPLOY.is_active(cluster), cluster.redeployment().replaced()) == (active, new)
     REDEPLOY.heal(cluster)
     assert (REDEPLOY.is_active(cluster), kube.get(APP)["spec"]["paused"]) == (False, active)

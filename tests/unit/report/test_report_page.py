@@ -11,7 +11,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak
 from lab.checkers.verdict import Verdict
 from lab.core import formatting
-from lab.core.formatting import GAP
+from lab.core.formatting import NBSP
 from lab.history.history import History, Sample
 from lab.report.panels import embedded_chart_data, figures, panels
 from lab.report.run import chain, kube_log
@@ -182,7 +182,7 @@ def test_stacked_areas_add_up() -> None:
     ],
 )
 def test_numbers_are_short_and_keep_their_unit(value: float | None, unit: str, text: str) -> None:
-    assert formatting.number(value, unit).replace(formatting.GAP, " ") == text
+    assert formatting.number(value, unit).replace(formatting.NBSP, " ") == text
 
 
 def test_the_log_of_kubernetes_names_the_node_of_a_pod() -> None:
@@ -247,7 +247,7 @@ def test_a_neighbour_has_a_part_of_the_page_with_its_own_charts_and_links() -> N
 def test_no_chart_makes_refused_requests_look_fast(series: str, chart: str) -> None:
     history = platform().drop(series).during(series, "any", (100, 150), None, 2, reason="connection refused").history()
     rows = figures(next(panel for panel in panels(history) if panel.id == chart), RunTimes.of(history))
-    assert rows[-1]["peak"] in {f"10{GAP}s", f"2{GAP}ms or no answer"}
+    assert rows[-1]["peak"] in {f"10{NBSP}s", f"2{NBSP}ms or no answer"}
 
 
 def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:

@@ -10,7 +10,7 @@ from lab.checkers.judge import judge
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import GAP
+from lab.core.formatting import NBSP
 from lab.report.sweep.page import PlottedRun, all_figures, plot, render_page
 from lab.report.sweep.repeats import summary
 from lab.report.sweep.tables import SimulatedRun, as_csv, markdown, simulated_csv, simulated_markdown
@@ -34,7 +34,7 @@ def calm(after_s: float | None, neighbour: NeighbourVerdict | None = None, **fie
 def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
     """Return the columns of the last table by title, and those of the CSV file by name."""
     runs = {(str(number),): verdicts for number, verdicts in enumerate(arms)}
-    table = markdown(["arm"], runs).replace(GAP, " ").split("\n\n")[-2]
+    table = markdown(["arm"], runs).replace(NBSP, " ").split("\n\n")[-2]
     rows = [line[2:-2].split(" | ") for line in table.splitlines() if "---" not in line]
     lines = list(csv.reader(io.StringIO(as_csv(["arm"], runs))))
     return {title: cells for part in (rows, lines) for title, *cells in zip(*part, strict=True)}

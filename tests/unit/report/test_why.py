@@ -8,7 +8,7 @@ from lab.checkers.judge import judge
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.formatting import GAP
+from lab.core.formatting import NBSP
 from lab.history.history import Event, History
 from lab.report.events import describe
 from lab.report.folder import read
@@ -54,7 +54,7 @@ def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one 
     history, verdict = cascade().with_platform().series(series, target, shape, 2, reason=reason).judged()
     answer = explain_link(history, verdict, link)
     assert verdict.link(link).status == "fired"
-    assert said in describe(answer.path[0]).replace(GAP, " ")
+    assert said in describe(answer.path[0]).replace(NBSP, " ")
     assert answer.path[-1].kind == "step"
     assert ("the first sample that proves it came" in answer.answer) == (answer.path[0].at_s > verdict.link(link).fired_at_s + 1)
 
@@ -72,7 +72,7 @@ def test_every_link_that_fired_leads_to_a_step() -> None:
 def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog() -> None:
     history = cascade().drop_kind("locust").history()
     verdict = judge(history, None)
-    told_of = [describe(event).replace(GAP, " ") for event in explain_link(history, verdict, 3).path]
+    told_of = [describe(event).replace(NBSP, " ") for event in explain_link(history, verdict, 3).path]
     assert told_of == [
         "node worker2 was lost: Ready became Unknown",
         "lease_gap_s of worker2: 13 s",

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from lab.core.formatting import GAP
+from lab.core.formatting import NBSP
 from lab.studies.edge.answer import answer, as_json, check_result
 from lab.studies.edge.estimate import Axis
 from lab.studies.edge.result import Search, Trial
@@ -28,7 +28,7 @@ def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> Non
     survived = [(7.03, False, False), (9.89, False, True), (11.7, False, False), (12.8, False, False), (12.8, False, True)]
     recovered = [(value, True, False) for value in (12.8, 13.9, 18, 27.5, 30, 32.7)]
     noisy = search([*survived, *recovered, *((value, True, True) for value in (30, 32.7, 35.6, 38.7, 38.7))])
-    text = answer(noisy).replace(GAP, " ")
+    text = answer(noisy).replace(NBSP, " ")
     assert text.startswith("Your nodes survive Kafka being away for 11.7 s. With 12.8 s, ")
     assert "no node was lost with 12.8 s (2 runs)." in text
     assert "From 30 s on, the platform does not recover by itself." in text
@@ -38,8 +38,8 @@ def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> Non
 
 
 def test_an_unfinished_search_claims_only_what_was_tried() -> None:
-    assert "for 38.7 s, the most that was tried" in answer(search([(38.7, False, False)])).replace(GAP, " ")
-    assert "do not even survive Kafka being away for 38.7 s" in answer(search([(38.7, True, True)])).replace(GAP, " ")
+    assert "for 38.7 s, the most that was tried" in answer(search([(38.7, False, False)])).replace(NBSP, " ")
+    assert "do not even survive Kafka being away for 38.7 s" in answer(search([(38.7, True, True)])).replace(NBSP, " ")
 
 
 def test_equal_thresholds_are_stated_once() -> None:
