@@ -11,7 +11,7 @@ from lab.platform.caps import CPU_WEIGHTS
 from tests.cluster import cgroup2
 from tests.cluster.command import CALIBRATION, lab, verdict
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 LAB = f"{sys.executable} -m lab.cli"
 
 

@@ -237,15 +237,21 @@ def measured_baseline(foreign, limited_user, counting, out):
         metrics = foreign.kubectl("get", "--raw=/metrics")
         return {"bytes": counting.sent_bytes} | {name: sum(map(float, re.findall(line, metrics))) for name, line in METRICS.items()}
 
-    foreign.take_issued_tokens()
     before = counts()
     answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, f"--out={out}", caller=[sys.executable, "-c", PEAK])
     assert answer.code in {0, 1, 3}, answer.text  # A thousand nodes on two cores can delay Consul or the probes.
     assert {verdict(out)["links"][link]["status"] for link in (0, 3, 4)} == {"quiet"}
     costs = {"memory_kib": int(answer.text.split()[-1])} | {name: count - before[name] for name, count in counts().items()}
     logging.getLogger(__name__).info("%s", costs)
-    assert_login_was_renewed_twice(foreign, limited_user, answer.text, out)
     return costs
+
+
+@pytest.mark.long
+def test_baseline_holds_while_its_login_token_expires_twice(foreign, limited_user, tmp_path):
+    foreign.take_issued_tokens()
+    answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, f"--out={tmp_path / 'run'}")
+    assert answer.code == 0, answer.text
+    assert_login_was_renewed_twice(foreign, limited_user, answer.text, tmp_path / "run")
 
 
 def killed_in_the_outage(limited_user, folder, *, with_agent):

@@ -166,6 +166,7 @@ def _alive() -> int:
         return 0
 
 
+@pytest.mark.long
 def test_component_brings_the_users_image_into_every_pod(tmp_path: Path, up: Callable[[], None], monkeypatch: pytest.MonkeyPatch) -> None:
     up()
     monkeypatch.chdir(tmp_path)

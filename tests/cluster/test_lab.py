@@ -42,6 +42,7 @@ from tests.cluster.watched import WatchedRun
 
 pytestmark = pytest.mark.cluster
 
+LONG = pytest.mark.long
 NODES = 7
 PODS = 25
 SETTINGS: dict[str, dict[str, object]] = {
@@ -171,7 +172,7 @@ def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) ->
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
 
-@pytest.mark.parametrize("phase", ["steady", "outage", "flood", "recovery"])
+@pytest.mark.parametrize("phase", [pytest.param("steady", marks=LONG), "outage", "flood", pytest.param("recovery", marks=LONG)])
 def test_a_killed_runner_leaves_no_fault_open(phase: str, tmp_path: Path, up: Callable[[], None]) -> None:
     up()
     run = _small_cascade(tmp_path, "--set", "workload.flood_lines_per_s=300")
@@ -219,6 +220,7 @@ def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Calla
     assert History.read(tmp_path / "run" / "history.jsonl").first("fault") is None
 
 
+@LONG
 def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed(tmp_path: Path, up: Callable[[], None]) -> None:
     """The neighbour's behaviour under a fault is left to `lab run shared-gossip`, which takes 6 minutes."""
     up()

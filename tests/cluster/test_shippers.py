@@ -26,8 +26,14 @@ def consume(topic):
         consumer.close()
 
 
-def test_counts_equal_those_of_an_independent_consumer(up, tmp_path):
+@pytest.fixture
+def running_lab(up):
     up()
+    yield
+    lab("down")
+
+
+def test_counts_equal_those_of_an_independent_consumer(running_lab, tmp_path):
     lossless = (project() / "manifests/shippers/syslog-ng/lossless.conf").read_text(encoding="utf-8")
     (tmp_path / "lossy.conf").write_text(lossless.replace('=> "0"', '=> "5000"'), encoding="utf-8")
     settings = (
