@@ -179,7 +179,10 @@ def _describe_late_samples(cost: LabCost) -> str:
 
 
 def _wrong_cap(history: History, times: RunTimes) -> list[str]:
-    """Warn if the app nodes' cap is not the intended multiple of their use, which means that the machine changed after the calibration."""
+    """Warn if the app nodes' cap is not the intended multiple of their use, which means that the machine changed after the calibration.
+
+    A cap that is too high can only save nodes, so it does not endanger a run that lost some.
+    """
     prepared = _prepared_settings(history)
     if "caps" not in prepared:
         return []
@@ -189,7 +192,8 @@ def _wrong_cap(history: History, times: RunTimes) -> list[str]:
     if not any(used):
         return []
     multiple = cap / fmean(used)
-    if 1 / CAP_FACTOR_MAX <= multiple / asked <= CAP_FACTOR_MAX:
+    nodes_lost = any(event["ready"] != "True" for event in history.of("node") if times.covers(event.at_s))
+    if multiple / asked >= 1 / CAP_FACTOR_MAX and (nodes_lost or multiple / asked <= CAP_FACTOR_MAX):
         return []
     return [
         (

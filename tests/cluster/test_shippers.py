@@ -9,7 +9,7 @@ from kafka import KafkaConsumer, TopicPartition
 from lab.core.paths import project
 from tests.cluster.command import lab, verdict
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 SHORT = ("steady_s=10", "outage_s=20", "recovery_s=15", "metastable_after_s=10", "workload.pods=2", "expected.links=[0]")
 SHIPPERS = ("workload.shipper=syslog-ng", "workload.compared_shippers=[syslog-ng-lossless]")

@@ -28,8 +28,10 @@ from lab.probes.neighbour import NeighbourContext, by_pool, neighbour_probes, ne
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.workload.locust import Load, LoadSettings
 
-DRIFT_MAX = 1.2
-"""A cached calibration is dropped if the steady phase differs from it by more than this factor, because the machine has changed."""
+DRIFT_MAX = 1.5
+"""A cached calibration is dropped if the steady phase differs from it by more than this factor, because other work has disturbed it.
+With a smaller difference it is kept, so that the control gets the same caps.
+"""
 
 
 class KindWorld:

@@ -176,10 +176,10 @@ def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, s
 def test_a_calibration_that_the_steady_phase_contradicts_is_not_reused(start):
     machine = Machine(speed=1)
     world = start(machine)
-    machine.speed = 1.5
+    machine.speed = 2
     machine.clock.sleep(30)
     world.verify()
-    assert start(machine).settings["calibration"]["use_cores"] == pytest.approx(0.08)
+    assert start(machine).settings["calibration"]["use_cores"] == pytest.approx(0.06)
 
 
 def test_the_undo_of_the_fill_is_registered_before_it_starts(start):

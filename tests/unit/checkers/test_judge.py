@@ -40,6 +40,12 @@ def prepared(cap_multiple=2.5, pods_weight=96.0):
     return baseline().add(0.1, "phase", phase="prepare", state="end", settings=settings)
 
 
+@pytest.mark.parametrize(("cap_multiple", "warned"), [(4, False), (1.5, True)])
+def test_a_run_that_lost_nodes_is_warned_only_of_a_cap_that_was_too_low(cap_multiple, warned):
+    story = cascade().add(0.1, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": 0.09 * cap_multiple}})
+    assert any("times that instead of" in warning for warning in story.verdict().warnings) == warned
+
+
 def early_churn():
     return cascade().members(range(20), OUTAGE + 1, "left")
 
