@@ -12,7 +12,8 @@ from lab.platform.wait import wait_until
 WINDOW_S = 5.0
 PERIOD_WINDOWS = 2
 """Two windows cover one period of the pods' probes and Consul's checks (10 s), which all run at the same time."""
-WINDOWS_MAX = 16
+WINDOWS_MIN, WINDOWS_MAX = 8, 16
+"""For about 20 s after pods and load have started, the use is level but up to half too high, so the first four windows never count."""
 SETTLED_SHARE = 0.95
 """The use has settled when it is at most 5 % lower than one period before. Two measurements normally differ by 6 %."""
 
@@ -102,7 +103,7 @@ def measure(cluster: PlatformCluster) -> Calibration:
 
 
 def _settled(readings: Sequence[Mapping[str, CpuReading]], nodes: Sequence[str]) -> bool:
-    if len(readings) <= 2 * PERIOD_WINDOWS:
+    if len(readings) <= WINDOWS_MIN:
         return False
     first, middle, last = readings[-1 - 2 * PERIOD_WINDOWS :: PERIOD_WINDOWS]
     earlier, later = use_between(first, middle), use_between(middle, last)

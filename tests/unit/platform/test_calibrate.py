@@ -28,15 +28,15 @@ class Cluster:
         return CpuCounters(used_s, 0, 0, 0.75 * used_s)
 
 
-@pytest.mark.parametrize("cluster", [Cluster(), Cluster(reply_s=1), Cluster(starting_s=14)], ids=["steady", "slow replies", "starting"])
+@pytest.mark.parametrize("cluster", [Cluster(), Cluster(reply_s=1), Cluster(starting_s=20)], ids=["steady", "slow replies", "starting"])
 def test_only_the_steady_use_is_measured(cluster):
     found = measure(cluster)
     assert (found.use_cores, found.use_cores_max, found.core_use_cores, found.system_cores) == pytest.approx((0.2, 0.3, 0.25, 0.05))
 
 
-def test_steady_nodes_are_measured_in_20_seconds():
+def test_steady_nodes_are_measured_in_40_seconds():
     measure(cluster := Cluster())
-    assert cluster.elapsed_s == 20
+    assert cluster.elapsed_s == 40
 
 
 def test_await_idle_waits_until_the_use_no_longer_falls():
