@@ -75,7 +75,7 @@ class Run:
 
     def series_names(self) -> list[str]:
         """Return the names of the measured series, such as `consul_read_ms`."""
-        return sorted({event["series"] for event in self._history.of("sample")})
+        return sorted({event["series"] for event in self._history.events_of("sample")})
 
     def series(self, name: str) -> dict[str, Series]:
         """Return a series, keyed by target: a node, a server, a pod, or "" if there is only one target.

@@ -18,7 +18,7 @@ from lab.checkers.judge import judge
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.requests import LoadRequest
-from lab.history.causes import Causes
+from lab.history.causes import CauseTracker
 from lab.history.history import HISTORY_FILE, Event, History
 
 STEADY, OUTAGE, FLOOD, RECOVERY = 5.0, 50.0, 95.0, 170.0
@@ -142,11 +142,11 @@ def with_link(verdict: Verdict, number: int, **fields: Any) -> Verdict:
 
 def _with_causes(entries: Iterable[RecordedEvent]) -> Iterator[Event]:
     """Add causes as the recorder does: a fault follows its step or its last change, and other events follow the likeliest cause."""
-    causes = Causes()
+    causes = CauseTracker()
     fault_cause: int | None = None
     for seq, (at_s, kind, fields) in enumerate(entries):
-        yield Event(seq, at_s, kind, fault_cause if kind == "fault" else causes.of(kind, fields), fields)
-        causes.note(seq, kind, fields)
+        yield Event(seq, at_s, kind, fault_cause if kind == "fault" else causes.likely_cause(kind, fields), fields)
+        causes.remember_event(seq, kind, fields)
         fault_cause = seq if kind in {"fault", "step"} else fault_cause
 
 

@@ -30,7 +30,7 @@ from lab.core.progress import Step
 from lab.core.requests import REQUESTS_FILES, requests_for_history
 from lab.core.stored import find_stored, open_stored
 from lab.experiments.experiment import Experiment
-from lab.history.causes import Causes
+from lab.history.causes import CauseTracker
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.live.console import LabConsole
 from lab.report.sweep.repeats import summary
@@ -196,10 +196,10 @@ def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None 
     write_atomically(folder / REQUESTS_FILES[0], "\n".join(outcome.requests) + "\n")
     if (requests := requests_for_history(folder)) is not None:
         outcome.events.insert(-1, replace(outcome.events[-1], kind="requests", fields={"rows": requests}))  # The end event stays last.
-    writer, causes = HistoryWriter(folder / HISTORY_FILE, SystemClock()), Causes()
+    writer, causes = HistoryWriter(folder / HISTORY_FILE, SystemClock()), CauseTracker()
     for event in outcome.events:
-        seq = writer.append(event.kind, cause=causes.of(event.kind, event.fields), at_s=event.at_s, **event.fields)
-        causes.note(seq, event.kind, event.fields)
+        seq = writer.append(event.kind, cause=causes.likely_cause(event.kind, event.fields), at_s=event.at_s, **event.fields)
+        causes.remember_event(seq, event.kind, event.fields)
     writer.close()
 
 

@@ -38,7 +38,7 @@ def claims(history: History, times: RunTimes) -> Claims:
     ratio = later_ms / steady_ms if later_ms is not None and steady_ms else None
     shares = [(point.at_s, point.value) for point in gone_share(history, times) if point.value is not None]
     before = max((share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s), default=0.0)
-    at_once = max((share - before for at_s, share in shares if times.covers(at_s)), default=None)
+    at_once = max((share - before for at_s, share in shares if times.is_judged(at_s)), default=None)
     pool = steady_pool(history, times)
     gone = len(gone_members(history, times)) / pool if pool else None
     nodes = len(lost_since(history, times, times.from_release_s))

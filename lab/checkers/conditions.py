@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, first_reached, latest, peak, recovery_time_s, values
+from lab.checkers.series import Series, first_target_to_reach, latest_time_s, peak_value, present_values, recovery_time_s
 from lab.history.history import Event, Sample
 
 
@@ -32,18 +32,18 @@ class Condition:
 
     def onset_s(self) -> float | None:
         """Return the time at which the condition started, or None if it was never met."""
-        reached = first_reached(self.series, self.bound, self.sustained_s)
+        reached = first_target_to_reach(self.series, self.bound, self.sustained_s)
         if reached is None:
             return None
         at_s = reached[0]
         if not self.since:
             return at_s
-        lasted_s = next(value for value in values(p for p in self.series if (p.at_s, p.target) == reached) if value >= self.bound)
+        lasted_s = next(value for value in present_values(p for p in self.series if (p.at_s, p.target) == reached) if value >= self.bound)
         return at_s - lasted_s
 
     def describe(self) -> str:
         """Describe what happened."""
-        return self.description.format(peak=f"{peak(self.series) or 0:,.0f}")
+        return self.description.format(peak=f"{peak_value(self.series) or 0:,.0f}")
 
 
 def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
@@ -54,7 +54,7 @@ def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTime
     if not met:
         return link.result("quiet", calm, **fields)
     fired_at_s = round(max(min(onset_s for onset_s, _ in met), times.steady_end_s), 4)
-    back_s = latest([recovery_time_s(condition.series, condition.calm, onset_s) for onset_s, condition in met])
+    back_s = latest_time_s([recovery_time_s(condition.series, condition.calm, onset_s) for onset_s, condition in met])
     reason = "; ".join(condition.describe() for _, condition in met)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
 

@@ -13,7 +13,7 @@ from lab.checkers.pool import measure
 from lab.checkers.requests import summary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes, has_consul
-from lab.checkers.series import latest
+from lab.checkers.series import latest_time_s
 from lab.checkers.shippers import shipper_results
 from lab.checkers.verdict import Answer, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.core.requests import LoadRequest
@@ -34,8 +34,8 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     """
     header = history.header
     expected = ExpectedVerdict.model_validate(header["experiment"]["expected"])
-    times = RunTimes.of(history)
-    links = check_all(history, times)
+    times = RunTimes.from_history(history)
+    links = check_all_links(history, times)
     limited = limits.check_limits(history, times, requests)
     doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited)]
     broken = limits.broken_reasons(limited)
@@ -46,7 +46,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     neighbour = judge_neighbour(history, times) if times else None
     sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
     findings = (
-        [*_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed_links(history, links, expected)]
+        [*_link_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed_link_reasons(history, links, expected)]
         if times
         else []
     )
@@ -61,7 +61,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "warnings": trust.warnings(history, times, cost),
             "links": links,
             "limits": limited,
-            "metastable": _metastable(links),
+            "metastable": _metastable_verdict(links),
             "logs": trust.logs(history),
             "shippers": shipper_results(history, times),
             "requests": None if requests is None else summary(requests, history, times),
@@ -78,7 +78,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     )
 
 
-def check_all(history: History, times: RunTimes | None) -> list[LinkResult]:
+def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult]:
     """Judge every link, with lags; all are unknown without a steady phase."""
     if times is None:
         return [link.result("unknown", "the steady phase never ended") for link in LINKS.values()]
@@ -130,12 +130,12 @@ def _neighbour_reasons(neighbour: NeighbourVerdict | None, expected: ExpectedVer
     return [f"the neighbour {word}{missed}: {neighbour.reason}"]
 
 
-def _reasons(links: Sequence[LinkResult]) -> list[str]:
+def _link_reasons(links: Sequence[LinkResult]) -> list[str]:
     words = {"fired": "fired", "unknown": "is unknown"}
     return [f"link {r.link} ({r.title}) {words[r.status]}: {r.reason}" for r in links if r.status in words] or ["no link fired"]
 
 
-def _missed_links(history: History, links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
+def _missed_link_reasons(history: History, links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
     words = {"quiet": "did not", "unmeasured": "was not measured"}
     why = {nodes_not_ready.LINK.number: "".join(f": {reason}" for reason in trust.why_not_starved(history))}
     return [
@@ -145,12 +145,12 @@ def _missed_links(history: History, links: Sequence[LinkResult], expected: Expec
     ]
 
 
-def _metastable(links: Sequence[LinkResult]) -> Metastable:
+def _metastable_verdict(links: Sequence[LinkResult]) -> Metastable:
     last = next(result for result in links if result.link == metastable.NUMBER)
     out = [result for result in links if result.link in metastable.LINKS_THAT_MUST_RECOVER and result.status == "fired"]
     return Metastable(
         verdict=None if last.status == "unknown" else last.status == "fired",
         reason=last.reason,
         judged_at_s=last.evidence.get("judged_at_s"),
-        recovered_at_s=latest([result.recovered_at_s for result in out]),
+        recovered_at_s=latest_time_s([result.recovered_at_s for result in out]),
     )

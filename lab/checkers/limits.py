@@ -11,7 +11,7 @@ from lab.checkers import shippers
 from lab.checkers.requests import samples, span
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, between, has_enough_samples, latencies_ms, percentile, values
+from lab.checkers.series import attempted_samples, has_enough_samples, latencies_ms, percentile, present_values, samples_between
 from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
@@ -61,8 +61,8 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     if limit.series in TOTALS and times:
         return result(*_judge_total(limit, shippers.total(limit.series, history, times)))
     series, statistic = statistic_of(limit.series)
-    points = between(_points(series, history, requests), *when)
-    numbers = values(points)
+    points = samples_between(_points(series, history, requests), *when)
+    numbers = present_values(points)
     if not numbers:
         return result("unknown", None, f"there is no value of {series} {_describe_period(limit)}")
     if series == "requests_failed_ratio":

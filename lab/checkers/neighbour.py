@@ -91,6 +91,6 @@ def _false_positives(history: History, times: RunTimes) -> int:
     """Count how often a running agent of the neighbour was marked as failed."""
     return sum(
         event["state"] == "failed" and bool(event.get("living")) and is_neighbour(str(event["member"]))
-        for event in history.of("member_change")
-        if times.covers(event.at_s)
+        for event in history.events_of("member_change")
+        if times.is_judged(event.at_s)
     )

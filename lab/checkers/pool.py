@@ -11,7 +11,7 @@ from pydantic import Field
 from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, WRONGLY_FAILED, members_changed, steady_pool
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, between, by_target, latencies_ms, percentile, read, values
+from lab.checkers.series import attempted_samples, by_target, latencies_ms, percentile, present_values, read_series, samples_between
 from lab.core.agents import member
 from lab.history.history import Event, History
 
@@ -91,7 +91,7 @@ class Pool(VerdictPart):
 
 def measure(history: History, times: RunTimes) -> Pool | None:
     """Compute the figures, or return None if no agents were killed or the fault was never healed."""
-    ends = [event.at_s for event in history.of("fault") if event["fault"] in AGENT_LOSS_FAULTS and event["change"] == "healed"]
+    ends = [event.at_s for event in history.events_of("fault") if event["fault"] in AGENT_LOSS_FAULTS and event["change"] == "healed"]
     if not ends or max(ends) >= times.end_s:
         return None
     killed_s = max(ends)
@@ -155,17 +155,20 @@ def rejoined_members(history: History, begin_s: float, end_s: float) -> tuple[li
 
 def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> float | None:
     """Return the seconds from the last kill to the last sign of instability, or None if no members were recorded."""
-    changes = [(event.at_s, str(event["member"])) for event in history.of("member_change") if event.at_s <= times.end_s]
-    seen = between(read(history, "members_alive"), killed_s, times.end_s)
+    changes = [(event.at_s, str(event["member"])) for event in history.events_of("member_change") if event.at_s <= times.end_s]
+    seen = samples_between(read_series(history, "members_alive"), killed_s, times.end_s)
     size = steady_pool(history, times)
     if not seen or not size:
         return None
     usual = max((members_changed(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
     unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and members_changed(changes, at_s) > usual + EXTRA_CHANGES_MAX]
-    false_positives = read(history, AT_SERVER)
-    slack = max((point.value or 0 for point in between(false_positives, times.settled_s, times.steady_end_s)), default=0) + WRONGLY_FAILED
+    false_positives = read_series(history, AT_SERVER)
+    slack = (
+        max((point.value or 0 for point in samples_between(false_positives, times.settled_s, times.steady_end_s)), default=0)
+        + WRONGLY_FAILED
+    )
     unstable_at_s += [
-        point.at_s for point in between(false_positives, killed_s, times.end_s) if point.value is not None and point.value > slack
+        point.at_s for point in samples_between(false_positives, killed_s, times.end_s) if point.value is not None and point.value > slack
     ]
     unstable_at_s += [point.at_s for point in seen if point.value is not None and point.value < PRESENT_SHARE_MIN * size]
     unstable_at_s += [point.at_s for point in seen[-1:] if point.value is None]  # A missing sample does not prove calm.
@@ -173,7 +176,9 @@ def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> flo
 
 
 def _member_time(history: History, series: str, begin_s: float, end_s: float) -> MemberTime | None:
-    counts = [(point.at_s, point.value) for point in between(read(history, series), begin_s, end_s) if point.value is not None]
+    counts = [
+        (point.at_s, point.value) for point in samples_between(read_series(history, series), begin_s, end_s) if point.value is not None
+    ]
     if not counts:
         return None
     last = [value for at_s, value in counts if at_s >= end_s - LAST_S]
@@ -185,7 +190,7 @@ def _member_time(history: History, series: str, begin_s: float, end_s: float) ->
 def _dropped_messages(history: History, times: RunTimes) -> int | None:
     """Return how much the nodes' counters of dropped messages grew since the steady phase."""
     grown: list[float] = []
-    for points in by_target(read(history, DROPPED_MESSAGES_SERIES)).values():
+    for points in by_target(read_series(history, DROPPED_MESSAGES_SERIES)).values():
         counts = [(point.at_s, point.value) for point in points if point.value is not None and point.at_s <= times.end_s]
         before = [value for at_s, value in counts if at_s < times.steady_end_s]
         grown += [counts[-1][1] - (before[-1] if before else 0)] if counts else []
@@ -195,13 +200,17 @@ def _dropped_messages(history: History, times: RunTimes) -> int | None:
 def _mean_throttled_ratio(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the mean throttled share of the nodes that run agents, which are those with samples from agents' logs."""
     nodes = set(history.targets(DROPPED_MESSAGES_SERIES))
-    shares = values(point for point in between(read(history, "node_throttled_ratio"), begin_s, end_s) if point.target in nodes)
+    shares = present_values(
+        point for point in samples_between(read_series(history, "node_throttled_ratio"), begin_s, end_s) if point.target in nodes
+    )
     return round(fmean(shares), 3) if shares else None
 
 
 def _latency(history: History, series: str, begin_s: float, end_s: float) -> Latency | None:
-    numbers = values(between(latencies_ms(history, series), begin_s, end_s))
+    numbers = present_values(samples_between(latencies_ms(history, series), begin_s, end_s))
     if not numbers:
         return None
-    failed = sum(point.value is None and not point.timed_out for point in between(attempted_samples(history, series), begin_s, end_s))
+    failed = sum(
+        point.value is None and not point.timed_out for point in samples_between(attempted_samples(history, series), begin_s, end_s)
+    )
     return Latency(p50=percentile(numbers, 0.5), p99=percentile(numbers, 0.99), n=len(numbers) - failed, failed=failed)

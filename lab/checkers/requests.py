@@ -76,7 +76,7 @@ def span(history: History, times: RunTimes, phase: str) -> tuple[float, float] |
     settled.
     """
     own = {"steady": (times.settled_s, times.steady_end_s), "after_steady": (times.steady_end_s, times.end_s)}
-    return own.get(phase) or history.phase(phase)
+    return own.get(phase) or history.phase_span_s(phase)
 
 
 def _summary(rows: Sequence[LoadRequest]) -> ProfileSummary:

@@ -32,15 +32,15 @@ class RunTimes:
     end_s: float
 
     @classmethod
-    def of(cls, history: History) -> "RunTimes | None":
+    def from_history(cls, history: History) -> "RunTimes | None":
         """Return the times of `history`, or None if it has no complete steady phase."""
-        steady = history.phase("steady")
-        if steady is None or history.first("phase", phase="steady", state="end") is None:
+        steady = history.phase_span_s("steady")
+        if steady is None or history.first_event("phase", phase="steady", state="end") is None:
             return None
         settled_s = settled_at_s(*steady)
-        return cls(steady[0], settled_s, steady[1], _release_s(history), _flood_end_s(history), max(_end_s(history), steady[1]))
+        return cls(steady[0], settled_s, steady[1], _last_heal_s(history), _flood_end_s(history), max(_judged_until_s(history), steady[1]))
 
-    def covers(self, at_s: float) -> bool:
+    def is_judged(self, at_s: float) -> bool:
         """Return whether this moment is judged, which means that it lies between the end of the steady phase and the end of the run."""
         return self.steady_end_s <= at_s <= self.end_s
 
@@ -65,22 +65,22 @@ def has_consul(history: History) -> bool:
     return bool(history.header["experiment"].get("workload", {}).get("consul_and_vault", True))
 
 
-def _release_s(history: History) -> float | None:
-    steps = [e.at_s for e in history.of("step") if e.get("step") == "release" and e.get("state") != "end"]
-    healed = [e.at_s for e in history.of("fault") if e.get("change") == "healed" and e.get("fault") not in REMEDIES]
+def _last_heal_s(history: History) -> float | None:
+    steps = [e.at_s for e in history.events_of("step") if e.get("step") == "release" and e.get("state") != "end"]
+    healed = [e.at_s for e in history.events_of("fault") if e.get("change") == "healed" and e.get("fault") not in REMEDIES]
     return max(steps) if steps else max(healed, default=None)
 
 
 def _flood_end_s(history: History) -> float | None:
-    flood = history.phase("flood")
+    flood = history.phase_span_s("flood")
     if flood is not None and flood[1] > flood[0]:
         return flood[1]
-    return max((e.at_s for e in history.of("locust") if e.get("profile") == "flood" and e.get("change") == "stop"), default=None)
+    return max((e.at_s for e in history.events_of("locust") if e.get("profile") == "flood" and e.get("change") == "stop"), default=None)
 
 
-def _end_s(history: History) -> float:
-    heal = history.phase("heal")
+def _judged_until_s(history: History) -> float:
+    heal = history.phase_span_s("heal")
     if heal is not None:
         return heal[0]
-    recovery = history.phase("recovery")
+    recovery = history.phase_span_s("recovery")
     return history.end_s if recovery is None else recovery[1]

@@ -14,36 +14,36 @@ from lab.checkers.run_times import RunTimes
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
 
-STEADY_MIN = 5
+STEADY_SAMPLES_MIN = 5
 """A steady range needs this many samples; with fewer, one outlier has too much weight."""
 
-MISSING_MAX = 0.5
+MISSING_SHARE_MAX = 0.5
 """A link can be called quiet only if at most this share of its samples after the steady phase is missing."""
 
 RECOVERY_SAMPLES = 3
 """A recovery needs this many good samples at the end. A single one may be chance, and more would miss a late recovery."""
 
 
-_TARGET = attrgetter("target")
+_TARGET_OF_SAMPLE = attrgetter("target")
 
 
 Series = Sequence[Sample]
 """A series holds the samples of one or more targets, in order of time."""
 
 
-def read(history: History, name: str) -> list[Sample]:
+def read_series(history: History, name: str) -> list[Sample]:
     """Return all samples of the series `name`."""
     return history.samples(name)
 
 
 def attempted_samples(history: History, name: str) -> list[Sample]:
     """Return the samples of a series without the requests that its probe skipped."""
-    return [point for point in read(history, name) if point.asked]
+    return [point for point in read_series(history, name) if point.asked]
 
 
 def by_target(series: Series) -> defaultdict[str, list[Sample]]:
     """Group the samples by target, sorted by name. An unknown target has an empty list."""
-    return defaultdict(list, {name: list(points) for name, points in groupby(sorted(series, key=_TARGET), key=_TARGET)})
+    return defaultdict(list, {name: list(points) for name, points in groupby(sorted(series, key=_TARGET_OF_SAMPLE), key=_TARGET_OF_SAMPLE)})
 
 
 def with_timeouts_as_values(points: Iterable[Sample], timeout_ms: float, *, refused: bool = False) -> list[Sample]:
@@ -69,35 +69,35 @@ def latencies_ms(history: History, name: str) -> list[Sample]:
     return with_timeouts_as_values(attempted_samples(history, name), TIMED_OUT_MS[name], refused=True)
 
 
-def between(points: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:
+def samples_between(points: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:
     """Return the samples with begin_s <= at_s < end_s."""
     return [point for point in points if begin_s <= point.at_s < end_s]
 
 
-def steady(series: Series, times: RunTimes) -> list[Sample]:
+def steady_samples(series: Series, times: RunTimes) -> list[Sample]:
     """Return the samples of the steady phase after the load has settled."""
-    return between(series, times.settled_s, times.steady_end_s)
+    return samples_between(series, times.settled_s, times.steady_end_s)
 
 
-def after(series: Series, times: RunTimes) -> list[Sample]:
+def samples_after_steady(series: Series, times: RunTimes) -> list[Sample]:
     """Return the samples after the steady phase, up to the end of the run."""
-    return between(series, times.steady_end_s, times.end_s + 1e-6)
+    return samples_between(series, times.steady_end_s, times.end_s + 1e-6)
 
 
-def values(series: Iterable[Sample]) -> list[float]:
+def present_values(series: Iterable[Sample]) -> list[float]:
     """Return the values of all samples that are not missing."""
     return [point.value for point in series if point.value is not None]
 
 
-def quantile(series: Series, share: float) -> float | None:
+def series_percentile(series: Series, share: float) -> float | None:
     """Return the `percentile` of the values that are not missing, or None if there are none."""
-    return percentile(numbers, share) if (numbers := values(series)) else None
+    return percentile(numbers, share) if (numbers := present_values(series)) else None
 
 
 def steady_range(series: Series, times: RunTimes) -> SteadyRange | None:
-    """Return the range in the steady phase, or None if it has fewer than `STEADY_MIN` values."""
-    numbers = values(steady(series, times))
-    if len(numbers) < STEADY_MIN:
+    """Return the range in the steady phase, or None if it has fewer than `STEADY_SAMPLES_MIN` values."""
+    numbers = present_values(steady_samples(series, times))
+    if len(numbers) < STEADY_SAMPLES_MIN:
         return None
     return SteadyRange(low=percentile(numbers, 0.01), high=percentile(numbers, 0.99), n=len(numbers))
 
@@ -113,14 +113,14 @@ def percentile(numbers: Sequence[float], share: float) -> float:
     return sorted(numbers)[math.ceil(share * len(numbers)) - 1]
 
 
-def peak(series: Series) -> float | None:
+def peak_value(series: Series) -> float | None:
     """Return the largest value, or None if all are missing."""
-    return max(values(series), default=None)
+    return max(present_values(series), default=None)
 
 
 def has_enough_samples(series: Series) -> bool:
-    """Return whether there are samples and at most `MISSING_MAX` of them are missing."""
-    return bool(series) and len(values(series)) >= (1 - MISSING_MAX) * len(series)
+    """Return whether there are samples and at most `MISSING_SHARE_MAX` of them are missing."""
+    return bool(series) and len(present_values(series)) >= (1 - MISSING_SHARE_MAX) * len(series)
 
 
 def periods_above(points: Iterable[Sample], bound: float, sustained_s: float) -> list[tuple[float, float]]:
@@ -133,7 +133,7 @@ def periods_above(points: Iterable[Sample], bound: float, sustained_s: float) ->
     return [(row[0].at_s, row[-1].at_s) for row in rows if row[-1].at_s - row[0].at_s >= sustained_s]
 
 
-def windows(series: Series, window_s: float) -> Iterator[Series]:
+def sliding_windows(series: Series, window_s: float) -> Iterator[Series]:
     """Yield for each sample the samples of the last `window_s` seconds up to it."""
     for end, last in enumerate(series, 1):
         yield series[bisect_right(series, last.at_s - window_s, key=attrgetter("at_s")) : end]
@@ -153,16 +153,16 @@ def failing_share(answers: Series, window_s: float, window_n: int, failed_n: int
         failed = sum(answer.value is None for answer in window)
         return failed / len(window) if failed >= failed_n and len(window) >= window_n else 0.0
 
-    return [Sample(window[-1].at_s, share(window)) for window in windows(answers, window_s)]
+    return [Sample(window[-1].at_s, share(window)) for window in sliding_windows(answers, window_s)]
 
 
-def seconds_since(series: Series, is_good: Callable[[float | None], bool]) -> list[Sample]:
+def seconds_since_good_value(series: Series, is_good: Callable[[float | None], bool]) -> list[Sample]:
     """Return for each sample the seconds since the last good value, or since the first sample."""
     last_good: Iterable[Sample] = accumulate(series, lambda good, point: point if is_good(point.value) else good)
     return [Sample(point.at_s, point.at_s - good.at_s) for point, good in zip(series, last_good, strict=True)]
 
 
-def first_reached(series: Series, bound: float, sustained_s: float) -> tuple[float, str] | None:
+def first_target_to_reach(series: Series, bound: float, sustained_s: float) -> tuple[float, str] | None:
     """Return the time and name of the first target that reached `bound` for `sustained_s`, or None if none did."""
     onsets = [(at_s, target) for target, points in by_target(series).items() for at_s, _ in periods_above(points, bound, sustained_s)]
     return min(onsets, default=None)
@@ -173,15 +173,15 @@ def recovery_time_s(series: Series, bound: float, fired_at_s: float) -> float | 
 
     A target whose last samples are missing has not recovered.
     """
-    tails = (tail(points, fired_at_s, lambda value: value <= bound) for points in by_target(series).values())
-    return latest([good[0].at_s if len(good) >= RECOVERY_SAMPLES else None for good in tails])
+    tails = (trailing_samples(points, fired_at_s, lambda value: value <= bound) for points in by_target(series).values())
+    return latest_time_s([good[0].at_s if len(good) >= RECOVERY_SAMPLES else None for good in tails])
 
 
-def tail(series: Series, since_s: float, fits: Callable[[float], bool]) -> list[Sample]:
+def trailing_samples(series: Series, since_s: float, fits: Callable[[float], bool]) -> list[Sample]:
     """Return the samples at the end, from `since_s` on, whose values are all present and fit."""
     return list(takewhile(lambda point: point.at_s >= since_s and point.value is not None and fits(point.value), reversed(series)))[::-1]
 
 
-def latest(moments: Sequence[float | None]) -> float | None:
+def latest_time_s(moments: Sequence[float | None]) -> float | None:
     """Return the latest of these moments, or None if the list is empty or contains None."""
     return None if None in moments else max((at_s for at_s in moments if at_s is not None), default=None)

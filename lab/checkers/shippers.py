@@ -9,7 +9,7 @@ from pydantic import Field
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import between, peak, steady, values
+from lab.checkers.series import peak_value, present_values, samples_between, steady_samples
 from lab.history.history import History
 
 NORMAL_LAG_S = 2.0
@@ -39,7 +39,7 @@ class ShipperResult(VerdictPart):
 
 def shipper_results(history: History, times: RunTimes | None) -> list[ShipperResult]:
     """Return the results of all shippers that were measured from outside, in the order of the experiment."""
-    event = history.last("accounting")
+    event = history.last_event("accounting")
     return [_result(row, event.at_s, history, times) for row in event.get("shippers") or ()] if event and times else []
 
 
@@ -73,13 +73,13 @@ def _result(row: Mapping[str, Any], counted_s: float, history: History, times: R
         lost=row["dropped"] + row["gone_with_pod"] + row["unaccounted"],
         backlog=row["backlog"],
         duplicates=row["duplicates"],
-        memory_bytes_max=peak(history.samples("shipper_memory_bytes", name)),
-        disk_bytes_max=peak(history.samples("shipper_disk_bytes", name)),
+        memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
+        disk_bytes_max=peak_value(history.samples("shipper_disk_bytes", name)),
         cpu_us_per_line=round(1e6 * used_s / row["written"], 1) if used_s and row["written"] else None,
-        cpu_burst_cores=None if returned_s is None else peak(between(cores, returned_s, times.end_s)),
+        cpu_burst_cores=None if returned_s is None else peak_value(samples_between(cores, returned_s, times.end_s)),
         catch_up_s=None if returned_s is None else _catch_up_s(row, history, times, returned_s),
-        restarts=int(peak(history.samples("shipper_restarts_total", name)) or 0),
-        oom_kills=int(peak(history.samples("shipper_oom_kills_total", name)) or 0),
+        restarts=int(peak_value(history.samples("shipper_restarts_total", name)) or 0),
+        oom_kills=int(peak_value(history.samples("shipper_oom_kills_total", name)) or 0),
         missing_periods=[(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]],
     )
 
@@ -87,8 +87,8 @@ def _result(row: Mapping[str, Any], counted_s: float, history: History, times: R
 def _catch_up_s(row: Mapping[str, Any], history: History, times: RunTimes, returned_s: float) -> float | None:
     """Return the time until only the dropped lines and the usual lag were undelivered."""
     undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
-    written = values(steady(history.samples("log_written_lines"), times)) or [0.0]
+    written = present_values(steady_samples(history.samples("log_written_lines"), times)) or [0.0]
     lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
-    threshold = row["dropped"] + row["unaccounted"] + (peak(steady(undelivered, times)) or 0) + NORMAL_LAG_S * lines_per_s
-    later = between(undelivered, returned_s, times.end_s)
+    threshold = row["dropped"] + row["unaccounted"] + (peak_value(steady_samples(undelivered, times)) or 0) + NORMAL_LAG_S * lines_per_s
+    later = samples_between(undelivered, returned_s, times.end_s)
     return next((round(point.at_s - returned_s, 1) for point in later if point.value is not None and point.value <= threshold), None)

@@ -11,10 +11,10 @@ from pydantic import Field
 
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import by_target, read, steady, values
+from lab.checkers.series import by_target, present_values, read_series, steady_samples
 from lab.core.nodes import KUBELET, PODS
 from lab.core.requests import LoadRequest
-from lab.history.event_fields import COUNTS
+from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
 
 LATE_SHARE_MAX = 0.01
@@ -70,20 +70,20 @@ class LabCost(VerdictPart):
 
 def logs(history: History) -> Logs | None:
     """Return the log accounting of the run, if it has one."""
-    if (event := history.last("accounting")) is None:
+    if (event := history.last_event("accounting")) is None:
         return None
-    lines = {name: int(event.get(name) or 0) for name in COUNTS["accounting"]}
+    lines = {name: int(event.get(name) or 0) for name in COUNT_FIELDS["accounting"]}
     return Logs(lost=lines["dropped"] + lines["gone_with_pod"] + lines["unaccounted"], **lines)
 
 
 def lab_cost(history: History) -> LabCost:
     """Return the lab's CPU use and its late samples. The counts come from the `lab` event, or from the samples if it is missing."""
-    event = history.last("lab")
-    samples = list(history.of("sample"))
+    event = history.last_event("lab")
+    samples = list(history.events_of("sample"))
     total = int(event["samples"]) if event and event.get("samples") is not None else len(samples)
     late = int(event["samples_late"]) if event and event.get("samples_late") is not None else sum(bool(s.get("late")) for s in samples)
     cpu = event.get("cpu_cores_mean") if event else None
-    if cpu is None and (measured := values(read(history, "lab_cpu_cores"))):
+    if cpu is None and (measured := present_values(read_series(history, "lab_cpu_cores"))):
         cpu = round(fmean(measured), 4)
     return LabCost(cpu_cores_mean=cpu, samples=total, samples_late=late, late_share=min(1.0, late / total) if total else 0.0)
 
@@ -93,7 +93,7 @@ def unknown_reasons(history: History, times: RunTimes | None, requests: Sequence
     reasons = [*_unfinished_reasons(history), *why_inconclusive(history)]
     if times is None:
         reasons.append("the steady phase never ended, so there is nothing to compare with")
-    if history.first("sample") is None:
+    if history.first_event("sample") is None:
         reasons.append("no samples were taken")
     if requests is not None and not requests:
         reasons.append("no user requests were recorded")
@@ -149,7 +149,7 @@ def without_effect(history: History) -> list[str]:
     experiment = history.header["experiment"]
     faults = Counter(fault["fault"] for fault in experiment.get("faults", []))
     remedies = Counter(remedy["remedy"] for remedy in experiment.get("remedies", []))
-    seen = Counter(event["fault"] for event in history.of("fault") if event["change"] == "witnessed")
+    seen = Counter(event["fault"] for event in history.events_of("fault") if event["change"] == "witnessed")
     return [
         *(f"fault {name} had no visible effect, so this run proves nothing" for name in sorted(faults - seen)),
         *(f"remedy {name} had no visible effect, so this run proves nothing" for name in sorted(remedies - seen)),
@@ -168,7 +168,7 @@ def warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[st
 
 def _steal_time_warnings(history: History) -> list[str]:
     """Warn if the hypervisor gave CPU time to other virtual machines, because that changes all figures."""
-    shares = values(read(history, "host_stolen_ratio"))
+    shares = present_values(read_series(history, "host_stolen_ratio"))
     if not shares or fmean(shares) <= STOLEN_SHARE_MAX:
         return []
     return [f"the hypervisor gave {fmean(shares):.0%} of this machine's CPU to other machines: run again at a quieter time"]
@@ -188,11 +188,11 @@ def _wrong_cap(history: History, times: RunTimes) -> list[str]:
         return []
     cap, asked = prepared["caps"]["app_cap_cores"], history.header["experiment"]["shape"]["cap_multiple"]
     nodes = history.targets("sidecar_cpu_cores")
-    used = values(point for point in steady(read(history, "node_cpu_cores"), times) if point.target in nodes)
+    used = present_values(point for point in steady_samples(read_series(history, "node_cpu_cores"), times) if point.target in nodes)
     if not any(used):
         return []
     multiple = cap / fmean(used)
-    nodes_lost = any(event["ready"] != "True" for event in history.of("node") if times.covers(event.at_s))
+    nodes_lost = any(event["ready"] != "True" for event in history.events_of("node") if times.is_judged(event.at_s))
     if multiple / asked >= 1 / CAP_FACTOR_MAX and (nodes_lost or multiple / asked <= CAP_FACTOR_MAX):
         return []
     return [
@@ -205,21 +205,21 @@ def _wrong_cap(history: History, times: RunTimes) -> list[str]:
 
 def _prepared_settings(history: History) -> dict[str, Any]:
     """Return the settings of the prepared system, which are empty if it was never prepared."""
-    return next((dict(event["settings"]) for event in reversed(list(history.of("phase"))) if event.get("settings")), {})
+    return next((dict(event["settings"]) for event in reversed(list(history.events_of("phase"))) if event.get("settings")), {})
 
 
 def _core_throttled(history: History, times: RunTimes) -> list[str]:
     """Warn if the core node is already throttled in the steady phase, because Consul or Vault may then fail for that reason."""
     apps = history.targets("sidecar_cpu_cores")
-    throttled = by_target(steady(read(history, "node_throttled_ratio"), times))
-    share = max((fmean(values(points) or [0.0]) for node, points in throttled.items() if node not in apps), default=0.0)
+    throttled = by_target(steady_samples(read_series(history, "node_throttled_ratio"), times))
+    share = max((fmean(present_values(points) or [0.0]) for node, points in throttled.items() if node not in apps), default=0.0)
     why = f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods; Consul or Vault may have failed because of it"
     return [f"{why}: use fewer pods, or raise shape.core_cap_cores"] if share > CORE_THROTTLED_MAX else []
 
 
 def end(history: History) -> tuple[str, str]:
     """Return the status and reason of the last `end` event, or "interrupted" if there is none."""
-    event = history.last("end")
+    event = history.last_event("end")
     if event is None or event.get("status") not in {"completed", "aborted", "interrupted"}:
         return "interrupted", "the history ends without an end event"
     return str(event["status"]), str(event.get("reason") or "")

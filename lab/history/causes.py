@@ -11,11 +11,11 @@ from typing import Any
 
 from lab.core.agents import pod_of
 
-_DONE_BY_THE_RUN = {"step", "fault", "locust"}
-_ENDED = {"evicting", "deleted", "failed"}
+_ACTION_EVENT_KINDS = {"step", "fault", "locust"}
+_POD_ENDED_CHANGES = {"evicting", "deleted", "failed"}
 
 
-class Causes:
+class CauseTracker:
     """Remembers the newest event of each object. Not thread-safe; the recorder holds a lock."""
 
     def __init__(self) -> None:
@@ -26,77 +26,77 @@ class Causes:
         self._member: dict[str, int] = {}
         self._ended: deque[int] = deque(maxlen=1000)
 
-    def of(self, kind: str, fields: Mapping[str, Any]) -> int | None:
+    def likely_cause(self, kind: str, fields: Mapping[str, Any]) -> int | None:
         """Return the `seq` of the event that most likely caused the one about to be written."""
         newest = self._phase if self._last_action is None else self._last_action
         match kind:
             case "node":
-                return self._of_node(fields, newest)
+                return self._cause_of_node_event(fields, newest)
             case "pod":
-                return self._of_pod(fields, newest)
+                return self._cause_of_pod_event(fields, newest)
             case "member_change":
-                return self._of_member(fields, newest)
+                return self._cause_of_member_change(fields, newest)
             case "kube_event":
-                return self._of_object(str(fields.get("object", "")), newest)
+                return self._cause_of_kube_event(str(fields.get("object", "")), newest)
             case "sample":
                 return newest
             case _:
                 return self._phase
 
-    def note(self, seq: int, kind: str, fields: Mapping[str, Any]) -> None:
+    def remember_event(self, seq: int, kind: str, fields: Mapping[str, Any]) -> None:
         """Remember an event that was written."""
         if kind == "run":
             self._phase = seq
         elif kind == "phase":
             self._phase = seq
             self._last_action = None if fields.get("phase") == "steady" else self._last_action
-        elif kind in _DONE_BY_THE_RUN:
+        elif kind in _ACTION_EVENT_KINDS:
             self._last_action = seq
         elif kind == "node":
             self._node[fields["node"]] = (seq, fields["ready"] == "True")
         elif kind == "pod":
-            self._pod[fields["pod"]] = (seq, fields.get("node") or "", fields["change"] in _ENDED)
+            self._pod[fields["pod"]] = (seq, fields.get("node") or "", fields["change"] in _POD_ENDED_CHANGES)
             if fields["change"] in {"deleted", "failed"}:
                 self._ended.append(seq)
         elif kind == "member_change":
             self._member[fields["member"]] = seq
 
-    def _of_node(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
+    def _cause_of_node_event(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
         seq, ready = self._node.get(fields["node"], (None, True))
         return newest if ready else seq
 
-    def _of_pod(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
+    def _cause_of_pod_event(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
         change, pod = fields["change"], fields["pod"]
         before = self._pod.get(pod, (None, "", False))[0]
         if change == "created" and before is None:
             return self._ended.popleft() if self._ended else newest
-        if change in _ENDED:
-            return before if change == "deleted" and before is not None else self._node_problem(fields.get("node"), newest)
+        if change in _POD_ENDED_CHANGES:
+            return before if change == "deleted" and before is not None else self._not_ready_event_seq(fields.get("node"), newest)
         return newest if before is None else before
 
-    def _of_member(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
+    def _cause_of_member_change(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
         pod = self._pod.get(pod_of(fields["member"]))
         if fields["state"] == "alive" or pod is None:
             return pod[0] if pod else self._member.get(fields["member"], newest)
-        return self._of_existing_pod(pod, newest)
+        return self._cause_for_existing_pod(pod, newest)
 
-    def _of_object(self, name: str, newest: int | None) -> int | None:
+    def _cause_of_kube_event(self, name: str, newest: int | None) -> int | None:
         name = name.rpartition("/")[2]
         if name in self._pod:
-            return self._of_existing_pod(self._pod[name], newest)
+            return self._cause_for_existing_pod(self._pod[name], newest)
         if name not in self._node:
             return newest
         seq, ready = self._node[name]
         return max(seq, newest) if ready and newest is not None else seq
 
-    def _of_existing_pod(self, pod: tuple[int, str, bool], newest: int | None) -> int:
+    def _cause_for_existing_pod(self, pod: tuple[int, str, bool], newest: int | None) -> int:
         """Return the latest of the pod's own event, its node's problem and, if both are healthy, the run's latest step."""
         seq, node, ended = pod
-        trouble = self._node_problem(node, None)
+        trouble = self._not_ready_event_seq(node, None)
         if trouble is not None:
             return max(seq, trouble)
         return seq if ended or newest is None else max(seq, newest)
 
-    def _node_problem(self, node: str | None, otherwise: int | None) -> int | None:
+    def _not_ready_event_seq(self, node: str | None, otherwise: int | None) -> int | None:
         seq, ready = self._node.get(node or "", (None, True))
         return otherwise if ready else seq

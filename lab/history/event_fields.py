@@ -22,7 +22,7 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "end": ("status",),
 }
 """Each kind of event requires these text fields."""
-COUNTS: Mapping[str, tuple[str, ...]] = {
+COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates", "dropped"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
@@ -45,32 +45,32 @@ def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str 
                 return "the value of a sample must be a number or null"
             fields["value"] = None
             fields.setdefault("reason", "not a number")
-    for name in COUNTS.get(kind, ()):
+    for name in COUNT_FIELDS.get(kind, ()):
         if (value := fields.get(name)) is not None and not (_is_number(value) and value >= 0):
             return f"{name} must be a number of at least 0"
-    return _nested_error(kind, fields)
+    return _nested_fields_error(kind, fields)
 
 
 def _is_number(value: object) -> bool:
     return (type(value) is float and isfinite(value)) or (type(value) is int and abs(value) <= COUNT_MAX)
 
 
-def _is_shipper(row: object) -> bool:
+def _is_shipper_row(row: object) -> bool:
     match row:
         case {"shipper": str(), "missing_periods": list(periods), **counts}:
             are_periods = all(type(period) is list and len(period) == 3 and all(map(_is_number, period)) for period in periods)
-            return are_periods and all(type(count := counts.get(name)) is int and _is_number(count) for name in COUNTS["accounting"])
+            return are_periods and all(type(count := counts.get(name)) is int and _is_number(count) for name in COUNT_FIELDS["accounting"])
     return False
 
 
-def _is_request(row: object) -> bool:
+def _is_request_row(row: object) -> bool:
     match row:
         case [at_s, str(), str(), latency_ms, bool()]:
             return _is_number(at_s) and (latency_ms is None or _is_number(latency_ms))
     return False
 
 
-def _nested_error(kind: str, fields: Mapping[str, Any]) -> str | None:
+def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
     """Check the nested settings that the lab uses."""
     settings = (fields.get("settings") or {}) if kind == "phase" else {}
     caps = settings.get("caps", {"app_cap_cores": 0}) if isinstance(settings, dict) else None
@@ -79,8 +79,8 @@ def _nested_error(kind: str, fields: Mapping[str, Any]) -> str | None:
     experiment = fields.get("experiment", {}) if kind == "run" else {}
     if not isinstance(experiment, dict) or not all(_is_number(value) for name, value in experiment.items() if name.endswith("_s")):
         return "the experiment of a run must be an object whose times are numbers"
-    if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper, rows))):
+    if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper_row, rows))):
         return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
-    if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request, rows))):
+    if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request_row, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
     return None

@@ -14,62 +14,62 @@ FORMAT = 1
 """The lab writes and reads this format. A history whose first event names no format has format 1."""
 
 
-class _Lenient(BaseModel):
+class _LenientModel(BaseModel):
     """Fills in defaults for missing settings, and keeps unknown ones."""
 
     model_config = ConfigDict(extra="allow", frozen=True, allow_inf_nan=False)
 
 
-class _Workload(_Lenient):
+class _StoredWorkload(_LenientModel):
     pods: int = Workload().pods
     logging: bool = True
 
 
-class _Shape(_Lenient):
+class _StoredShape(_LenientModel):
     cap_multiple: int | float = Field(Shape().cap_multiple, gt=0)
 
 
-class _Neighbour(_Lenient):
+class _StoredNeighbour(_LenientModel):
     pods: int = 0
     pool: str = "shared"
 
 
-class _Fault(_Lenient):
+class _StoredFault(_LenientModel):
     fault: str
 
 
-class _Remedy(_Lenient):
+class _StoredRemedy(_LenientModel):
     remedy: str
 
 
-class _Experiment(_Lenient):
+class _StoredExperiment(_LenientModel):
     name: str = Field(pattern=NAME_PATTERN)
     title: str = ""
     hypothesis: str = ""
     hypothesis_links: list[int] = Field(default_factory=list)
     metastable_after_s: int | float = Experiment.model_fields["metastable_after_s"].default
-    workload: _Workload = _Workload()
-    shape: _Shape = _Shape()
-    neighbour: _Neighbour | None = None
-    faults: list[_Fault] = Field(default_factory=list)
-    remedies: list[_Remedy] = Field(default_factory=list)
+    workload: _StoredWorkload = _StoredWorkload()
+    shape: _StoredShape = _StoredShape()
+    neighbour: _StoredNeighbour | None = None
+    faults: list[_StoredFault] = Field(default_factory=list)
+    remedies: list[_StoredRemedy] = Field(default_factory=list)
     limits: list[Limit] = Field(default_factory=list)
     expected: Expected
 
 
-def _is_date(text: str) -> str:
+def _require_iso_date(text: str) -> str:
     datetime.fromisoformat(text)
     return text
 
 
-class _Header(_Lenient):
-    experiment: _Experiment
+class _Header(_LenientModel):
+    experiment: _StoredExperiment
     settings: dict[str, Any] | None = None
     versions: dict[str, Any] | None = None
     host: dict[str, Any] | None = None
     git: dict[str, Any] | None = None
     fidelity: list[str] | str | None = None
-    started_utc: Annotated[str, AfterValidator(_is_date)] | None = None
+    started_utc: Annotated[str, AfterValidator(_require_iso_date)] | None = None
 
 
 def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:

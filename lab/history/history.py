@@ -26,7 +26,7 @@ from lab.history.header import FORMAT, complete_header
 HISTORY_FILE = "history.jsonl"
 HISTORY_BYTES_MAX = 400_000_000
 """The limit is three times what the longest experiment (four hours) writes. Reading that takes about 2 GB of memory."""
-BATCH_LINES = 1000
+PARSE_BATCH_LINES = 1000
 """This many lines are parsed at once, which takes half the time of parsing them one by one."""
 
 
@@ -80,7 +80,7 @@ class Sample:
         return not (self.reason or "").startswith(("not asked", "this lab has no"))
 
 
-_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+_encode_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 """The encoder is created once, because that takes as long as encoding a line."""
 
 Observer = Callable[[Event], None]
@@ -115,7 +115,7 @@ class HistoryWriter:
             event = Event(self._seq, round(self.now_s() if at_s is None else at_s, 4), kind, cause, fields)
             header = {} if event.seq else {"format": FORMAT}
             line = {"seq": event.seq, "at_s": event.at_s, "kind": kind, "cause": cause, **header, **fields}
-            self._write((_encode(line) + "\n").encode(), sync=sync)
+            self._write_line((_encode_json(line) + "\n").encode(), sync=sync)
             self._seq += 1
             for observer in self._observers:
                 observer(event)
@@ -132,7 +132,7 @@ class HistoryWriter:
                 os.close(self._file)
                 self._file = None
 
-    def _write(self, line: bytes, *, sync: bool) -> None:
+    def _write_line(self, line: bytes, *, sync: bool) -> None:
         if self._file is None:
             raise OSError(errno.EBADF, "the history is closed")
         written = os.write(self._file, line)
@@ -143,16 +143,16 @@ class HistoryWriter:
             os.fsync(self._file)
 
 
-def event_of(line: str | bytes) -> Event:
+def parse_event(line: str | bytes) -> Event:
     """Parse the event of one line. NaN and Infinity are missing values.
 
     Raises:
         ValueError: the line is not an event.
     """
     try:
-        return _event(from_json(line, allow_inf_nan=False))
+        return _validated_event(from_json(line, allow_inf_nan=False))
     except ValueError:
-        return _event(_parse_leniently(line))
+        return _validated_event(_parse_leniently(line))
 
 
 def _parse_leniently(line: str | bytes) -> Any:
@@ -167,7 +167,7 @@ def _parse_leniently(line: str | bytes) -> Any:
         raise ValueError("too deeply nested") from error
 
 
-def _event(raw: Any) -> Event:
+def _validated_event(raw: Any) -> Event:
     try:
         event = Event(raw.pop("seq"), raw.pop("at_s"), raw.pop("kind"), raw.pop("cause"), raw)
     except KeyError as error:
@@ -181,7 +181,7 @@ def _event(raw: Any) -> Event:
     return event
 
 
-def _events(path: Path) -> Iterator[Event]:
+def _read_events(path: Path) -> Iterator[Event]:
     """Yield the events of a file.
 
     Raises:
@@ -189,15 +189,15 @@ def _events(path: Path) -> Iterator[Event]:
     """
     with open_stored(path) as file:
         number = 0
-        while lines := list(islice(file, BATCH_LINES)):
+        while lines := list(islice(file, PARSE_BATCH_LINES)):
             try:
                 yield from _parse_batch(lines)
             except ValueError:
-                yield from _parse_each(lines, number, is_end=not file.peek(1))
+                yield from _parse_line_by_line(lines, number, is_end=not file.peek(1))
             number += len(lines)
 
 
-def _in_order(events: list[Event]) -> list[Event]:
+def _require_written_order(events: list[Event]) -> list[Event]:
     """Check that the events are in the order in which they were written.
 
     Raises:
@@ -224,16 +224,16 @@ def _parse_batch(lines: Sequence[bytes]) -> list[Event]:
     objects = from_json(b"[" + b",".join(lines) + b"]", allow_inf_nan=False)
     if len(objects) != len(lines):
         raise ValueError("a line holds more than an event")
-    return [_event(raw) for raw in objects]
+    return [_validated_event(raw) for raw in objects]
 
 
-def _parse_each(lines: Sequence[bytes], before: int, *, is_end: bool) -> Iterator[Event]:
+def _parse_line_by_line(lines: Sequence[bytes], before: int, *, is_end: bool) -> Iterator[Event]:
     """Parse lines one by one, to find an invalid or empty one. An incomplete last line is ignored."""
     for number, line in enumerate(lines, 1):
         if line.isspace():
             continue
         try:
-            yield event_of(line)
+            yield parse_event(line)
         except ValueError as error:
             if is_end and before + number > 1 and number == len(lines) and not line.endswith(b"\n"):
                 return
@@ -255,9 +255,9 @@ class History:
         self.events += events
         for event in events:
             self._kinds.setdefault(event.kind, []).append(event)
-        self._index(event for event in events if event.kind == "sample")
+        self._index_samples(event for event in events if event.kind == "sample")
 
-    def _index(self, samples: Iterable[Event]) -> None:
+    def _index_samples(self, samples: Iterable[Event]) -> None:
         for event in samples:
             sample = Sample(event.at_s, event["value"], event.get("reason"), event["target"])
             self._series.setdefault(event["series"], {}).setdefault(event["target"], []).append(sample)
@@ -274,7 +274,7 @@ class History:
             if find_stored(path) is None:
                 raise Refused(what, "no such file", "choose the folder of a run: ls runs")
             refuse_too_large(path)
-            events = _in_order(list(_events(path)))
+            events = _require_written_order(list(_read_events(path)))
         except OSError as error:
             raise Refused(what, error.strerror or str(error), "restore the file, or make it readable") from error
         except (ValueError, EOFError, zlib.error) as error:
@@ -285,20 +285,20 @@ class History:
             ) from error
         return cls(events, f"the history {path}")
 
-    def of(self, kind: str) -> Iterator[Event]:
+    def events_of(self, kind: str) -> Iterator[Event]:
         """Return all events of one kind, in order."""
         return iter(self._kinds.get(kind, ()))
 
     def add_samples(self, samples: Sequence[Event]) -> None:
         """Add series that are computed from other events or files. They are not in `events`."""
         self._kinds.setdefault("sample", []).extend(samples)
-        self._index(samples)
+        self._index_samples(samples)
 
-    def first(self, kind: str, **fields: Any) -> Event | None:
+    def first_event(self, kind: str, **fields: Any) -> Event | None:
         """Return the first event of `kind` with these field values."""
-        return next((e for e in self.of(kind) if all(e.get(k) == v for k, v in fields.items())), None)
+        return next((e for e in self.events_of(kind) if all(e.get(k) == v for k, v in fields.items())), None)
 
-    def last(self, kind: str) -> Event | None:
+    def last_event(self, kind: str) -> Event | None:
         """Return the last event of `kind`."""
         return next(reversed(self._kinds.get(kind, ())), None)
 
@@ -313,18 +313,18 @@ class History:
             return by_target.get(target, [])
         return sorted((s for name in sorted(by_target) for s in by_target[name]), key=lambda s: s.at_s)
 
-    def phase(self, name: str) -> tuple[float, float] | None:
+    def phase_span_s(self, name: str) -> tuple[float, float] | None:
         """Return the start and the end of a phase on the run clock. An unfinished phase ends with the history."""
-        begin = self.first("phase", phase=name, state="begin")
+        begin = self.first_event("phase", phase=name, state="begin")
         if begin is None:
             return None
-        end = self.first("phase", phase=name, state="end")
+        end = self.first_event("phase", phase=name, state="end")
         return begin.at_s, end.at_s if end else self.end_s
 
     @property
     def origin_s(self) -> float:
         """Return the start of the steady phase on the run clock, or 0 before it. Charts and messages count their seconds from here."""
-        steady = self.first("phase", phase="steady", state="begin")
+        steady = self.first_event("phase", phase="steady", state="begin")
         return steady.at_s if steady else 0.0
 
     @property
@@ -339,7 +339,7 @@ class History:
         Raises:
             Refused: it is missing or damaged, or from a newer version of the lab.
         """
-        event = self.first("run")
+        event = self.first_event("run")
         if event is None:
             raise Refused(f"read {self._name}", "it has no opening event", "restore the file, or run the experiment again")
         return replace(event, fields=complete_header(event.fields, self._name))

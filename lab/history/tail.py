@@ -4,7 +4,7 @@ from pathlib import Path
 
 from lab.core.errors import Refused
 from lab.core.stored import find_stored, open_stored
-from lab.history.history import HISTORY_FILE, Event, event_of, refuse_too_large
+from lab.history.history import HISTORY_FILE, Event, parse_event, refuse_too_large
 
 
 class HistoryTail:
@@ -15,10 +15,10 @@ class HistoryTail:
         self._skip_damaged = skip_damaged
         self._offset = 0
         self._partial_line = b""
-        self._read = 0
+        self._lines_read = 0
 
     @classmethod
-    def of(cls, run: Path) -> "HistoryTail":
+    def for_run(cls, run: Path) -> "HistoryTail":
         """Open the history of the run in this folder.
 
         Raises:
@@ -30,10 +30,10 @@ class HistoryTail:
                 raise Refused(f"watch the run {run}", f"it has no {HISTORY_FILE}", "name the folder of a run: lab watch runs/RUN")
             refuse_too_large(path)
         except OSError as error:
-            raise _unreadable(path, error) from error
+            raise _unreadable_history_error(path, error) from error
         return cls(path)
 
-    def read(self) -> list[Event]:
+    def read_new_events(self) -> list[Event]:
         """Return the events written since the last call. An incomplete line is left for the next call.
 
         Raises:
@@ -46,18 +46,18 @@ class HistoryTail:
                 *lines, self._partial_line = (self._partial_line + file.read()).split(b"\n")
                 self._offset = file.tell()
         except (OSError, EOFError) as error:
-            raise _unreadable(self._path, error) from error
+            raise _unreadable_history_error(self._path, error) from error
         events = []
         for line in lines:
-            self._read += 1
+            self._lines_read += 1
             try:
-                events.append(event_of(line))
+                events.append(parse_event(line))
             except ValueError as error:
                 if line.strip() and not self._skip_damaged:
-                    cause = f"line {self._read} is not an event: {error}"
+                    cause = f"line {self._lines_read} is not an event: {error}"
                     raise Refused(f"read the history {self._path}", cause, "restore the file") from error
         return events
 
 
-def _unreadable(path: Path, error: OSError | EOFError) -> Refused:
+def _unreadable_history_error(path: Path, error: OSError | EOFError) -> Refused:
     return Refused(f"read the history {path}", getattr(error, "strerror", None) or str(error), "restore the file, or make it readable")

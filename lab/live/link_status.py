@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from lab.checkers.judge import check_all
+from lab.checkers.judge import check_all_links
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
@@ -12,7 +12,7 @@ from lab.report.run.state import LinkStatus
 def judge_links(events: list[Event]) -> list[LinkStatus]:
     """Return the status of every link after these events. All are unknown until the steady phase has ended."""
     history = History(events)
-    return statuses(check_all(history, RunTimes.of(history)))
+    return statuses(check_all_links(history, RunTimes.from_history(history)))
 
 
 def statuses(results: Sequence[LinkResult]) -> list[LinkStatus]:

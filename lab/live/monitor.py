@@ -133,7 +133,7 @@ class _Child:
             threading.Thread(target=site.serve, args=(None,), daemon=True).start()
         with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as commands:  # A buffer would hide the second line from `select`.
             self._folder = Path(json.loads(commands.readline()))
-            self._run.read_events = HistoryTail.of(self._folder).read
+            self._run.read_events = HistoryTail.for_run(self._folder).read_new_events
             while not select([commands], [], [], self._run.update())[0]:
                 pass
             with self._run.lock:

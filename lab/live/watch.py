@@ -63,12 +63,12 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
     Raises:
         Refused: there is no history, or it is damaged.
     """
-    tail, model, left = HistoryTail.of(run), RunTracker(), threading.Event()
+    tail, model, left = HistoryTail.for_run(run), RunTracker(), threading.Event()
     with display(model, console, Keys(leave=left.set)) as output:
         feeder = _Feeder(output, clock, CPU_SHARE)
         while True:
             written = alive()  # Ask before reading, so that the last events are not missed.
-            events = tail.read()
+            events = tail.read_new_events()
             feeder.show(events)
             if model.state.ended:
                 return f"the run has ended: {run}"
@@ -81,7 +81,7 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
 
 def replay(run: Path, console: Console, clock: Clock, speed: float) -> str:
     """Replay a stored run at `speed` times its speed. Returns and raises like `follow`."""
-    source, model, left = Replay(HistoryTail.of(run).read(), clock, speed), RunTracker(), threading.Event()
+    source, model, left = Replay(HistoryTail.for_run(run).read_new_events(), clock, speed), RunTracker(), threading.Event()
     with display(model, console, Keys(leave=left.set)) as output:
         feeder = _Feeder(output, clock, CPU_SHARE_REPLAY)
         while not source.finished:
@@ -97,7 +97,7 @@ def print_state(run: Path, console: Console, at_s: float | None, *, from_steady:
     Raises:
         Refused: there is no history, or it is damaged.
     """
-    events = HistoryTail.of(run).read()
+    events = HistoryTail.for_run(run).read_new_events()
     if from_steady and at_s is not None:
         at_s += History(events).origin_s
     events = [event for event in events if at_s is None or event.at_s <= at_s]

@@ -46,7 +46,7 @@ def _refuse_folder_of_runs(folder: Path) -> None:
 
 def _requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:
     """Return the users' requests, or None and the reason. Some histories lack them, so the CSV file is the fallback."""
-    if recorded := history.first("requests"):
+    if recorded := history.first_event("requests"):
         return list(map(LoadRequest._make, recorded["rows"])), None
     place = find_requests(folder)
     if place is None:

@@ -11,7 +11,16 @@ from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, services_shares
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, attempted_samples, by_target, latencies_ms, peak, read, steady_range, with_timeouts_as_values
+from lab.checkers.series import (
+    Series,
+    attempted_samples,
+    by_target,
+    latencies_ms,
+    peak_value,
+    read_series,
+    steady_range,
+    with_timeouts_as_values,
+)
 from lab.core.formatting import format_range, number, short_node
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
@@ -95,7 +104,7 @@ def legend(line: Line, unit: str, times: RunTimes | None) -> dict[str, str]:
     shown = line.points if line.own is None else line.own
     steady = format_range(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""
-    return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak(shown), unit) + gaps}
+    return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak_value(shown), unit) + gaps}
 
 
 def embedded_chart_data(panel: Panel, begin_s: float, end_s: float, origin_s: float = 0.0) -> dict[str, Any]:
@@ -132,11 +141,11 @@ def new_points(batch: History, origin_s: float) -> dict[str, dict[str, Column]]:
 
 def line_of(history: History, name: str, label: str, tone: str, style: Style = "line") -> Line:
     """Return one line with the samples of all targets of a series, in order of time."""
-    return Line(label, tone, read(history, name), style)
+    return Line(label, tone, read_series(history, name), style)
 
 
 def _per_target(history: History, name: str, prefix: str = "") -> list[Line]:
-    targets = by_target(read(history, name))
+    targets = by_target(read_series(history, name))
     return [Line(prefix + target, tone, targets[target]) for target, tone in zip(targets, NODE_TONES, strict=False)]
 
 
@@ -144,11 +153,11 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
     """Return a chart with a line for each node. Latencies are drawn as dots on a logarithmic scale."""
     is_latency = series in TIMED_OUT_MS
     sampled: dict[str, list[Sample]] = by_target(
-        with_timeouts_as_values(read(history, series), TIMED_OUT_MS[series]) if is_latency else read(history, series)
+        with_timeouts_as_values(read_series(history, series), TIMED_OUT_MS[series]) if is_latency else read_series(history, series)
     )
     if series == "sidecar_cpu_cores" and (cut := _clip_to_node_peak(history, sampled)) != sampled:
         sampled, note = cut, f"{note} Counted in bursts in this run, so peaks are cut at that of the node."
-    nodes = sorted({event["node"] for event in history.of("node")} | set(sampled))
+    nodes = sorted({event["node"] for event in history.events_of("node")} | set(sampled))
     lines = [
         Line(short_node(node), node_colour(node, nodes), points, "dots" if is_latency else _stroke(node))
         for node, points in sampled.items()
@@ -161,7 +170,7 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
 
 def _clip_to_node_peak(history: History, cores: dict[str, list[Sample]]) -> dict[str, list[Sample]]:
     """Clip the loggers' CPU use at the peak of their node. Some histories count it in bursts, which exceed that peak."""
-    most = {node: peak(history.samples("node_cpu_cores", node)) or math.inf for node in cores}
+    most = {node: peak_value(history.samples("node_cpu_cores", node)) or math.inf for node in cores}
     return {node: [replace(p, value=most[node]) if (p.value or 0) > most[node] else p for p in points] for node, points in cores.items()}
 
 
@@ -195,7 +204,7 @@ def _shippers(history: History) -> Iterator[Panel]:
     ):
         lines = [
             Line(name, tones.get(name.removesuffix("-daemonset"), "ink"), points, "dash" if name.endswith("-daemonset") else "line")
-            for name, points in by_target(read(history, series)).items()
+            for name, points in by_target(read_series(history, series)).items()
         ]
         yield Panel(series.replace("_", "-"), title, unit, lines, note, tall=True)
 
@@ -224,7 +233,7 @@ def _nodes(history: History) -> list[Panel]:
 
 
 def _services_note(history: History) -> str:
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     shares = services_shares(history, times) if times else {}
     got = ", ".join(f"{short_node(node)} {number(share, 'share')}" for node, share in sorted(shares.items()))
     least = f" The least that they got in the flood, or before the node was lost, of what they use at rest: {got}." if got else ""
@@ -236,7 +245,7 @@ def _pods(history: History) -> Panel:
     below: list[Sample] = []
     lines = []
     for name, label, tone in names:
-        own = read(history, name)
+        own = read_series(history, name)
         below = _stacked(own, below)
         lines.append(Line(label, tone, below, "area", own))
     evictions = line_of(history, "evictions_total", "evicted so far", "ink")
@@ -265,7 +274,7 @@ def _gossip(history: History) -> list[Panel]:
         line_of(history, "gossip_fp_minus", "at a healthy agent", "good", "dots"),
     ]
     scores = _per_target(history, "memberlist_health_score", "health score, ")[:2]
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     dropped = "Since the start of a node's pods. An agent's queue has 1,024 messages; more are dropped."
     health = [*scores, line_of(history, "serf_queue_intent", "queued intents", "ink")]
     churn = Line("of the steady pool", "bad", churn_share(history, times) if times else [])

@@ -2,7 +2,7 @@
 
 from itertools import groupby
 
-from lab.checkers.series import Series, peak, values
+from lab.checkers.series import Series, peak_value, present_values
 from lab.history.history import Sample
 
 BUCKETS = 400
@@ -40,5 +40,5 @@ def column(points: Series) -> Column:
 
 def _extremes(bucket: Series) -> list[Sample]:
     first = {point.value: point for point in reversed(bucket)}
-    wanted = dict.fromkeys((None, min(values(bucket), default=None), peak(bucket)))
+    wanted = dict.fromkeys((None, min(present_values(bucket), default=None), peak_value(bucket)))
     return sorted((first[value] for value in wanted if value in first), key=lambda point: point.at_s)

@@ -168,7 +168,7 @@ class _Run:
     def _check_for_abort(self) -> None:
         """Raise an error if the run must stop. The run calls this twice a second while it waits."""
         self._interrupts.check()
-        self._recorder.check()
+        self._recorder.raise_if_write_failed()
         self._context.watchdog.ensure()
 
     def _finish(self, status: Status, error: BaseException | None) -> RunOutcome:

@@ -217,7 +217,7 @@ def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Calla
     finally:
         run.kill()
     assert f"{cluster.app_nodes[0]} is not pinned" in " ".join((tmp_path / "output").read_text(encoding="utf-8").split())
-    assert History.read(tmp_path / "run" / "history.jsonl").first("fault") is None
+    assert History.read(tmp_path / "run" / "history.jsonl").first_event("fault") is None
 
 
 @LONG

@@ -41,7 +41,7 @@ def test_a_stored_run_gives_its_verdict_links_and_series(stored: Path) -> None:
 
 def test_a_missing_sample_is_not_a_number(stored: Path) -> None:
     run = api.open_run(stored)
-    missing = sum(event["value"] is None for event in run._history.of("sample"))
+    missing = sum(event["value"] is None for event in run._history.events_of("sample"))
     values = [one.value for name in run.series_names() for one in run.series(name).values()]
     assert missing > 0
     assert sum(int(np.isnan(each).sum()) for each in values) == missing

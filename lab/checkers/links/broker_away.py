@@ -4,7 +4,16 @@ from itertools import groupby
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_kafka
-from lab.checkers.series import Series, after, peak, read, recovery_time_s, seconds_since, steady_range, values
+from lab.checkers.series import (
+    Series,
+    peak_value,
+    present_values,
+    read_series,
+    recovery_time_s,
+    samples_after_steady,
+    seconds_since_good_value,
+    steady_range,
+)
 from lab.history.history import History
 
 CONSECUTIVE_FAILURES = 2
@@ -17,26 +26,28 @@ def check(history: History, times: RunTimes) -> LinkResult:
     """Fire at the first of `CONSECUTIVE_FAILURES` unanswered or missing metadata requests that span `SILENCE_S`."""
     if not has_kafka(history):
         return LINK.result("quiet", "this experiment runs without Kafka")
-    probes = read(history, "kafka_answer_ms")
-    silence = seconds_since(probes, lambda answer_ms: answer_ms is not None)
+    probes = read_series(history, "kafka_answer_ms")
+    silence = seconds_since_good_value(probes, lambda answer_ms: answer_ms is not None)
     usual = steady_range(silence, times)
-    later = after(silence, times)
-    if usual is None or not values(later):
+    later = samples_after_steady(silence, times)
+    if usual is None or not present_values(later):
         return LINK.result("unknown", "too few kafka_answer_ms samples")
     answers_ms = steady_range(probes, times)
     evidence = {"answer_ms_steady": answers_ms.model_dump() if answers_ms else None}
-    fired_at_s = _fired_at_s(after(probes, times))
-    common = {"steady": usual, "peak": peak(later), "evidence": evidence}
+    fired_at_s = _fired_at_s(samples_after_steady(probes, times))
+    common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     if fired_at_s is None:
         return LINK.result("quiet", "the broker answered the whole time", **common)
     back_s = recovery_time_s(later, SILENCE_S / 2, fired_at_s)
-    reason = f"the broker did not answer for up to {peak(later):.0f} s"
+    reason = f"the broker did not answer for up to {peak_value(later):.0f} s"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
 
 
 def answered_at_s(history: History, since_s: float) -> float | None:
     """Return the time of the broker's first answer from `since_s` on, or None if there was none."""
-    return next((point.at_s for point in read(history, "kafka_answer_ms") if point.value is not None and point.at_s >= since_s), None)
+    return next(
+        (point.at_s for point in read_series(history, "kafka_answer_ms") if point.value is not None and point.at_s >= since_s), None
+    )
 
 
 def _fired_at_s(probes: Series) -> float | None:

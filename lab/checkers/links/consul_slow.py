@@ -7,18 +7,18 @@ from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
-    after,
     attempted_samples,
     failing_share,
     latencies_ms,
-    latest,
-    peak,
+    latest_time_s,
+    peak_value,
     percentile,
-    quantile,
+    present_values,
     recovery_time_s,
-    steady,
-    values,
-    windows,
+    samples_after_steady,
+    series_percentile,
+    sliding_windows,
+    steady_samples,
     with_timeouts_as_values,
 )
 from lab.core.formatting import number
@@ -46,13 +46,13 @@ FAILED_SHARE = 0.2
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when the window's p99 reaches `SLOW_FACTOR` the steady one and `MS_MIN`, or when `FAILED_SHARE` of its reads fail."""
     reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
-    steady_ms = values(steady(reads, times))
+    steady_ms = present_values(steady_samples(reads, times))
     if len(steady_ms) < WINDOW_N:
         return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_N} are needed")
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
-    p99 = after(sliding_p99(reads), times)
-    failing = after(failing_share(reads, WINDOW_S, WINDOW_N, SLOW_READS_MIN), times)
-    common = {"steady": usual, "peak": peak(p99), "evidence": _evidence(history, times, steady_ms)}
+    p99 = samples_after_steady(sliding_p99(reads), times)
+    failing = samples_after_steady(failing_share(reads, WINDOW_S, WINDOW_N, SLOW_READS_MIN), times)
+    common = {"steady": usual, "peak": peak_value(p99), "evidence": _evidence(history, times, steady_ms)}
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_FACTOR * (usual.high - longer_ms), least_ms)
     slow_s = [point.at_s for point in p99 if point.value is not None and point.value >= bound]
@@ -65,13 +65,13 @@ def check(history: History, times: RunTimes) -> LinkResult:
     back_s = recovery_time_s(p99, max(RECOVERED_FACTOR * usual.high, least_ms / 2), min(onsets))
     served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
     reason = (
-        f"at least {SLOW_READS_MIN} reads within {WINDOW_S} s took {peak(p99) or 0:,.0f} ms or longer; "
+        f"at least {SLOW_READS_MIN} reads within {WINDOW_S} s took {peak_value(p99) or 0:,.0f} ms or longer; "
         f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"
     )
     if not slow_s:  # The p99 of the answered reads would look fine.
-        reason = f"up to {100 * (peak(failing) or 0):.0f} % of the reads within {WINDOW_S} s got no answer"
+        reason = f"up to {100 * (peak_value(failing) or 0):.0f} % of the reads within {WINDOW_S} s got no answer"
         common["peak"] = TIMED_OUT_MS["agent_read_ms"]
-    return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=latest([back_s, served_s]), **common)
+    return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=latest_time_s([back_s, served_s]), **common)
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
@@ -90,17 +90,17 @@ def capped_p99(numbers: Sequence[float]) -> float:
 
 def sliding_p99(reads: Series) -> list[Sample]:
     """Return `capped_p99` over the last `WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_N` values."""
-    latencies = ((window[-1].at_s, values(window)) for window in windows(reads, WINDOW_S))
+    latencies = ((window[-1].at_s, present_values(window)) for window in sliding_windows(reads, WINDOW_S))
     return [Sample(at_s, capped_p99(numbers) if len(numbers) >= WINDOW_N else None, "too few reads") for at_s, numbers in latencies]
 
 
 def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the p99 of reads through the pods' own agents in this period. A read without an answer counts with its time-out."""
-    return quantile([point for point in latencies_ms(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
+    return series_percentile([point for point in latencies_ms(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
 
 
 def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
-    reads = after(attempted_samples(history, "agent_read_ms"), times)
+    reads = samples_after_steady(attempted_samples(history, "agent_read_ms"), times)
     return {
         "p99_ms_steady": percentile(steady_ms, 0.99),
         "p99_ms_after": read_ms_p99(history, times.steady_end_s, times.end_s),
@@ -108,7 +108,9 @@ def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> 
         "reads_after": len(reads),
         "timed_out": sum(point.timed_out for point in reads),
         "failed_otherwise": sum(point.value is None and not point.timed_out for point in reads),
-        "servers_ms_peak": {name: peak(after(latencies_ms(history, name), times)) for name in ("consul_read_ms", "consul_write_ms")},
+        "servers_ms_peak": {
+            name: peak_value(samples_after_steady(latencies_ms(history, name), times)) for name in ("consul_read_ms", "consul_write_ms")
+        },
     }
 
 

@@ -6,7 +6,16 @@ from dataclasses import replace
 from lab.checkers.conditions import consecutive_failures
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, peak, quantile, read, recovery_time_s, steady, values
+from lab.checkers.series import (
+    Series,
+    peak_value,
+    present_values,
+    read_series,
+    recovery_time_s,
+    samples_after_steady,
+    series_percentile,
+    steady_samples,
+)
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History
 
@@ -20,19 +29,19 @@ FAILED = "failed at "
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when `CONSECUTIVE_FAILURES` deploys in a row fail at any step."""
-    started = [point for point in read(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILED)]
-    before, later = steady(started, times), after(started, times)
-    if len(before) < DEPLOYS_MIN or not later or not values(before):
+    started = [point for point in read_series(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILED)]
+    before, later = steady_samples(started, times), samples_after_steady(started, times)
+    if len(before) < DEPLOYS_MIN or not later or not present_values(before):
         return LINK.result("unknown", f"only {len(before)} deploys in the steady phase and {len(later)} after it")
-    usual = SteadyRange(low=0, high=max(values(consecutive_failures(before))), n=len(before))
+    usual = SteadyRange(low=0, high=max(present_values(consecutive_failures(before))), n=len(before))
     failed, steps = consecutive_failures(later), _steps(later)
-    common = {"steady": usual, "peak": peak(failed), "evidence": _evidence(before, later)}
+    common = {"steady": usual, "peak": peak_value(failed), "evidence": _evidence(before, later)}
     reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE_FAILURES), None)
     if reached is None:
         some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE_FAILURES} in a row"
         return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
-    reason = f"up to {peak(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
+    reason = f"up to {peak_value(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
     first_s = failed[reached - CONSECUTIVE_FAILURES + 1].at_s
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
 
@@ -48,10 +57,10 @@ def _evidence(before: Series, later: Series) -> dict[str, object]:
         "failed": sum(_steps(later).values()),
         "failed_at": dict(_steps(later)),
         "failed_in_steady": sum(_steps(before).values()),
-        "deploy_ms_p50_steady": quantile(before, 0.5),
-        "deploy_ms_max_steady": peak(before),
-        "deploy_ms_p50_after": quantile(waited, 0.5),
-        "deploy_ms_max_after": peak(waited),
+        "deploy_ms_p50_steady": series_percentile(before, 0.5),
+        "deploy_ms_max_steady": peak_value(before),
+        "deploy_ms_p50_after": series_percentile(waited, 0.5),
+        "deploy_ms_max_after": peak_value(waited),
     }
 
 

@@ -10,16 +10,16 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
-    after,
-    first_reached,
+    first_target_to_reach,
     has_enough_samples,
-    latest,
-    peak,
-    read,
+    latest_time_s,
+    peak_value,
+    present_values,
+    read_series,
     recovery_time_s,
-    steady,
+    samples_after_steady,
     steady_range,
-    values,
+    steady_samples,
 )
 from lab.faults.table import ACTIONS
 from lab.history.history import History, Sample
@@ -42,16 +42,16 @@ def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `WINDOW_S`, or is gone at the same time, beyond the steady state."""
     churn, gone = churn_share(history, times), gone_share(history, times)
     usual = steady_range(churn, times)
-    later = after(churn, times)
+    later = samples_after_steady(churn, times)
     pool = steady_pool(history, times)
-    if usual is None or not values(later) or not pool:
+    if usual is None or not present_values(later) or not pool:
         return LINK.result("unknown", "too few member samples")
     least = max(CHURN_SHARE_MIN, MEMBERS_MIN / pool)
     evidence = _evidence(history, times, pool)
-    common = {"steady": usual, "peak": peak(later), "evidence": evidence}
-    gone_high = max(values(steady(gone, times)), default=0.0)
-    changed = first_reached(later, usual.high + least, SUSTAINED_S)
-    lost = first_reached(after(gone, times), gone_high + least, SUSTAINED_S)
+    common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
+    gone_high = max(present_values(steady_samples(gone, times)), default=0.0)
+    changed = first_target_to_reach(later, usual.high + least, SUSTAINED_S)
+    lost = first_target_to_reach(samples_after_steady(gone, times), gone_high + least, SUSTAINED_S)
     onsets = [onset[0] for onset in (changed, lost) if onset]
     if onsets:
         back_s = _recovered_at_s(history, times, later, usual.high + least / 2, min(onsets))
@@ -59,7 +59,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         if faults := _killers_before(history, min(onsets)):
             evidence["faults"] = faults
         reason = f"{distinct:,} members failed or left, in a pool of {pool:,}; "
-        reason += f"up to {100 * (peak(later) or 0):.0f} % of it changed within {WINDOW_S} s"
+        reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the member samples are missing", **common)
@@ -70,8 +70,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady pool that changed state in the last `WINDOW_S`, at each sample."""
     pool = max(1, steady_pool(history, times))
-    changes = sorted((event.at_s, str(event["member"])) for event in history.of("member_change"))
-    alive = read(history, "members_alive")
+    changes = sorted((event.at_s, str(event["member"])) for event in history.events_of("member_change"))
+    alive = read_series(history, "members_alive")
     return [Sample(point.at_s, None if point.value is None else members_changed(changes, point.at_s) / pool) for point in alive]
 
 
@@ -83,21 +83,25 @@ def members_changed(changes: Sequence[tuple[float, str]], at_s: float) -> int:
 
 def gone_members(history: History, times: RunTimes) -> set[str]:
     """Return the distinct members that failed or left after the steady phase."""
-    return {str(event["member"]) for event in history.of("member_change") if times.covers(event.at_s) and event["state"] in GONE_STATES}
+    return {
+        str(event["member"])
+        for event in history.events_of("member_change")
+        if times.is_judged(event.at_s) and event["state"] in GONE_STATES
+    }
 
 
 def steady_pool(history: History, times: RunTimes) -> int:
     """Return the median number of members alive in the steady phase, or 0 without samples."""
-    alive = values(steady(read(history, "members_alive"), times))
+    alive = present_values(steady_samples(read_series(history, "members_alive"), times))
     return int(median_low(alive)) if alive else 0
 
 
 def gone_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the failed and left members as a share of the steady pool, at each sample. It exceeds 1 if replacements were lost too."""
     pool = max(1, steady_pool(history, times))
-    leavers = read(history, "members_left") or [Sample(0.0, 0.0)]
+    leavers = read_series(history, "members_left") or [Sample(0.0, 0.0)]
     shares = []
-    for failed in read(history, "members_failed"):
+    for failed in read_series(history, "members_failed"):
         place = bisect.bisect_right(leavers, failed.at_s + SAME_SAMPLE_S, key=lambda point: point.at_s)
         left = leavers[place - 1].value if place else None
         shares.append(Sample(failed.at_s, None if failed.value is None or left is None else (failed.value + left) / pool))
@@ -109,7 +113,7 @@ SAME_SAMPLE_S = 0.5
 
 
 def _killers_before(history: History, at_s: float) -> list[str]:
-    injected = (event for event in history.of("fault") if event["change"] == "injected" and event.at_s <= at_s)
+    injected = (event for event in history.events_of("fault") if event["change"] == "injected" and event.at_s <= at_s)
     return sorted({str(event["fault"]) for event in injected} & AGENT_LOSS_FAULTS)
 
 
@@ -118,12 +122,12 @@ def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: flo
 
     The number of failed members does not matter: Consul lists them for 72 h (reconnect_timeout).
     """
-    false_positives = read(history, "gossip_false_positives")
+    false_positives = read_series(history, "gossip_false_positives")
     moments = [recovery_time_s(churn, bound, fired_at_s)]
-    if values(after(false_positives, times)):
-        slack = max(values(steady(false_positives, times)), default=0.0) + WRONGLY_FAILED
-        moments.append(recovery_time_s(after(false_positives, times), slack, fired_at_s))
-    return latest(moments)
+    if present_values(samples_after_steady(false_positives, times)):
+        slack = max(present_values(steady_samples(false_positives, times)), default=0.0) + WRONGLY_FAILED
+        moments.append(recovery_time_s(samples_after_steady(false_positives, times), slack, fired_at_s))
+    return latest_time_s(moments)
 
 
 WRONGLY_FAILED = 2.0
@@ -134,11 +138,11 @@ def _evidence(history: History, times: RunTimes, pool: int) -> dict[str, object]
     return {
         "pool": pool,
         "members_gone": len(gone_members(history, times)),
-        "gone_share_at_once_peak": peak(after(gone_share(history, times), times)),
-        "joins_per_s_peak": peak(after(read(history, "joins_per_s"), times)),
-        "false_positives_peak": peak(after(read(history, "gossip_false_positives"), times)),
-        "queue_intent_peak": peak(after(read(history, "serf_queue_intent"), times)),
-        "health_score_peak": peak(after(read(history, "memberlist_health_score"), times)),
+        "gone_share_at_once_peak": peak_value(samples_after_steady(gone_share(history, times), times)),
+        "joins_per_s_peak": peak_value(samples_after_steady(read_series(history, "joins_per_s"), times)),
+        "false_positives_peak": peak_value(samples_after_steady(read_series(history, "gossip_false_positives"), times)),
+        "queue_intent_peak": peak_value(samples_after_steady(read_series(history, "serf_queue_intent"), times)),
+        "health_score_peak": peak_value(samples_after_steady(read_series(history, "memberlist_health_score"), times)),
         **waves(history, times),
     }
 

@@ -5,7 +5,18 @@ import itertools
 from lab.checkers.conditions import Condition, judge_conditions, unanswered
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, after, failing_share, latencies_ms, peak, quantile, read, steady, steady_range, values
+from lab.checkers.series import (
+    Series,
+    failing_share,
+    latencies_ms,
+    peak_value,
+    present_values,
+    read_series,
+    samples_after_steady,
+    series_percentile,
+    steady_range,
+    steady_samples,
+)
 from lab.history.history import History, Sample
 
 AGE_S = 15
@@ -22,26 +33,34 @@ def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when the configuration is `AGE_S` old, when `LOST_SHARE` of the backends do not answer, or when requests through it
     fail.
     """
-    age = read(history, "lb_config_age_s")
-    later = after(age, times)
+    age = read_series(history, "lb_config_age_s")
+    later = samples_after_steady(age, times)
     usual = steady_range(age, times)
-    if usual is None or not values(later):
+    if usual is None or not present_values(later):
         return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
     lost = _lost_backend_share(history, times)
-    common = {"steady": usual, "peak": peak(later), "evidence": _evidence(history, times)}
-    failing = failing_share(read(history, "lb_answer_ms"), WINDOW_S, WINDOW_N, FAILED_N)
+    common = {"steady": usual, "peak": peak_value(later), "evidence": _evidence(history, times)}
+    failing = failing_share(read_series(history, "lb_answer_ms"), WINDOW_S, WINDOW_N, FAILED_N)
     conditions = [
         Condition(later, max(AGE_S, 3 * usual.high), max(AGE_S / 2, usual.high), "its configuration was up to {peak} s old", since=True),
-        Condition(_percent(after(lost, times)), 100 * LOST_SHARE, 50 * LOST_SHARE, "up to {peak} % of its backends did not answer", LOST_S),
-        Condition(_percent(after(failing, times)), 100 * FAILED_SHARE, 0, "up to {peak} % of the requests through it failed"),
+        Condition(
+            _percent(samples_after_steady(lost, times)),
+            100 * LOST_SHARE,
+            50 * LOST_SHARE,
+            "up to {peak} % of its backends did not answer",
+            LOST_S,
+        ),
+        Condition(
+            _percent(samples_after_steady(failing, times)), 100 * FAILED_SHARE, 0, "up to {peak} % of the requests through it failed"
+        ),
     ]
     return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
 
 
 def _lost_backend_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady backends that is missing at each sample, never below 0."""
-    live = read(history, "lb_backends_live")
-    backends = quantile(steady(live, times), 0.5)
+    live = read_series(history, "lb_backends_live")
+    backends = series_percentile(steady_samples(live, times), 0.5)
     if not backends:
         return []
     return [Sample(p.at_s, None if p.value is None else max(0.0, 1 - p.value / backends), p.reason) for p in live]
@@ -52,14 +71,14 @@ def _percent(shares: Series) -> list[Sample]:
 
 
 def _evidence(history: History, times: RunTimes) -> dict[str, object]:
-    live, renders = read(history, "lb_backends_live"), read(history, "lb_rerenders")
+    live, renders = read_series(history, "lb_backends_live"), read_series(history, "lb_rerenders")
     return {
-        "backends_steady": quantile(steady(live, times), 0.5),
-        "backends_least_after": min(values(after(live, times)), default=None),
-        "answer_ms_p99_steady": quantile(steady(read(history, "lb_answer_ms"), times), 0.99),
-        "answer_ms_p99_after": quantile(after(latencies_ms(history, "lb_answer_ms"), times), 0.99),
-        "rerenders_per_min_steady": _renders_per_min(steady(renders, times)),
-        "rerenders_per_min_after": _renders_per_min(after(renders, times)),
+        "backends_steady": series_percentile(steady_samples(live, times), 0.5),
+        "backends_least_after": min(present_values(samples_after_steady(live, times)), default=None),
+        "answer_ms_p99_steady": series_percentile(steady_samples(read_series(history, "lb_answer_ms"), times), 0.99),
+        "answer_ms_p99_after": series_percentile(samples_after_steady(latencies_ms(history, "lb_answer_ms"), times), 0.99),
+        "rerenders_per_min_steady": _renders_per_min(steady_samples(renders, times)),
+        "rerenders_per_min_after": _renders_per_min(samples_after_steady(renders, times)),
     }
 
 

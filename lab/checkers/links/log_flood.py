@@ -6,7 +6,17 @@ from statistics import fmean
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import after, first_reached, has_enough_samples, peak, read, recovery_time_s, steady, steady_range, values
+from lab.checkers.series import (
+    first_target_to_reach,
+    has_enough_samples,
+    peak_value,
+    present_values,
+    read_series,
+    recovery_time_s,
+    samples_after_steady,
+    steady_range,
+    steady_samples,
+)
 from lab.faults.table import FAULTS
 from lab.history.history import Event, History, Sample
 
@@ -29,24 +39,30 @@ RATE_SUSTAINED_S = 1
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when the backlog or the rate of lines that reach the broker is far above the steady range."""
     backlog = total_backlog(history)
-    shipped = read(history, "shipped_lines_per_s")
+    shipped = read_series(history, "shipped_lines_per_s")
     usual, usual_rate = steady_range(backlog, times), steady_range(shipped, times)
-    later = after(backlog, times)
-    if usual is None or not values(later):
+    later = samples_after_steady(backlog, times)
+    if usual is None or not present_values(later):
         return LINK.result("unknown", "too few log_backlog_bytes samples")
-    threshold = backlog_threshold(fmean(values(steady(backlog, times))), fmean(values(steady(shipped, times)) or [0.0]))
+    threshold = backlog_threshold(
+        fmean(present_values(steady_samples(backlog, times))), fmean(present_values(steady_samples(shipped, times)) or [0.0])
+    )
     evidence = {
         "backlog_bound_bytes": threshold,
         "shipped_lines_per_s_steady": usual_rate.model_dump() if usual_rate else None,
-        "shipped_lines_per_s_peak": peak(after(shipped, times)),
+        "shipped_lines_per_s_peak": peak_value(samples_after_steady(shipped, times)),
     }
     if (released_s := flood_at_s(history, times)) is not None:
         evidence["flood_at_s"] = released_s
-    common = {"steady": usual, "peak": peak(later), "evidence": evidence}
-    flood = first_reached(after(shipped, times), max(RATE_TIMES * usual_rate.high, RATE_MIN), RATE_SUSTAINED_S) if usual_rate else None
-    onsets = [onset[0] for onset in (first_reached(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
+    common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
+    flood = (
+        first_target_to_reach(samples_after_steady(shipped, times), max(RATE_TIMES * usual_rate.high, RATE_MIN), RATE_SUSTAINED_S)
+        if usual_rate
+        else None
+    )
+    onsets = [onset[0] for onset in (first_target_to_reach(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
     if onsets:
-        reason = f"the backlog reached {_format_bytes(peak(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
+        reason = f"the backlog reached {_format_bytes(peak_value(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
         back_s = recovery_time_s(later, max(2 * usual.high, threshold / 5), min(onsets))
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
@@ -62,13 +78,13 @@ def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
 
 def kafka_healed(history: History) -> list[Event]:
     """Return the events that heal a fault of the broker."""
-    healed = (event for event in history.of("fault") if event["change"] == "healed")
+    healed = (event for event in history.events_of("fault") if event["change"] == "healed")
     return [event for event in healed if event["fault"] in FAULTS and FAULTS[event["fault"]].target == "broker"]
 
 
 def flood_at_s(history: History, times: RunTimes) -> float | None:
     """Return when Kafka answered again after an outage; None without an outage, or with a synthetic log burst."""
-    if not kafka_healed(history) or times.release_s is None or history.first("locust", profile="flood") is not None:
+    if not kafka_healed(history) or times.release_s is None or history.first_event("locust", profile="flood") is not None:
         return None
     return answered_at_s(history, times.release_s)
 
@@ -86,9 +102,9 @@ def total_backlog(history: History) -> list[Sample]:
     """Return the backlog of all nodes in bytes. A sample has no value while any node is missing."""
     newest = {node: Sample(0.0, None) for node in history.targets("log_backlog_bytes")}
     total = []
-    for at_s, points in itertools.groupby(read(history, "log_backlog_bytes"), key=lambda point: point.at_s):
+    for at_s, points in itertools.groupby(read_series(history, "log_backlog_bytes"), key=lambda point: point.at_s):
         newest |= {point.target: point for point in points}
-        present = values(newest.values())
+        present = present_values(newest.values())
         total.append(Sample(at_s, sum(present) if len(present) == len(newest) else None, "a node is missing"))
     return total
 

@@ -6,7 +6,7 @@ from typing import Any
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_kafka
-from lab.checkers.series import latest
+from lab.checkers.series import latest_time_s
 from lab.history.history import History
 
 NUMBER = 10
@@ -18,7 +18,7 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     """The link fires when a link from 3 on has not recovered `metastable_after_s` after Kafka answers and the flood is over."""
     if times.release_s is None and _had_fault(history):
         return LINK.result("unknown", "no fault was healed before the run ended")
-    if times.release_s is None and history.first("locust", profile="flood") is None:
+    if times.release_s is None and history.first_event("locust", profile="flood") is None:
         return LINK.result("quiet", "there was no fault and no flood to recover from")
     calm_s = cause_gone_s(history, times)
     if calm_s is None:
@@ -34,7 +34,7 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
         unknown = [result.link for result in effects if result.status == "unknown"]
         calm = LINK.result("quiet", "all links from 3 on returned to their steady range in time", peak=0.0, evidence=evidence)
         return LINK.result("unknown", f"links {unknown} are unknown", evidence=evidence) if unknown else calm
-    back_s = latest([result.recovered_at_s for result in out])
+    back_s = latest_time_s([result.recovered_at_s for result in out])
     names = ", ".join(f"{result.link} ({result.title})" for result in out)
     reason = f"{judged_s - calm_s:.0f} s after the cause was gone, still out of the steady range: {names}"
     return LINK.result("fired", reason, fired_at_s=judged_s, peak=float(len(out)), recovered_at_s=back_s, evidence=evidence)
@@ -54,7 +54,7 @@ def cause_gone_s(history: History, times: RunTimes) -> float | None:
 def _had_fault(history: History) -> bool:
     """Return whether any fault was injected. Remedies have the same kind of events, but do not count."""
     faults = {fault["fault"] for fault in history.header["experiment"].get("faults", [])}
-    return any(event["fault"] in faults for event in history.of("fault"))
+    return any(event["fault"] in faults for event in history.events_of("fault"))
 
 
 LINK = Link(

@@ -11,17 +11,17 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
-    after,
-    between,
     by_target,
     has_enough_samples,
-    peak,
+    peak_value,
     periods_above,
-    read,
+    present_values,
+    read_series,
     recovery_time_s,
-    steady,
+    samples_after_steady,
+    samples_between,
     steady_range,
-    values,
+    steady_samples,
     with_timeouts_as_values,
 )
 from lab.core.formatting import number, pluralize
@@ -68,10 +68,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     Also fire if a node is blocked: it has CPU, but its runtime does not report a container's status, or its kubelet lists no containers.
     """
-    gaps, throttled, cri = (read(history, name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
+    gaps, throttled, cri = (read_series(history, name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
     baseline = steady_range(gaps, times)
-    later = after(gaps, times)
-    if baseline is None or not values(later):
+    later = samples_after_steady(gaps, times)
+    if baseline is None or not present_values(later):
         return LINK.result("unknown", "too few lease_gap_s samples")
     nodes = by_target(gaps)
     saturated, slow = _saturated_periods(history, throttled, times), _slow_runtime(cri, times)
@@ -84,7 +84,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     shares = services_shares(history, times)
     evidence = _evidence(onsets, throttled, cri, times) | ({"system_services_share": shares} if shares else {})
     evidence |= {"margin": smallest} if (smallest := tightest_cpu_margin(history, times)) else {}
-    common: dict[str, Any] = {"steady": baseline, "peak": peak(later), "evidence": evidence}
+    common: dict[str, Any] = {"steady": baseline, "peak": peak_value(later), "evidence": evidence}
     blocked = _blocked_since(history, shortages, times)
     if blocked and min(blocked.values()) < min(onsets.values(), default=math.inf):
         return _blocked_result(history, blocked, times, common)
@@ -93,7 +93,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         back_s = recovery_time_s([point for point in later if point.target in onsets], max(GAP_S, baseline.high), fired_at_s)
         left = f"; kubelet and runtime got {number(min(shares.values()), 'share')} of the CPU that they use at rest" if shares else ""
         reason = f"{_count_nodes(history, onsets, len(nodes))} starved, {node} first; "
-        reason += f"the longest lease gap was {peak(later):.0f} s{left}"
+        reason += f"the longest lease gap was {peak_value(later):.0f} s{left}"
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the lease samples are missing", **common)
@@ -102,7 +102,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def _count_nodes(history: History, starved: Collection[str], sampled: int) -> str:
     """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)" for a large simulated run, which samples only a few."""
-    total = len({event["node"] for event in history.of("node")}) if history.header.get("world") == "simulated" else sampled
+    total = len({event["node"] for event in history.events_of("node")}) if history.header.get("world") == "simulated" else sampled
     return f"{len(starved)} of {sampled} sampled nodes (of {total:,})" if total > sampled else count_of_nodes(history, starved, sampled)
 
 
@@ -113,17 +113,20 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
     and the end of the flood.
     """
     lost_s: dict[str, float] = {}
-    for event in history.of("node"):
+    for event in history.events_of("node"):
         if event["ready"] != "True" and event.at_s >= times.from_release_s:
             lost_s.setdefault(event["node"], event.at_s)
     apps = history.targets("sidecar_cpu_cores")
     shares = {}
-    for node, points in by_target(read(history, "system_services_cpu_cores")).items():
-        baseline = values(steady(points, times))
+    for node, points in by_target(read_series(history, "system_services_cpu_cores")).items():
+        baseline = present_values(steady_samples(points, times))
         ends_s = [
             point.at_s for point in points if times.from_release_s + SHARE_WINDOW_S <= point.at_s <= (times.flood_end_s or times.end_s)
         ]
-        used = [values(between(points, end_s - SHARE_WINDOW_S, end_s)) for end_s in ([lost_s[node]] if node in lost_s else ends_s)]
+        used = [
+            present_values(samples_between(points, end_s - SHARE_WINDOW_S, end_s))
+            for end_s in ([lost_s[node]] if node in lost_s else ends_s)
+        ]
         if node in apps and any(baseline) and any(used):
             shares[node] = round(min(fmean(window) for window in used if window) / fmean(baseline), 3)
     return shares
@@ -132,7 +135,10 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
 def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
     """Return the existing cluster's node whose kubelet and runtime keep the least CPU under contention, relative to their use."""
     left = _cpu_left(history)
-    used = {node: values(steady(points, times)) for node, points in by_target(read(history, "system_services_cpu_cores")).items()}
+    used = {
+        node: present_values(steady_samples(points, times))
+        for node, points in by_target(read_series(history, "system_services_cpu_cores")).items()
+    }
     at_rest = {node: fmean(used[node]) for node in left if any(used.get(node, ()))}
     if not at_rest:
         return None
@@ -141,9 +147,9 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | N
 
 
 def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes, common: dict[str, Any]) -> LinkResult:
-    ages = after(read(history, "kubelet_list_age_s"), times)
+    ages = samples_after_steady(read_series(history, "kubelet_list_age_s"), times)
     fired_at_s, node = min((at_s, node) for node, at_s in blocked.items())
-    oldest_s = peak(ages)
+    oldest_s = peak_value(ages)
     seen = f"; a kubelet last listed its containers {oldest_s:.0f} s ago" if oldest_s and oldest_s > LIST_AGE_S else ""
     return LINK.result(
         "fired",
@@ -157,7 +163,9 @@ def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes
 
 def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTimes) -> dict[str, float]:
     """Return when each node's runtime became blocked although the node had CPU. Only some runs have these series."""
-    status, ages = (by_target(after(read(history, name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
+    status, ages = (
+        by_target(samples_after_steady(read_series(history, name), times)) for name in ("container_status_ms", "kubelet_list_age_s")
+    )
     blocked_s = {}
     for node in {*status, *ages}:
         silent = periods_above(
@@ -187,14 +195,14 @@ def _throttled_periods(throttled: Series, times: RunTimes) -> dict[str, Periods]
     for node, points in by_target(throttled).items():
         baseline = _steady_high(points, times)
         threshold = min(max(THROTTLED_MIN, baseline + (1 - baseline) / 2), THROTTLED_THRESHOLD_MAX)
-        periods[node] = periods_above(after(points, times), threshold, THROTTLED_SUSTAINED_S)
+        periods[node] = periods_above(samples_after_steady(points, times), threshold, THROTTLED_SUSTAINED_S)
     return periods
 
 
 def _saturated_periods(history: History, throttled: Series, times: RunTimes) -> dict[str, Periods]:
     """Return when each uncapped node of an existing cluster used nearly all its cores. Such a node is never throttled."""
     capped = {point.target for point in throttled if point.value}
-    used = by_target(after(read(history, "node_cpu_cores"), times))
+    used = by_target(samples_after_steady(read_series(history, "node_cpu_cores"), times))
     return {
         node: periods_above(used.get(node, []), BUSY_MIN * left["cores"], THROTTLED_SUSTAINED_S)
         for node, left in _cpu_left(history).items()
@@ -208,12 +216,12 @@ def _cpu_left(history: History) -> dict[str, dict[str, float]]:
 
 def _slow_runtime(cri: Series, times: RunTimes) -> dict[str, Periods]:
     threshold = max(CRI_FACTOR * baseline.high, CRI_MS_MIN) if (baseline := steady_range(cri, times)) else math.inf
-    calls = by_target(with_timeouts_as_values(after(cri, times), CRI_TIMEOUT_MS))
+    calls = by_target(with_timeouts_as_values(samples_after_steady(cri, times), CRI_TIMEOUT_MS))
     return {node: periods_above(points, threshold, CRI_SUSTAINED_S) for node, points in calls.items()}
 
 
 def _starved_since(gaps: Series, shortages: Periods, slow_runtime: Periods, times: RunTimes) -> float | None:
-    high_s, late = _steady_high(gaps, times), after(gaps, times)
+    high_s, late = _steady_high(gaps, times), samples_after_steady(gaps, times)
     expired = _overdue_lease_periods(late, max(LEASE_S, LEASE_FACTOR * high_s), high_s)
     symptoms = [*_overdue_lease_periods(late, max(GAP_S, LEASE_FACTOR * high_s), high_s), *slow_runtime]
     together = [max(first, begin) for first, last in symptoms for begin, end in shortages if first <= end + SYMPTOM_LAG_S and last >= begin]
@@ -232,8 +240,8 @@ def _evidence(onsets: dict[str, float], throttled: Series, cri: Series, times: R
     return {
         "nodes": sorted(onsets),
         "throttled_ratio_steady": baseline.model_dump() if baseline else None,
-        "throttled_ratio_peak": peak(after(throttled, times)),
-        "cri_latency_ms_peak": peak(with_timeouts_as_values(after(cri, times), CRI_TIMEOUT_MS)),
+        "throttled_ratio_peak": peak_value(samples_after_steady(throttled, times)),
+        "cri_latency_ms_peak": peak_value(with_timeouts_as_values(samples_after_steady(cri, times), CRI_TIMEOUT_MS)),
     }
 
 

@@ -90,7 +90,7 @@ def _recovered_at_s(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> fl
 def ready_intervals(history: History, end_s: float) -> dict[str, list[ReadyInterval]]:
     """Return the states of each node up to `end_s`, sorted by name; equal consecutive states are merged."""
     changes: dict[str, list[tuple[float, str]]] = {}
-    for event in history.of("node"):
+    for event in history.events_of("node"):
         states = changes.setdefault(event["node"], [])
         if event.at_s < end_s and (not states or states[-1][1] != event["ready"]):
             states.append((event.at_s, event["ready"]))

@@ -2,7 +2,16 @@
 
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import after, peak, quantile, read, steady, steady_range, tail, values
+from lab.checkers.series import (
+    peak_value,
+    present_values,
+    read_series,
+    samples_after_steady,
+    series_percentile,
+    steady_range,
+    steady_samples,
+    trailing_samples,
+)
 from lab.history.history import History
 
 EVICTION_REASONS = ("DeletionByTaintManager", "TaintManagerEviction", "Evicted", "NodeLost", "NodeControllerEviction")
@@ -12,21 +21,21 @@ RECOVERED_SHARE = 0.95
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires at the first evicted pod, because in the lab only a lost node causes evictions."""
-    counted = read(history, "evictions_total")
-    if not values(after(counted, times)) and history.first("pod") is None:
+    counted = read_series(history, "evictions_total")
+    if not present_values(samples_after_steady(counted, times)) and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
     names = evicted(history, times)
     total = max(len(names), _counted(history, times))
     pods = pods_in_steady(history, times)
     common = {
-        "steady": SteadyRange(low=0, high=0, n=max(1, len(values(steady(counted, times))))),
+        "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
         "peak": float(total),
         "evidence": {"evicted": total, "pods": pods, "share": evicted_share(history, times)},
     }
     if not total:
         return LINK.result("quiet", "no pod was evicted", **common)
-    before = peak(steady(counted, times)) or 0
-    fired_at_s = min([*names.values(), *(point.at_s for point in after(counted, times) if (point.value or 0) > before)])
+    before = peak_value(steady_samples(counted, times)) or 0
+    fired_at_s = min([*names.values(), *(point.at_s for point in samples_after_steady(counted, times) if (point.value or 0) > before)])
     reason = f"{total:,} pods were evicted, replacements included; {pods:,} ran in the steady state"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(history, times, fired_at_s), **common)
 
@@ -34,8 +43,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
 def evicted(history: History, times: RunTimes) -> dict[str, float]:
     """Return the time of eviction of each pod evicted after the steady phase."""
     first: dict[str, float] = {}
-    for event in history.of("pod"):
-        if times.covers(event.at_s) and (event["change"] == "evicting" or event.get("reason") in EVICTION_REASONS):
+    for event in history.events_of("pod"):
+        if times.is_judged(event.at_s) and (event["change"] == "evicting" or event.get("reason") in EVICTION_REASONS):
             first.setdefault(event["pod"], event.at_s)
     return first
 
@@ -43,30 +52,30 @@ def evicted(history: History, times: RunTimes) -> dict[str, float]:
 def evicted_share(history: History, times: RunTimes) -> float:
     """Return the share of the pods of the steady phase that were evicted, without evicted replacements."""
     names = evicted(history, times)
-    before = {event["pod"] for event in history.of("pod") if event.at_s < times.steady_end_s}
+    before = {event["pod"] for event in history.events_of("pod") if event.at_s < times.steady_end_s}
     total = len(before & names.keys()) if before else max(len(names), _counted(history, times))
     return min(1.0, total / max(1, pods_in_steady(history, times)))
 
 
 def pods_in_steady(history: History, times: RunTimes) -> int:
     """Return the number of pods in the steady phase: the median sample, or without samples the number in the experiment."""
-    running = quantile(steady(read(history, "pods_running"), times), 0.5)
+    running = series_percentile(steady_samples(read_series(history, "pods_running"), times), 0.5)
     return int(history.header["experiment"]["workload"]["pods"] if running is None else running)
 
 
 def _counted(history: History, times: RunTimes) -> int:
-    series = read(history, "evictions_total")
-    before, later = values(steady(series, times)), values(after(series, times))
+    series = read_series(history, "evictions_total")
+    before, later = present_values(steady_samples(series, times)), present_values(samples_after_steady(series, times))
     return int(max(later) - max(before, default=0)) if later else 0
 
 
 def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> float | None:
     """Return the time from which as many pods run as in the steady phase and none is evicted, or None if that never happens."""
-    running = read(history, "pods_running")
+    running = read_series(history, "pods_running")
     usual = steady_range(running, times)
     if usual is None:
         return None
-    back = tail(after(running, times), fired_at_s, lambda pods: pods >= RECOVERED_SHARE * usual.low)
+    back = trailing_samples(samples_after_steady(running, times), fired_at_s, lambda pods: pods >= RECOVERED_SHARE * usual.low)
     return max([back[0].at_s, *evicted(history, times).values()]) if back else None
 
 

@@ -5,17 +5,17 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
-    after,
     attempted_samples,
-    between,
     latencies_ms,
-    peak,
-    quantile,
-    read,
-    seconds_since,
-    steady,
+    peak_value,
+    present_values,
+    read_series,
+    samples_after_steady,
+    samples_between,
+    seconds_since_good_value,
+    series_percentile,
     steady_range,
-    values,
+    steady_samples,
 )
 from lab.experiments.vault import ACTIVE
 from lab.history.history import History
@@ -31,38 +31,40 @@ FAILED_LOGINS_MIN = 3
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when no instance is active for `SILENCE_S`, an unsealed instance becomes sealed, or `FAILED_LOGINS_MIN` logins in a row fail."""
-    health = read(history, "vault_health_code")
-    silence = seconds_since(health, lambda code: code == ACTIVE)
-    later = after(silence, times)
+    health = read_series(history, "vault_health_code")
+    silence = seconds_since_good_value(health, lambda code: code == ACTIVE)
+    later = samples_after_steady(silence, times)
     usual = steady_range(silence, times)
-    led = any(point.value == ACTIVE for point in between(health, times.settled_s, times.steady_end_s))
-    if usual is None or not led or not values(later):
+    led = any(point.value == ACTIVE for point in samples_between(health, times.settled_s, times.steady_end_s))
+    if usual is None or not led or not present_values(later):
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
-    common = {"steady": usual, "peak": peak(later), "evidence": _evidence(history, times)}
+    common = {"steady": usual, "peak": peak_value(later), "evidence": _evidence(history, times)}
     calm = "an instance was active the whole time, and logins worked"
     return judge_conditions(LINK, _conditions(history, times, later), times, calm, **common)
 
 
 def _conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
-    sealed = read(history, "vault_sealed")
-    always = {point.target for point in steady(sealed, times) if point.value}
+    sealed = read_series(history, "vault_sealed")
+    always = {point.target for point in steady_samples(sealed, times) if point.value}
     unsealed_before = [point for point in sealed if point.target not in always]
-    failed = consecutive_failures(read(history, "vault_login_ms"))
+    failed = consecutive_failures(read_series(history, "vault_login_ms"))
     return [
         Condition(silence, SILENCE_S, SILENCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
-        Condition(after(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S),
-        Condition(after(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed"),
+        Condition(samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S),
+        Condition(samples_after_steady(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed"),
     ]
 
 
 def _evidence(history: History, times: RunTimes) -> dict[str, object]:
     logins = attempted_samples(history, "vault_login_ms")
     return {
-        "led_after": sorted({point.target for point in after(read(history, "vault_leader"), times) if point.value == 1}),
-        "login_ms_p99_steady": quantile(steady(logins, times), 0.99),
-        "login_ms_p99_after": quantile(after(latencies_ms(history, "vault_login_ms"), times), 0.99),
-        "logins_after": len(after(logins, times)),
-        "logins_failed_after": sum(point.value is None for point in after(logins, times)),
+        "led_after": sorted(
+            {point.target for point in samples_after_steady(read_series(history, "vault_leader"), times) if point.value == 1}
+        ),
+        "login_ms_p99_steady": series_percentile(steady_samples(logins, times), 0.99),
+        "login_ms_p99_after": series_percentile(samples_after_steady(latencies_ms(history, "vault_login_ms"), times), 0.99),
+        "logins_after": len(samples_after_steady(logins, times)),
+        "logins_failed_after": sum(point.value is None for point in samples_after_steady(logins, times)),
     }
 
 

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
 from lab.core.formatting import number
-from lab.history.event_fields import COUNTS
+from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import CLAIMS_IN_FULL
 from lab.report.diff.sides import Side, common_axis, overlay_charts
 from lab.report.run import chain
@@ -147,7 +147,7 @@ def _claims(run: Side) -> dict[str, str]:
 
 
 def _logs(run: Side) -> dict[str, str]:
-    return {name.replace("_", " "): f"{getattr(run.verdict.logs, name):,}" for name in COUNTS["accounting"] if run.verdict.logs}
+    return {name.replace("_", " "): f"{getattr(run.verdict.logs, name):,}" for name in COUNT_FIELDS["accounting"] if run.verdict.logs}
 
 
 def _requests(run: Side) -> dict[str, str]:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, peak
+from lab.checkers.series import Series, peak_value
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import short_node
@@ -56,13 +56,13 @@ def side(letter: str, name: str, history: History, verdict: Verdict) -> Side:
     Raises:
         Refused: it has no complete steady phase, so it cannot be aligned.
     """
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     if times is None:
         raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
     origin_s, on = times.steady_end_s, "the end of the steady phase, as there was no release"
     if times.release_s is not None:
         origin_s, on = times.release_s, "Kafka's release"
-    elif flood := history.phase("flood"):
+    elif flood := history.phase_span_s("flood"):
         origin_s, on = flood[0], "the start of the flood phase, as there was no release"
     label = f"{letter} {history.header['experiment']['name']}{' (simulated)' if is_simulated(history) else ''}"
     return Side(label, name, history, verdict, times, origin_s, on)
@@ -95,7 +95,7 @@ def overlay_charts(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, st
 
 def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
     """Return the chart and the points of each line of the run, keyed by chart and line name."""
-    nodes = {short_node(event["node"]) for event in run.history.of("node")}
+    nodes = {short_node(event["node"]) for event in run.history.events_of("node")}
     lines: dict[tuple[str, str], tuple[Panel, Series]] = {}
     for panel in panels(run.history):
         if all(line.label in nodes for line in panel.lines):
@@ -111,4 +111,4 @@ def bucket_maxima(many: Sequence[Series]) -> list[Sample]:
     """Return the maximum in each `BUCKET_S`. A bucket without a value gives a missing sample."""
     merged = sorted((point for points in many for point in points), key=lambda point: point.at_s)
     buckets = groupby(merged, key=lambda point: point.at_s // BUCKET_S)
-    return [Sample((bucket + 0.5) * BUCKET_S, peak(list(points))) for bucket, points in buckets]
+    return [Sample((bucket + 0.5) * BUCKET_S, peak_value(list(points))) for bucket, points in buckets]

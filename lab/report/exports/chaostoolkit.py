@@ -98,7 +98,7 @@ def _period(run: StoredRun, begin_s: float, end_s: float) -> dict[str, Any]:
 
 
 def _open_faults(run: StoredRun) -> list[str]:
-    changes: dict[str, Event] = {f"{event['fault']} on {event['target']}": event for event in run.history.of("fault")}
+    changes: dict[str, Event] = {f"{event['fault']} on {event['target']}": event for event in run.history.events_of("fault")}
     return [name for name, event in changes.items() if event["change"] != "closed"]
 
 

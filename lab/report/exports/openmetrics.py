@@ -11,8 +11,8 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.openmetrics.exposition import generate_latest
 from prometheus_client.registry import Collector
 
-from lab.checkers.series import by_target, read
-from lab.history.event_fields import COUNTS
+from lab.checkers.series import by_target, read_series
+from lab.history.event_fields import COUNT_FIELDS
 from lab.report.exports.metrics import PREFIX, metric_of
 from lab.report.exports.stored import Files, StoredRun
 
@@ -66,7 +66,7 @@ def summary(run: StoredRun) -> Iterator[Metric]:
     yield gauge("limit_broken", "1 if the limit was broken, 0 if it was kept.", judged)
     yield gauge("limit_value", "What the limit is on, in the unit of its series.", [(labels, limit.value) for labels, limit in limits])
     if verdict.logs is not None:
-        fates = [({**run_labels, "fate": fate}, float(getattr(verdict.logs, fate))) for fate in COUNTS["accounting"]]
+        fates = [({**run_labels, "fate": fate}, float(getattr(verdict.logs, fate))) for fate in COUNT_FIELDS["accounting"]]
         yield gauge("log_lines", "Where the log lines went.", fates)
     if verdict.shippers:
         fates = [
@@ -86,7 +86,7 @@ def series(run: StoredRun) -> Iterator[Metric]:
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
         metric = metric_of(name)
         family = metric.family()
-        for target, points in by_target(read(run.history, name)).items():
+        for target, points in by_target(read_series(run.history, name)).items():
             labels, at_ms = [run.verdict.experiment, run.name, run.world, target], 0
             for point in points:
                 if point.value is not None:

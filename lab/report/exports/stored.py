@@ -51,4 +51,4 @@ class StoredRun:
 
     def samples(self) -> Iterator[Event]:
         """Yield every sample in the order of the history."""
-        return self.history.of("sample")
+        return self.history.events_of("sample")

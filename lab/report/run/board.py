@@ -42,7 +42,9 @@ def board(history: History, state: RunState, links: Sequence[LinkResult]) -> dic
         for node, changes in sorted(state.nodes.items(), key=lambda item: (len(item[0]), item[0]))
     ]
     hosts = {
-        short_node(node) for node in (*history.targets("log_backlog_bytes"), *(event.get("node") for event in history.of("pod"))) if node
+        short_node(node)
+        for node in (*history.targets("log_backlog_bytes"), *(event.get("node") for event in history.events_of("pod")))
+        if node
     }
     app_nodes = [node for node in nodes if state.simulated or not hosts or node.name in hosts or node.ready != "True"]
     shown = app_nodes if len(app_nodes) <= NODES_MAX else sorted(app_nodes, key=lambda node: node.ready == "True")[:NODES_MAX]
@@ -108,7 +110,7 @@ def _fault(fault: OpenFault, at_s: float) -> tuple[str, str | None]:
 def _pods_by_node(history: History, until_s: float) -> dict[str, list[tuple[str, str]]]:
     """Return the pods that exist at `until_s` by node. Pods without a node have the key ""."""
     pods: dict[str, tuple[str, str]] = {}
-    for event in history.of("pod"):
+    for event in history.events_of("pod"):
         if event.at_s > until_s:
             continue
         name, change = event["pod"], event["change"]

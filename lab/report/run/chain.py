@@ -98,14 +98,14 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
     end_s = axis(history, times).end_s
     periods = []
     opened: dict[str, float] = {}
-    for event in history.of("fault"):
+    for event in history.events_of("fault"):
         title = ACTIONS[event["fault"]].title if event["fault"] in ACTIONS else event["fault"]  # Another version may have other faults.
         if event["change"] == "injected":
             opened[title] = event.at_s
         if event["change"] == "healed" and title in opened:
             periods.append((title, "fault", opened.pop(title), event.at_s))
     periods += [(title, "fault", at_s, end_s) for title, at_s in opened.items()]
-    burst = history.first("locust", profile="flood", change="start")
+    burst = history.first_event("locust", profile="flood", change="start")
     start_s = burst.at_s if burst else flood_at_s(history, times) if times else None
     if start_s is not None:
         periods.append(("Log flood", "flood", start_s, times.flood_end_s if times and times.flood_end_s is not None else end_s))
@@ -135,7 +135,7 @@ def node_strips(history: History, time: TimeAxis, until_s: float | None = None) 
 
 def phases(history: History, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
     """Return the phases that have a duration, for the ruler at the top."""
-    spans = {name: span for name in ("steady", "outage", "flood", "recovery") if (span := history.phase(name))}
+    spans = {name: span for name in ("steady", "outage", "flood", "recovery") if (span := history.phase_span_s(name))}
     placed = [{"name": name, **time.span(begin_s - origin_s, end_s - origin_s)} for name, (begin_s, end_s) in spans.items()]
     return [phase for phase in placed if phase["width"] > 0]
 

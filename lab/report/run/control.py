@@ -61,7 +61,7 @@ def control_of(folder: Path, history: History) -> Control | None:
 
 def _caps(history: History) -> dict[str, float]:
     """Return the CPU caps that the run had, in cores. The preparation measures them, so it overrides the first event."""
-    recorded = [(event.get("settings") or {}).get("caps") for event in (history.header, *history.of("phase"))]
+    recorded = [(event.get("settings") or {}).get("caps") for event in (history.header, *history.events_of("phase"))]
     caps = next((caps for caps in reversed(recorded) if isinstance(caps, Mapping)), {})
     return {name: value for name, value in caps.items() if name.endswith("_cores") and isinstance(value, int | float) and value}
 

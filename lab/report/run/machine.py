@@ -5,7 +5,7 @@ from lab.history.history import History
 
 def sentences(history: History) -> list[str]:
     """Return the kernel, the nodes' real limits, the kubelet's CPU share and the corrections. Runs without a check have none."""
-    settings = next((event["settings"] for event in history.of("phase") if "machine_check" in (event.get("settings") or {})), None)
+    settings = next((event["settings"] for event in history.events_of("phase") if "machine_check" in (event.get("settings") or {})), None)
     if settings is None:
         return []
     host, check = history.header["host"], settings["machine_check"]

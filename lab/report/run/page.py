@@ -34,7 +34,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     Raises:
         Refused: the history has no opening event.
     """
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     time = chain.axis(history, times)
     neighbour = verdict.evidence.neighbour
     charts, neighbour_charts = panels(history), _neighbour_panels(history) if neighbour else []
@@ -113,8 +113,8 @@ class PartialRun:
 def render_live(run: PartialRun, version: str) -> str:
     """Render the same page for a run in progress. The parts that need a verdict are left out."""
     charts = panels(run.history) if run.axis else []
-    header: Event | dict[str, Any] = run.history.first("run") or {}
-    times = RunTimes.of(run.history)
+    header: Event | dict[str, Any] = run.history.first_event("run") or {}
+    times = RunTimes.from_history(run.history)
     # A browser can update its page in place for as long as the layout stays the same.
     layout = repr((header.get("started_utc"), run.axis, [(panel.id, [line.label for line in panel.lines]) for panel in charts]))
     return fill(
@@ -139,7 +139,7 @@ def _timeline(history: History, links: Sequence[LinkResult], time: chain.TimeAxi
         "clock": chain.TIME_AXIS_LABEL,
         "ticks": time.ticks(),
         "phases": chain.phases(history, time),
-        "shades": chain.shaded_periods(history, RunTimes.of(history), time),
+        "shades": chain.shaded_periods(history, RunTimes.from_history(history), time),
         "marks": chain.marks(links, time, until_s),
         "row_px": chain.ROW_HEIGHT_PX,
         "strips": chain.node_strips(history, time, until_s),
@@ -149,7 +149,7 @@ def _timeline(history: History, links: Sequence[LinkResult], time: chain.TimeAxi
 def _final_state(history: History, end_s: float) -> RunState:
     """Return the state at the end of the judged time, before the lab healed and cleaned up."""
     tracker = RunTracker()
-    for event in (history.header, *history.of("phase"), *history.of("node")):
+    for event in (history.header, *history.events_of("phase"), *history.events_of("node")):
         if event.at_s <= end_s:
             tracker.observe(event)
     return tracker.snapshot(end_s)
@@ -208,7 +208,7 @@ def settings(history: History) -> list[tuple[str, list[tuple[str, str]]]]:
     The CPU caps are from the preparation phase, which overrides the first event.
     """
     header = history.header
-    prepared = [event["settings"] for event in history.of("phase") if event.get("settings")]
+    prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
     facts = {**header.fields, **({"settings": prepared[-1]} if prepared else {})}
     others = {name: value for name, value in sorted(facts.items()) if name not in _SHOWN_ELSEWHERE}
     groups = {"experiment": header["experiment"]} | {name: value for name, value in others.items() if isinstance(value, Mapping)}

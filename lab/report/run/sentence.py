@@ -46,7 +46,7 @@ def _lost_lines(verdict: Verdict) -> str:
 
 
 def _describe_events(history: History, verdict: Verdict) -> str:
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     if times is None or (verdict.verdict == "unknown" and not _fired(verdict)):
         return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
     if not _fired(verdict):
@@ -128,7 +128,7 @@ def _fired(verdict: Verdict) -> bool:
 def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> str:
     deploys = verdict.link(9)
     went = f", and {deploys.evidence['deploys']} deploys succeeded" if deploys.status == "quiet" and not deploys.peak else ""
-    nodes = len({event["node"] for event in history.of("node")})
+    nodes = len({event["node"] for event in history.events_of("node")})
     watched_s = times.end_s - times.steady_end_s
     return (
         f"Nothing left its steady state in {watched_s:.0f} s: {pluralize(nodes, 'node')} stayed Ready, no pod was evicted"
@@ -138,7 +138,7 @@ def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> 
 
 def _describe_fault(history: History, verdict: Verdict, times: RunTimes, first_s: float) -> str:
     """Describe what the run did up to the first effect. A synthetic log burst is named, so that it is not blamed on Kafka."""
-    away, flood = verdict.link(0), history.first("locust", profile="flood")
+    away, flood = verdict.link(0), history.first_event("locust", profile="flood")
     extra = f"{history.header['experiment']['workload']['flood_lines_per_s']:,.0f} extra log lines/s" if flood else ""
     if away.status == "fired" and (times.release_s is None or first_s < times.release_s):
         return "While Kafka was away,"
@@ -146,7 +146,7 @@ def _describe_fault(history: History, verdict: Verdict, times: RunTimes, first_s
         return f"When Kafka returned after {away.peak or 0:.0f} s{f', with {extra}' if extra else ''},"
     if extra:
         return f"With {extra},"
-    faults = [event["fault"] for event in history.of("fault")]
+    faults = [event["fault"] for event in history.events_of("fault")]
     if lost := [ACTIONS[fault].agents_lost for fault in faults if fault in AGENT_LOSS_FAULTS]:
         return f"{lost[0]}, and"
     return f"With the fault {faults[0]}," if faults else "Without any fault,"

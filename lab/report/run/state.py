@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.checkers.run_times import settled_at_s
-from lab.checkers.series import between, quantile
+from lab.checkers.series import samples_between, series_percentile
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, Sample
 
@@ -152,7 +152,7 @@ class RunTracker:
                     return f"phase {state.phase}" + ("" if (length_s := state.planned_s(state.phase)) is None else f" of {length_s:.0f} s")
                 case "phase" if event["phase"] == "steady":
                     settled_s = settled_at_s(state.begun.get("steady", 0.0), event.at_s)
-                    state.p99_steady_ms = quantile(between(self._reads, settled_s, event.at_s), 0.99)
+                    state.p99_steady_ms = series_percentile(samples_between(self._reads, settled_s, event.at_s), 0.99)
                 case "fault":
                     return self._see_fault(event["fault"], event["target"], event["change"])
                 case "end":
@@ -177,7 +177,7 @@ class RunTracker:
             state = self.state
             at_s = state.at_s if state.ended else max(state.at_s, now_s)
             copies = {name: getattr(state, name).copy() for name in ("begun", "nodes", "values", "faults")}
-            p99_ms = quantile(between(self._reads, at_s - P99_OVER_S, math.inf), 0.99)
+            p99_ms = series_percentile(samples_between(self._reads, at_s - P99_OVER_S, math.inf), 0.99)
             return replace(state, at_s=at_s, p99_ms=p99_ms, rows={name: dict(row) for name, row in state.rows.items()}, **copies)
 
     def _see_sample(self, event: Event) -> None:

@@ -169,7 +169,7 @@ def _first_problem(history: History, name: str) -> Event | None:
 
 
 def _problems(history: History, name: str) -> Iterator[Event]:
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     since_s = times.steady_end_s if times else 0.0
     for event in history.events:
         names = [str(event.get(key, "")).rpartition("/")[2] for key in ("node", "pod", "member", "object")]

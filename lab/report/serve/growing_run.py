@@ -4,7 +4,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 
-from lab.checkers.judge import check_all
+from lab.checkers.judge import check_all_links
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.clock import Clock
@@ -42,7 +42,7 @@ class GrowingRun:
         self.lock = threading.RLock()
         self.history = History([])
         self.tracker = RunTracker()
-        self.links = check_all(self.history, None)
+        self.links = check_all_links(self.history, None)
         self._on_judged = on_judged
         self._judged_events = 0
         self._judge_at_s = clock.now_s()
@@ -71,7 +71,7 @@ class GrowingRun:
     def _judge(self) -> None:
         if len(self.history.events) > self._judged_events:
             self._judged_events = len(self.history.events)
-            self.links = check_all(self.history, RunTimes.of(self.history))
+            self.links = check_all_links(self.history, RunTimes.from_history(self.history))
             self._on_judged(self.links)
 
 

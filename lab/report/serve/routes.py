@@ -81,7 +81,7 @@ class Site:
         """Return the page of a run in progress. It becomes the report when the run has ended or was killed."""
         if (name, None) not in self._live:
             folder = self._folder(name)
-            run = GrowingRun(HistoryTail.of(folder).read, self._clock)
+            run = GrowingRun(HistoryTail.for_run(folder).read_new_events, self._clock)
             live = LivePage(run, lambda: None if self._index.is_in_progress(name) else _stored_file(folder, "report.html"))
             self._keep((name, None), live, None)
         return self._live[name, None][0]

@@ -14,7 +14,7 @@ from lab.core.errors import LabError, Refused
 from lab.core.requests import REQUESTS_FILES
 from lab.core.stored import find_stored, folders_with, open_stored
 from lab.history.header import complete_header
-from lab.history.history import HISTORY_FILE, event_of
+from lab.history.history import HISTORY_FILE, parse_event
 from lab.history.tail import HistoryTail
 from lab.report.serve.live_metrics import LiveMetrics
 
@@ -67,7 +67,7 @@ def read_header(folder: Path) -> dict[str, Any]:
     path = folder / HISTORY_FILE
     try:
         with open_stored(path) as file:
-            header = event_of(file.readline())
+            header = parse_event(file.readline())
     except (OSError, EOFError, ValueError) as error:
         cause = (isinstance(error, OSError) and error.strerror) or f"its first line is not an event: {error}"
         raise Refused(f"read the history {path}", cause, "restore the file, or make it readable") from error
@@ -118,7 +118,7 @@ class RunIndex:
             self._followed = (name, HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True), LiveMetrics(display_name(name)))
         _, tail, live_metrics = self._followed
         try:
-            live_metrics.observe(tail.read())
+            live_metrics.observe(tail.read_new_events())
         except Refused:  # The run was deleted in the meantime.
             return None
         return live_metrics

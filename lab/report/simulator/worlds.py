@@ -9,7 +9,7 @@ from statistics import fmean, median
 from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import read, values
+from lab.checkers.series import present_values, read_series
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.history.history import History
@@ -32,7 +32,7 @@ class ComparedRun:
     @property
     def origin_s(self) -> float:
         """Return the end of the steady phase, from which times are counted."""
-        times = RunTimes.of(self.history)
+        times = RunTimes.from_history(self.history)
         return times.steady_end_s if times else 0.0
 
 
@@ -195,6 +195,6 @@ def _curve(title: str, unit: str, series: str, lab: Sequence[ComparedRun], sim: 
 
 
 def _on_grid(run: ComparedRun, series: str, grid: Sequence[float]) -> dict[float, float]:
-    points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else read(run.history, series), run.origin_s
+    points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else read_series(run.history, series), run.origin_s
     cells = groupby(points, key=lambda point: GRID_S * math.floor((point.at_s - origin_s) / GRID_S))
-    return {at_s: fmean(numbers) for at_s, cell in cells if at_s in grid and (numbers := values(cell))}
+    return {at_s: fmean(numbers) for at_s, cell in cells if at_s in grid and (numbers := present_values(cell))}

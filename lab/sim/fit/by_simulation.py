@@ -37,10 +37,12 @@ def measure(history: History) -> Floats:
     terminating, and from each eviction to the end; node-seconds of NotReady, and how often a node was lost; members noted as failed, and
     member-seconds of the pool.
     """
-    steady, recovery = history.phase("steady"), history.phase("recovery")
+    steady, recovery = history.phase_span_s("steady"), history.phase_span_s("recovery")
     begin_s, end_s = steady[1] if steady else 0.0, recovery[1] if recovery else history.end_s
-    evicted = {event["pod"]: event.at_s for event in history.of("pod") if event["change"] == "evicting" and begin_s <= event.at_s <= end_s}
-    noted = [event for event in history.of("member_change") if begin_s <= event.at_s <= end_s]
+    evicted = {
+        event["pod"]: event.at_s for event in history.events_of("pod") if event["change"] == "evicting" and begin_s <= event.at_s <= end_s
+    }
+    noted = [event for event in history.events_of("member_change") if begin_s <= event.at_s <= end_s]
     left = {event["member"]: event.at_s for event in noted if event["state"] == "left"}
     return np.array(
         [
@@ -49,7 +51,7 @@ def measure(history: History) -> Floats:
             _area(history, "pods_terminating", begin_s, end_s),
             sum(end_s - at_s for at_s in evicted.values()),
             _area(history, "nodes_not_ready", begin_s, end_s),
-            sum(event["ready"] != "True" and begin_s <= event.at_s <= end_s for event in history.of("node")),
+            sum(event["ready"] != "True" and begin_s <= event.at_s <= end_s for event in history.events_of("node")),
             sum(event["state"] == "failed" for event in noted),
             _area(history, "members_alive", begin_s, end_s),
         ],

@@ -70,12 +70,12 @@ def observe(folder: Path) -> Observed:
         Refused: it has no run on containers with a complete steady phase.
     """
     history = History.read(folder / HISTORY_FILE)
-    steady = history.phase("steady")
+    steady = history.phase_span_s("steady")
     if history.header.get("world") == "simulated":
         raise Refused(f"fit the simulator to {folder}", "it is a simulated run", "name runs on containers")
-    if steady is None or history.first("phase", phase="steady", state="end") is None:
+    if steady is None or history.first_event("phase", phase="steady", state="end") is None:
         raise Refused(f"fit the simulator to {folder}", "its steady phase was not completed", "name completed runs")
-    prepared = [event["settings"] for event in history.of("phase") if event.get("settings")]
+    prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
     settings = prepared[-1] if prepared else history.header["settings"]
     cap_cores = float(settings["caps"]["app_cap_cores"])
     grid = _Grid(history, steady[0] + SETTLE_S)
@@ -103,7 +103,7 @@ class _Grid:
 
     def __init__(self, history: History, begin_s: float) -> None:
         self.history, self.begin_s = history, begin_s
-        self.nodes = sorted({event["node"] for event in history.of("pod") if event.get("node")})
+        self.nodes = sorted({event["node"] for event in history.events_of("pod") if event.get("node")})
         self.count = int((history.end_s - begin_s) / WINDOW_S)
 
     def points(self, series: str, target: str) -> tuple[Floats, Floats, NDArray[np.int64]]:
@@ -128,7 +128,7 @@ class _Grid:
 
     def pods(self) -> Floats:
         """Return the (W, N) pods with containers on each node half way through a window."""
-        events = [event for event in self.history.of("pod") if event["change"] in ("running", "evicting", "deleted")]
+        events = [event for event in self.history.events_of("pod") if event["change"] in ("running", "evicting", "deleted")]
         here: dict[str, str] = {}
         counts, done = np.zeros((self.count, len(self.nodes))), 0
         for window in range(self.count):

@@ -141,11 +141,13 @@ def test_a_link_is_in_order_after_any_of_its_causes_or_just_before() -> None:
 
 
 def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:
-    assert RunTimes.of(cascade().history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD, RECOVERY, END)
+    assert RunTimes.from_history(cascade().history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD, RECOVERY, END)
     bare = cascade().drop_kind("step").drop_kind("phase", phase="flood").drop_kind("phase", phase="heal")
-    assert RunTimes.of(bare.history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD + 0.3, RECOVERY, END)
+    assert RunTimes.from_history(bare.history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD + 0.3, RECOVERY, END)
     short = Story().add(0, "phase", phase="steady", state="begin").add(12, "phase", phase="steady", state="end")
-    assert RunTimes.of(short.add(20, "fault", fault="redeploy-agents", change="healed").history()) == RunTimes(0, 4, 12, None, None, 20)
+    assert RunTimes.from_history(short.add(20, "fault", fault="redeploy-agents", change="healed").history()) == RunTimes(
+        0, 4, 12, None, None, 20
+    )
 
 
 def test_claims_match_the_events_of_the_history() -> None:

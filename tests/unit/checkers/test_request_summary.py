@@ -8,7 +8,7 @@ from lab.core.requests import LoadRequest
 from tests.histories import FLOOD, OUTAGE, RECOVERY, baseline
 
 HISTORY = baseline().history()
-WATCH = RunTimes.of(HISTORY)
+WATCH = RunTimes.from_history(HISTORY)
 
 
 def page(at_s: float, latency_ms: float | None = 5.0, *, failed: bool = False, profile: str = "steady") -> LoadRequest:

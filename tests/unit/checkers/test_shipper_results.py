@@ -5,7 +5,7 @@ import io
 
 import pytest
 
-from lab.history.event_fields import COUNTS
+from lab.history.event_fields import COUNT_FIELDS
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
 from lab.report.run.page import render
@@ -15,13 +15,18 @@ from tests.histories import END, FLOOD, OUTAGE, cascade, constant
 
 def row(name, dropped=0, backlog=0):
     counts = {"written": 30_000, "delivered": 30_000 - dropped - backlog, "dropped": dropped, "backlog": backlog}
-    return {**dict.fromkeys(COUNTS["accounting"], 0), **counts, "shipper": name, "missing_periods": [[244, 234, 1.0]] if dropped else []}
+    return {
+        **dict.fromkeys(COUNT_FIELDS["accounting"], 0),
+        **counts,
+        "shipper": name,
+        "missing_periods": [[244, 234, 1.0]] if dropped else [],
+    }
 
 
 def run(*rows, limits=()):
     """Return a run in which 100 lines are written per second, and the shippers need 20 s after Kafka's return unless they stall."""
     story = cascade().drop_kind("accounting").asking(limits=list(limits))
-    story.add(END + 4, "accounting", shippers=list(rows), **{name: sum(one[name] for one in rows) for name in COUNTS["accounting"]})
+    story.add(END + 4, "accounting", shippers=list(rows), **{name: sum(one[name] for one in rows) for name in COUNT_FIELDS["accounting"]})
     story.series("log_written_lines", "lab", lambda at_s: 100 * at_s)
     for one in rows:
         left = 50 + one["dropped"] + one["backlog"]

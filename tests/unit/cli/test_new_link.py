@@ -9,7 +9,7 @@ from lab.checkers.conditions import Condition, judge_conditions
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import after, peak, read
+from lab.checkers.series import peak_value, read_series, samples_after_steady
 from lab.cli.example_command import RECORDED
 from lab.experiments.fields import experiment_schema
 from lab.experiments.links import FILES
@@ -25,9 +25,9 @@ from tests.histories import END, between, constant
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    used = after(read(history, "disk_used_ratio"), times)
+    used = samples_after_steady(read_series(history, "disk_used_ratio"), times)
     full = Condition(used, bound=0.95, calm=0.8, description="a disk was full")
-    return judge_conditions(LINK, [full], times, "every disk had space", peak=peak(used))
+    return judge_conditions(LINK, [full], times, "every disk had space", peak=peak_value(used))
 
 
 LINK = Link(

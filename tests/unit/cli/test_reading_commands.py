@@ -86,7 +86,7 @@ def test_verdict_is_printed_when_the_disk_is_full(lab: Lab, tmp_path: Path, comm
 def test_escape_sequences_of_a_run_are_shown_as_text(lab: Lab, tmp_path: Path) -> None:
     story = histories.cascade().add(200.0, "kube_event", object="Pod/app-1", reason="Unhealthy", message="probe: \x1b]0;title\x07\x1b[2J")
     folder = histories.store(story.history(), tmp_path / "run")
-    event = next(event for event in story.history().of("kube_event") if "title" in event["message"])
+    event = next(event for event in story.history().events_of("kube_event") if "title" in event["message"])
     told = lab("why", folder, event.seq).text
     assert r"\x1b]0;title\x07\x1b[2J" in told
     assert "\x1b" not in told

@@ -48,7 +48,7 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
     assert "SIMULATED" in ran.stderr
     verdict = json.loads(ran.stdout)["verdict"]
     assert verdict["fidelity"][0].startswith("SIMULATED")
-    assert set(HELP) - NOT_SIMULATED == {event["series"] for event in History.read(tmp_path / "run" / "history.jsonl").of("sample")}
+    assert set(HELP) - NOT_SIMULATED == {event["series"] for event in History.read(tmp_path / "run" / "history.jsonl").events_of("sample")}
     page = (tmp_path / "run" / "report.html").read_text()
     assert "simulated: figures from a model" in page[: page.index("Hypothesis")]
     assert digest(tmp_path / "run") == digest(made(tmp_path / "here")) == digest(made(tmp_path / "again"))

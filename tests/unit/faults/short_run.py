@@ -28,7 +28,7 @@ COMMANDS = (
 def opened(run: Path) -> dict[str, str]:
     """Return the output of every command that opens a run, by command name, and the files that the commands write."""
     history, _ = read(run)
-    seen = history.first("fault", change="witnessed")
+    seen = history.first_event("fault", change="witnessed")
     outputs = {}
     for command in (*COMMANDS, f"watch RUN --at {seen.at_s if seen else 0}"):
         result = CliRunner().invoke(app, command.replace("RUN", str(run)).split())

@@ -4,19 +4,19 @@ from typing import Any
 
 import pytest
 
-from lab.history.causes import Causes
+from lab.history.causes import CauseTracker
 
 
 class Story:
     """Records events as the recorder does, and returns the cause of each."""
 
     def __init__(self) -> None:
-        self.causes = Causes()
+        self.causes = CauseTracker()
         self.seq = 0
 
     def __call__(self, kind: str, **fields: Any) -> tuple[int, int | None]:
-        cause = self.causes.of(kind, fields)
-        self.causes.note(self.seq, kind, fields)
+        cause = self.causes.likely_cause(kind, fields)
+        self.causes.remember_event(self.seq, kind, fields)
         self.seq += 1
         return self.seq - 1, cause
 

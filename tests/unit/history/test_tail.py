@@ -16,18 +16,18 @@ def line(seq: int) -> str:
 def test_each_event_is_read_once_and_a_partial_line_is_deferred(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text(line(0) + line(1)[:9])
-    growing = HistoryTail.of(tmp_path)
-    assert [event.seq for event in growing.read()] == [0]
-    assert growing.read() == []
+    growing = HistoryTail.for_run(tmp_path)
+    assert [event.seq for event in growing.read_new_events()] == [0]
+    assert growing.read_new_events() == []
     with path.open("a") as file:
         file.write(line(1)[9:] + line(2))
-    assert [event.seq for event in growing.read()] == [1, 2]
+    assert [event.seq for event in growing.read_new_events()] == [1, 2]
 
 
 def test_a_damaged_line_is_refused_by_its_number_or_skipped(tmp_path: Path) -> None:
     with pytest.raises(Refused, match=r"no history\.jsonl"):
-        HistoryTail.of(tmp_path)
+        HistoryTail.for_run(tmp_path)
     (tmp_path / "history.jsonl").write_text("\nnonsense\n[1]\n" + line(7))
     with pytest.raises(Refused, match="line 2 is not an event"):
-        HistoryTail.of(tmp_path).read()
-    assert [event.seq for event in HistoryTail(tmp_path / "history.jsonl", skip_damaged=True).read()] == [7]
+        HistoryTail.for_run(tmp_path).read_new_events()
+    assert [event.seq for event in HistoryTail(tmp_path / "history.jsonl", skip_damaged=True).read_new_events()] == [7]

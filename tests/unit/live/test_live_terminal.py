@@ -57,7 +57,7 @@ def test_abort_key_asks_for_confirmation_heals_and_exits_with_4(run: Terminal, t
     abort(run)
     assert run.end() == 4
     assert "interrupted, frozen: False" in "\n".join(run.lines())
-    assert History.read(tmp_path / "run" / "history.jsonl").first("end", status="interrupted") is not None
+    assert History.read(tmp_path / "run" / "history.jsonl").first_event("end", status="interrupted") is not None
 
 
 def test_pause_stops_the_drawing_and_never_the_run(run: Terminal, tmp_path: Path) -> None:

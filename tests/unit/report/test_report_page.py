@@ -8,7 +8,7 @@ import pytest
 
 from lab.checkers.judge import judge
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import peak
+from lab.checkers.series import peak_value
 from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.core.formatting import NBSP
@@ -103,7 +103,7 @@ def test_two_faults_at_once_are_two_stretches_and_each_goes_by_its_own_name() ->
     story = baseline()
     for at_s, fault, change in ((50, "kill-agents", "injected"), (60, "churn-pods", "injected"), (70, "kill-agents", "healed")):
         story.add(at_s, "fault", fault=fault, target="t", change=change)
-    spans = chain.shaded_periods(story.history(), RunTimes.of(story.history()), chain.TimeAxis(0.0, 290.0))
+    spans = chain.shaded_periods(story.history(), RunTimes.from_history(story.history()), chain.TimeAxis(0.0, 290.0))
     assert [(span["label"], span["begin_s"], span["end_s"]) for span in spans] == [
         ("Agents killed", 50, 70),
         ("Pods scaled up and down", 60, 290),
@@ -123,7 +123,7 @@ def test_answers_of_the_same_moment_are_all_kept() -> None:
 
 def test_the_timeline_draws_each_link_after_its_cause() -> None:
     history, verdict, _ = rendered("cascade")
-    marks = chain.marks(verdict.links, chain.axis(history, RunTimes.of(history)))
+    marks = chain.marks(verdict.links, chain.axis(history, RunTimes.from_history(history)))
     assert [mark.text for mark in marks[7:10]] == ["not measured"] * 3
     assert all(mark.from_row is None or (mark.from_row < row and mark.from_x <= mark.x) for row, mark in enumerate(marks))
     assert all(0 <= mark.x <= mark.x + mark.width <= 100.01 for mark in marks)
@@ -132,7 +132,7 @@ def test_the_timeline_draws_each_link_after_its_cause() -> None:
 
 def test_strips_cover_the_time_of_every_node() -> None:
     history, _, _ = rendered("cascade")
-    rows = chain.node_strips(history, chain.axis(history, RunTimes.of(history)))
+    rows = chain.node_strips(history, chain.axis(history, RunTimes.from_history(history)))
     assert len(rows) == len(NODES)
     lost = next(row for row in rows if row["node"] == "worker3")
     assert [part["ready"] for part in lost["parts"]] == ["True", "Unknown", "True"]
@@ -142,7 +142,7 @@ def test_strips_cover_the_time_of_every_node() -> None:
 def test_of_very_many_nodes_the_first_have_a_strip_and_the_others_a_sentence(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(chain, "STRIPS_MAX", 2)
     history, _, _ = rendered("cascade")
-    rows = chain.node_strips(history, chain.axis(history, RunTimes.of(history)))
+    rows = chain.node_strips(history, chain.axis(history, RunTimes.from_history(history)))
     assert len(rows) == 3
     assert rows[2]["node"] == f"{len(NODES) - 2} more"
     assert rows[2]["words"].endswith("of them were not Ready at some time")
@@ -150,7 +150,7 @@ def test_of_very_many_nodes_the_first_have_a_strip_and_the_others_a_sentence(mon
 
 def test_chart_has_a_text_alternative() -> None:
     history, _, _ = rendered("cascade")
-    times = RunTimes.of(history)
+    times = RunTimes.from_history(history)
     pods = next(panel for panel in panels(history) if panel.id == "pods")
     rows = {row["label"]: row for row in figures(pods, times)}
     assert (rows["running"]["steady"], rows["running"]["peak"]) == ("50\u00a0pods", "50\u00a0pods")
@@ -187,7 +187,7 @@ def test_numbers_are_short_and_keep_their_unit(value: float | None, unit: str, t
 
 def test_the_log_of_kubernetes_names_the_node_of_a_pod() -> None:
     history = rendered("cascade")[0]
-    rows = kube_log.rows(history, chain.axis(history, RunTimes.of(history)))
+    rows = kube_log.rows(history, chain.axis(history, RunTimes.from_history(history)))
     assert len(rows) == 44
     pod = next(row for row in rows if row.about == "Pod app-00")
     assert (pod.node, pod.reason) == ("worker2", "Unhealthy")
@@ -196,7 +196,7 @@ def test_the_log_of_kubernetes_names_the_node_of_a_pod() -> None:
 
 def test_events_that_fall_together_are_one_mark_on_the_strip_of_their_node() -> None:
     history = rendered("cascade")[0]
-    time = chain.axis(history, RunTimes.of(history))
+    time = chain.axis(history, RunTimes.from_history(history))
     rows = kube_log.rows(history, time)
     marks = kube_log.marks(rows, time)
     assert set(marks) == {"worker2", "worker3", "worker4", "worker5"}
@@ -246,11 +246,11 @@ def test_a_neighbour_has_a_part_of_the_page_with_its_own_charts_and_links() -> N
 )
 def test_no_chart_makes_refused_requests_look_fast(series: str, chart: str) -> None:
     history = platform().drop(series).during(series, "any", (100, 150), None, 2, reason="connection refused").history()
-    rows = figures(next(panel for panel in panels(history) if panel.id == chart), RunTimes.of(history))
+    rows = figures(next(panel for panel in panels(history) if panel.id == chart), RunTimes.from_history(history))
     assert rows[-1]["peak"] in {f"10{NBSP}s", f"2{NBSP}ms or no answer"}
 
 
 def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:
     story = baseline().series("node_cpu_cores", APP_NODES[0], constant(0.1)).during("sidecar_cpu_cores", APP_NODES[0], (99, 100), 0.26, 0)
     loggers = next(panel for panel in panels(story.history()) if panel.id == "loggers")
-    assert (peak(loggers.lines[0].points), "peaks are cut" in loggers.note) == (0.1, True)
+    assert (peak_value(loggers.lines[0].points), "peaks are cut" in loggers.note) == (0.1, True)

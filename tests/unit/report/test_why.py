@@ -83,7 +83,7 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
     assert [event.kind for event in explain_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
     assert "+5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
-    assert [shade["label"] for shade in chain.shaded_periods(history, RunTimes.of(history), chain.axis(history, None))] == [
+    assert [shade["label"] for shade in chain.shaded_periods(history, RunTimes.from_history(history), chain.axis(history, None))] == [
         "Kafka away",
         "Log flood",
     ]
@@ -104,7 +104,7 @@ def test_a_node_is_asked_about_by_either_of_its_names() -> None:
 
 def test_an_event_is_asked_about_by_its_number() -> None:
     history, verdict = run("cascade")
-    event = next(each for each in history.of("member_change") if each["state"] == "failed")
+    event = next(each for each in history.events_of("member_change") if each["state"] == "failed")
     assert why(history, verdict, str(event.seq)).path == why(history, verdict, f"#{event.seq}").path
     assert why(history, verdict, f"#{event.seq}").path[0] == event
 

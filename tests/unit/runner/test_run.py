@@ -69,7 +69,7 @@ def done(tmp_path_factory: pytest.TempPathFactory) -> Harness:
 
 
 def test_a_run_goes_through_its_phases_in_order_and_leaves_nothing_open(done: Harness) -> None:
-    phases = [(e["phase"], e["state"]) for e in done.history.of("phase")]
+    phases = [(e["phase"], e["state"]) for e in done.history.events_of("phase")]
     names = ["prepare", "steady", "outage", "flood", "recovery", "heal"]
     assert phases == [(name, state) for name in names for state in ("begin", "end")]
     assert not done.world.frozen
@@ -87,7 +87,7 @@ def test_the_history_starts_with_metadata_and_ends_with_overhead_accounting_and_
 
 
 def test_a_fault_goes_through_open_injected_witnessed_healed_closed(done: Harness) -> None:
-    assert [e["change"] for e in done.history.of("fault")] == ["open", "injected", "witnessed", "healed", "closed"]
+    assert [e["change"] for e in done.history.events_of("fault")] == ["open", "injected", "witnessed", "healed", "closed"]
 
 
 def test_every_event_but_the_first_leads_back_to_the_first(done: Harness) -> None:
@@ -99,15 +99,15 @@ def test_every_event_but_the_first_leads_back_to_the_first(done: Harness) -> Non
 
 def test_injection_and_healing_name_their_timeline_steps_as_causes(done: Harness) -> None:
     events = done.history.events
-    opened = done.history.first("fault", change="open")
-    healed = done.history.first("fault", change="healed")
+    opened = done.history.first_event("fault", change="open")
+    healed = done.history.first_event("fault", change="healed")
     assert events[opened.cause or 0]["step"] == "pause-broker"
     assert events[healed.cause or 0]["step"] == "release"
 
 
 def test_the_load_is_steady_then_flood_then_steady_then_stopped(done: Harness) -> None:
     assert done.world.generator.profile is None
-    assert [(e["change"], e["profile"]) for e in done.history.of("locust")] == [
+    assert [(e["change"], e["profile"]) for e in done.history.events_of("locust")] == [
         (change, profile) for profile in ("steady", "flood", "steady") for change in ("start", "stop")
     ]
 
@@ -119,7 +119,7 @@ def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(ha
     assert outcome.status == "aborted"
     assert isinstance(outcome.error, Aborted)
     assert "pods_running[lab] was" in outcome.reason
-    assert list(harness.history.of("fault")) == []
+    assert list(harness.history.events_of("fault")) == []
 
 
 @pytest.mark.parametrize(
@@ -139,13 +139,13 @@ def test_a_failure_aborts_the_run_with_its_reason_and_all_is_healed(
     harness.at("phase", lambda: damage(harness), phase=phase, state="begin")
     assert harness.run(recovery_s=120.0).status == "aborted"
     assert reason in harness.history.events[-1]["reason"]
-    assert (harness.world.frozen, harness.ledger.open_entries(), bool(list(harness.history.of("fault")))) == (False, [], opened)
+    assert (harness.world.frozen, harness.ledger.open_entries(), bool(list(harness.history.events_of("fault")))) == (False, [], opened)
 
 
 def test_a_fault_without_a_visible_effect_is_not_recorded_as_witnessed(harness: Harness) -> None:
     harness.world.cluster.deaf = True
     assert harness.run().status == "completed"
-    assert [e["change"] for e in harness.history.of("fault")] == ["open", "injected", "healed", "closed"]
+    assert [e["change"] for e in harness.history.events_of("fault")] == ["open", "injected", "healed", "closed"]
 
 
 def test_a_fault_that_cannot_be_healed_ends_with_exit_5_and_stays_open(harness: Harness) -> None:
@@ -284,10 +284,13 @@ def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_
         "fault", lambda: opened.append([entry.fault for entry in harness.ledger.open_entries()]), fault="redeploy-agents", change="open"
     )
     assert harness.run(remedies=[remedy]).status == "completed"
-    changes = [event["change"] for event in harness.history.of("fault") if event["fault"] == "redeploy-agents"]
+    changes = [event["change"] for event in harness.history.events_of("fault") if event["fault"] == "redeploy-agents"]
     assert changes == ["open", "injected", "witnessed", "healed", "closed"]
     assert opened == [["redeploy-agents"]]
-    assert [event["step"] for event in harness.history.of("step") if event["state"] == "begin"][-2:] == ["redeploy-agents", "remedy-over"]
+    assert [event["step"] for event in harness.history.events_of("step") if event["state"] == "begin"][-2:] == [
+        "redeploy-agents",
+        "remedy-over",
+    ]
     assert (going, harness.ledger.open_entries()) == ([], [])
 
 
@@ -302,7 +305,7 @@ def test_nothing_is_injected_when_the_ledger_cannot_be_written(harness: Harness)
     outcome = harness.run()
     assert outcome.status == "aborted"
     assert "No space left on device; nothing was injected" in outcome.reason
-    assert (harness.world.frozen, list(harness.history.of("fault"))) == (False, [])
+    assert (harness.world.frozen, list(harness.history.events_of("fault"))) == (False, [])
 
 
 def test_a_disk_that_fills_up_in_the_outage_ends_the_run_healed(harness: Harness) -> None:
@@ -353,4 +356,4 @@ def test_no_fault_is_injected_if_the_setup_changed_in_the_steady_phase(harness: 
     harness.world.changed_setup = "worker2 is not pinned"
     outcome = harness.run()
     assert (outcome.status, "worker2 is not pinned" in outcome.reason) == ("aborted", True)
-    assert harness.history.first("fault") is None
+    assert harness.history.first_event("fault") is None
