@@ -20,7 +20,7 @@ from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
-from lab.core.paths import add_packages, expand_user
+from lab.core.paths import expand_user, package_install_command
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read
 from lab.history.history import History
@@ -98,7 +98,7 @@ class Run:
         try:
             pandas = import_module("pandas")
         except ImportError as error:
-            raise Refused("make a DataFrame", "pandas is not installed", add_packages("--group formats", "pandas")) from error
+            raise Refused("make a DataFrame", "pandas is not installed", package_install_command("--group formats", "pandas")) from error
         parts = [
             pandas.DataFrame({"at_s": samples.at_s, "series": name, "target": target, "value": samples.value})
             for name in names or self.series_names()
@@ -183,10 +183,10 @@ def remote_target(
         if kubeconfig or images_from or pull_secret:
             raise Refused("use kubeconfig, images_from or pull_secret", "they are for an existing cluster", 'add context="NAME"')
         return None
-    from lab.adapters.kubeconfig import resolve  # noqa: PLC0415  # a simulated run needs no clients
+    from lab.adapters.kubeconfig import resolve_context  # noqa: PLC0415  # a simulated run needs no clients
     from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415
 
-    resolved = resolve(context, expand_user(kubeconfig) if kubeconfig else None)
+    resolved = resolve_context(context, expand_user(kubeconfig) if kubeconfig else None)
     return RemoteTarget(resolved, images_from or "", expand_user(pull_secret) if pull_secret else None)
 
 

@@ -17,7 +17,7 @@ import typer
 from lab.cli.example_command import RECORDED
 from lab.cli.main import app
 from lab.core.paths import project
-from lab.core.series import HELP, REQUESTS
+from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
 from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS
@@ -69,7 +69,9 @@ def field_tables() -> str:
 
 def series_table() -> str:
     """Return all series that limits can use."""
-    return _markdown(("series", "description"), [(f"`{name}`", description) for name, description in {**REQUESTS, **HELP}.items()])
+    return _markdown(
+        ("series", "description"), [(f"`{name}`", description) for name, description in {**REQUEST_SERIES_HELP, **SERIES_HELP}.items()]
+    )
 
 
 def source(path: str) -> str:

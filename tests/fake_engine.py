@@ -42,11 +42,11 @@ class FakeDocker:
     def foreign_nodes(self, cluster=CLUSTER):
         return []
 
-    def addresses(self, cluster=CLUSTER):
+    def node_addresses(self, cluster=CLUSTER):
         first = {name: 1 + 10 * place for place, name in enumerate(self.clusters)}
         return {name: f"198.18.1.{first[cluster] + place}" for place, name in enumerate(self.clusters.get(cluster, ()))}
 
-    def published(self, cluster=CLUSTER):
+    def published_ports(self, cluster=CLUSTER):
         return []
 
     def leftovers(self):

@@ -7,11 +7,11 @@ from lab.adapters import plain_http
 from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
-CANARY: Final = ("198.19.192.90", 8090)
+CANARY_ADDRESS: Final = ("198.19.192.90", 8090)
 """The Service behind every canary has this address (manifests/core/canary-service.yaml). Only pods can reach it."""
 
-_OK: Final = 200
-_NOT_SERVERS: Final = ("FRONTEND", "BACKEND")
+_HTTP_OK: Final = 200
+_SUMMARY_ROW_NAMES: Final = ("FRONTEND", "BACKEND")
 
 
 class Balancer:
@@ -26,37 +26,37 @@ class Balancer:
         self._endpoints = endpoints
         self._timeout_s = timeout_s
 
-    def page(self) -> None:
+    def request_page(self) -> None:
         """Request a page from any pod through the balancer. The pods do not log this request.
 
         Raises:
             Unavailable: the request timed out or got an error such as 503 (no backend). All other methods raise it too.
         """
-        self._get(self._endpoints.balancer, "/healthz")
+        self._get_text(self._endpoints.balancer, "/healthz")
 
-    def serves(self, canary: str) -> bool:
+    def serves_canary(self, canary: str) -> bool:
         """Return whether this canary answers through the balancer."""
         path = f"/canary/{canary}"
         answer = plain_http.request("GET", self._endpoints.balancer, path, timeout_s=self._timeout_s)
-        return answer.status == _OK and answer.body.decode(errors="replace").strip() == path
+        return answer.status == _HTTP_OK and answer.body.decode(errors="replace").strip() == path
 
-    def renders(self) -> int:
+    def render_count(self) -> int:
         """Return how often the configuration was rendered since the balancer's pod started."""
-        text = self._get(self._endpoints.balancer_stats, "/renders").strip()
+        text = self._get_text(self._endpoints.balancer_stats, "/renders").strip()
         if not text.isdecimal():
             raise Unavailable("read the balancer's render count", f"it answered {text[:40]!r}")
         return int(text)
 
     def backends(self) -> dict[str, bool]:
         """Map each loaded backend of the app, named `NODE:SERVICE` as in the catalog, to whether it passes the health checks."""
-        rows = csv.DictReader(self._get(self._endpoints.balancer_stats, "/stats;csv").removeprefix("# ").splitlines())
+        rows = csv.DictReader(self._get_text(self._endpoints.balancer_stats, "/stats;csv").removeprefix("# ").splitlines())
         try:
-            return {row["svname"]: row["status"].startswith("UP") for row in rows if row["svname"] not in _NOT_SERVERS}
+            return {row["svname"]: row["status"].startswith("UP") for row in rows if row["svname"] not in _SUMMARY_ROW_NAMES}
         except KeyError as error:
             raise Unavailable("read the balancer's backends", f"its table has no column {error}") from error
 
-    def _get(self, port: int, path: str) -> str:
+    def _get_text(self, port: int, path: str) -> str:
         answer = plain_http.request("GET", port, path, timeout_s=self._timeout_s)
-        if answer.status != _OK:
+        if answer.status != _HTTP_OK:
             raise Unavailable(f"GET {path} at the balancer", f"status {answer.status}")
         return answer.body.decode(errors="replace")

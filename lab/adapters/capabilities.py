@@ -14,7 +14,7 @@ _PR_CAPBSET_READ = 23
 """This prctl(2) option returns 1 if a capability is in the bounding set, 0 if it is not, and -1 if it is unknown."""
 
 
-def cores() -> int:
+def usable_cores() -> int:
     """Return the number of cores that this process may use."""
     if sys.platform == "linux":
         return len(os.sched_getaffinity(0))

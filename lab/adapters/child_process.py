@@ -75,5 +75,5 @@ class ChildProcess:
 
     def end(self, grace_s: float) -> None:
         """Terminate the program, and kill it after `grace_s`. This method is idempotent."""
-        shell.end(self._child, grace_s)
+        shell.terminate(self._child, grace_s)
         self._stdin.close()

@@ -13,8 +13,8 @@ from consul import base
 from lab.adapters import plain_http
 
 Headers = Mapping[str, str] | None
-Callback = Callable[[base.Response], Any]
-Params = Sequence[tuple[str, Any]] | None
+ResponseCallback = Callable[[base.Response], Any]
+QueryParams = Sequence[tuple[str, Any]] | None
 
 
 class PlainHttp(base.HTTPClient):
@@ -33,17 +33,23 @@ class PlainHttp(base.HTTPClient):
         self._keep = keep
         self._idle: http.client.HTTPConnection | None = None
 
-    def get(self, callback: Callback, path: str, params: Params = None, headers: Headers = None, raw: bool = False) -> Any:
+    def get(self, callback: ResponseCallback, path: str, params: QueryParams = None, headers: Headers = None, raw: bool = False) -> Any:
         """Send a GET request. With `raw`, the body is not decoded."""
         return callback(self._request("GET", path, params, b"", headers, raw=raw))
 
-    def put(self, callback: Callback, path: str, params: Params = None, data: str | bytes = "", headers: Headers = None) -> Any:
+    def put(
+        self, callback: ResponseCallback, path: str, params: QueryParams = None, data: str | bytes = "", headers: Headers = None
+    ) -> Any:
         return callback(self._request("PUT", path, params, data, headers))
 
-    def post(self, callback: Callback, path: str, params: Params = None, data: str | bytes = "", headers: Headers = None) -> Any:
+    def post(
+        self, callback: ResponseCallback, path: str, params: QueryParams = None, data: str | bytes = "", headers: Headers = None
+    ) -> Any:
         return callback(self._request("POST", path, params, data, headers))
 
-    def delete(self, callback: Callback, path: str, params: Params = None, data: str | bytes = "", headers: Headers = None) -> Any:
+    def delete(
+        self, callback: ResponseCallback, path: str, params: QueryParams = None, data: str | bytes = "", headers: Headers = None
+    ) -> Any:
         return callback(self._request("DELETE", path, params, data, headers))
 
     def close(self) -> None:
@@ -52,23 +58,27 @@ class PlainHttp(base.HTTPClient):
             self._idle.close()
             self._idle = None
 
-    def _request(self, method: str, path: str, params: Params, sent: str | bytes, headers: Headers, *, raw: bool = False) -> base.Response:
+    def _request(
+        self, method: str, path: str, params: QueryParams, sent: str | bytes, headers: Headers, *, raw: bool = False
+    ) -> base.Response:
         target = self.uri(path, list(params or ()))[len(self.base_uri) :]
         body = sent.encode() if isinstance(sent, str) else sent
         idle, self._idle = self._idle, None
         if idle is not None:
             try:
-                return self._exchange(idle, method, target, body, headers, raw=raw)
+                return self._request_on_connection(idle, method, target, body, headers, raw=raw)
             except (http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError):
                 idle.close()  # The server has closed the idle connection, so the request is repeated on a new one.
         fresh = http.client.HTTPConnection(self.host, self.port, timeout=self._timeout_s)
-        return self._exchange(fresh, method, target, body, headers, raw=raw)
+        return self._request_on_connection(fresh, method, target, body, headers, raw=raw)
 
-    def _exchange(
+    def _request_on_connection(
         self, connection: http.client.HTTPConnection, method: str, target: str, body: bytes, headers: Headers, *, raw: bool
     ) -> base.Response:
         try:
-            response, received = plain_http.exchange(connection, method, target, body, headers or {}, timeout_s=self._timeout_s)
+            response, received = plain_http.request_on_connection(
+                connection, method, target, body, headers or {}, timeout_s=self._timeout_s
+            )
         except BaseException:
             connection.close()
             raise

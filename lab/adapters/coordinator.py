@@ -18,21 +18,21 @@ from lab.adapters.kube import NAMESPACE
 from lab.adapters.kubeconfig import Context
 from lab.adapters.rpc_client import RpcClient, timeout_error
 
-COORDINATOR = "deployment/coordinator"
+COORDINATOR_DEPLOYMENT = "deployment/coordinator"
 HEARTBEAT_INTERVAL_S = 2.0
 """The node agents and the load generators stop after 10 s without a heartbeat."""
 RESPONSE_TIMEOUT_S = 20.0
 """The coordinator answers each heartbeat. After this much silence, the agents have already dropped the session."""
 
 
-def in_pod(context: Context, pod: str, argv: Sequence[str]) -> list[str]:
+def kubectl_exec_command(context: Context, pod: str, argv: Sequence[str]) -> list[str]:
     """Return the command that runs a program in one of the lab's pods, attached to standard input and output."""
     return context.kubectl("exec", "--namespace", NAMESPACE, "--stdin", pod, "--", *argv)
 
 
 def start_with_heartbeat(context: Context, pod: str, argv: Sequence[str], errors: Path) -> ChildProcess:
     """Start a program in one of the lab's pods, and send it the heartbeat line `{}` until the program or the lab exits."""
-    program = ChildProcess(in_pod(context, pod, argv), env=context.env, errors=errors)
+    program = ChildProcess(kubectl_exec_command(context, pod, argv), env=context.env, errors=errors)
 
     def send_heartbeats() -> None:
         while program.code is None:
@@ -57,7 +57,7 @@ class Coordinator:
         Raises:
             Unavailable: a command failed or timed out. The other commands were still sent.
         """
-        client = self._client()
+        client = self._connected_client()
         answers = {node: client.submit({"to": node, **command}) for node, command in commands.items()}
         wait(answers.values(), within_s)
         if timed_out := [node for node, answer in answers.items() if answer.cancel()]:
@@ -72,11 +72,13 @@ class Coordinator:
                 self._session[0].end(HEARTBEAT_INTERVAL_S)
             self._session = None
 
-    def _client(self) -> RpcClient:
+    def _connected_client(self) -> RpcClient:
         with self._lock:
             if self._session is None or self._session[1].closed:
                 log = self._context.state / "kubectl.log"
-                relay = start_with_heartbeat(self._context, COORDINATOR, ["python3", "-S", "-m", "agent.coordinator", "relay"], log)
+                relay = start_with_heartbeat(
+                    self._context, COORDINATOR_DEPLOYMENT, ["python3", "-S", "-m", "agent.coordinator", "relay"], log
+                )
                 self._session = relay, RpcClient(relay.send)
                 threading.Thread(target=_read_responses, args=(*self._session, log), name="coordinator", daemon=True).start()
             return self._session[1]
@@ -86,5 +88,5 @@ def _read_responses(relay: ChildProcess, client: RpcClient, log: Path) -> None:
     with relay.output, contextlib.suppress(OSError, ValueError):
         while select([relay.output], [], [], RESPONSE_TIMEOUT_S)[0] and (received := os.read(relay.output.fileno(), 1 << 20)):
             client.feed(received)
-    client.end((shell.tail(log).splitlines() or ["no answer"])[-1] if log.exists() else "")
+    client.end((shell.read_log_tail(log).splitlines() or ["no answer"])[-1] if log.exists() else "")
     relay.end(HEARTBEAT_INTERVAL_S)

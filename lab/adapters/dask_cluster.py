@@ -11,10 +11,10 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
-from lab.core.paths import add_packages
+from lab.core.paths import package_install_command
 
-Key = TypeVar("Key", bound=Hashable)
-Result = TypeVar("Result")
+JobKey = TypeVar("JobKey", bound=Hashable)
+JobResult = TypeVar("JobResult")
 
 CONNECT_TIMEOUT_S = 10.0
 """A scheduler answers in milliseconds, so a longer wait would only delay the error when its machine is down."""
@@ -22,7 +22,9 @@ WORKER_TIMEOUT_S = 60.0
 """Workers connect a few seconds after the scheduler starts. With a slower batch system, start the workers first."""
 
 
-def as_finished(jobs: Mapping[Key, Callable[[], Result]], scheduler: str, allowed_s: float) -> Iterator[tuple[Key, Result]]:
+def run_jobs_on_dask(
+    jobs: Mapping[JobKey, Callable[[], JobResult]], scheduler: str, allowed_s: float
+) -> Iterator[tuple[JobKey, JobResult]]:
     """Yield the key and result of each job as it ends. Leaving the loop early cancels the jobs that have not started.
 
     If a worker is lost, another one repeats its job, up to three times (`distributed.scheduler.allowed-failures`).
@@ -39,14 +41,14 @@ def as_finished(jobs: Mapping[Key, Callable[[], Result]], scheduler: str, allowe
         LabError: a job raised this error.
     """
     dask = _import_dask(scheduler)
-    with _client(dask, scheduler) as client:
+    with _connect_to_scheduler(dask, scheduler) as client:
         sent = [(key, client.submit(job, pure=False)) for key, job in jobs.items()]
         keys, done = {future.key: key for key, future in sent}, 0
         ended = dask.as_completed([future for _, future in sent], loop=client.loop, timeout=allowed_s)
         sent.clear()  # This lets the workers free the results.
         try:
             for future in ended:
-                yield keys[future.key], _result(future, scheduler)
+                yield keys[future.key], _job_result(future, scheduler)
                 done += 1
         except TimeoutError as error:
             cause = f"{done} of {len(keys)} finished within {allowed_s:.0f} s"
@@ -58,11 +60,13 @@ def _import_dask(scheduler: str) -> Any:
         return import_module("distributed")
     except ImportError as error:
         cause = "the package distributed is not installed"
-        raise Refused(f"send jobs to the Dask scheduler {scheduler}", cause, add_packages("--extra distributed", "distributed")) from error
+        raise Refused(
+            f"send jobs to the Dask scheduler {scheduler}", cause, package_install_command("--extra distributed", "distributed")
+        ) from error
 
 
 @contextmanager
-def _client(dask: Any, scheduler: str) -> Iterator[Any]:
+def _connect_to_scheduler(dask: Any, scheduler: str) -> Iterator[Any]:
     tried = f"send jobs to the Dask scheduler {scheduler}"
     try:
         _check_scheduler(dask, scheduler)
@@ -106,7 +110,7 @@ def _check_scheduler(dask: Any, scheduler: str) -> None:
         raise ConnectionError("the program at this port does not answer like a scheduler; the scheduler's dashboard has another port")
 
 
-def _result(ended: Any, scheduler: str) -> Any:
+def _job_result(ended: Any, scheduler: str) -> Any:
     if ended.status == "finished":
         return ended.result()
     error = ended.exception() if ended.status == "error" else None

@@ -22,7 +22,7 @@ from lab.core.nodes import CAP_PERIOD_S
 CLUSTER: Final = "cascade-lab"
 NETWORK: Final = "cascade-lab"
 """A new network gets this name. An existing network is recognized by its label alone, whatever its name."""
-AGENT: Final = "cascade-lab-node-agent"
+AGENT_CONTAINER: Final = "cascade-lab-node-agent"
 """This is the name of the node agent's container."""
 AGENT_IMAGE: Final = "cascade-lab/node-agent:1"
 AGENT_VOLUME: Final = "cascade-lab-node-agent"
@@ -36,7 +36,7 @@ CGROUPS_MOUNT: Final = "/sys/fs/cgroup:/sys/fs/cgroup"
 _KIND_CLUSTER_LABEL: Final = "io.x-k8s.kind.cluster"
 """kind marks a cluster's containers with this label (kind pkg/cluster/internal/providers/docker/constants.go)."""
 _ROLE_LABEL: Final = "io.x-k8s.kind.role"
-_PART_OF: Final = "app.kubernetes.io/part-of=cascade-lab"
+_PART_OF_LABEL: Final = "app.kubernetes.io/part-of=cascade-lab"
 """Everything that the lab creates in the engine has this label, and nothing else is used or removed. kind's nodes cannot have it, but
 their network does."""
 
@@ -84,11 +84,11 @@ class Docker:
 
     def __init__(self, base_url: str | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> None:
         try:
-            self._api = APIClient(base_url or address().plain, version="auto", timeout=timeout_s)  # type: ignore[arg-type]
+            self._api = APIClient(base_url or address().unencrypted_host, version="auto", timeout=timeout_s)  # type: ignore[arg-type]
         except DockerException as error:
             raise Refused("reach the container engine", str(error)[:_CAUSE_CHARS_MAX], "lab doctor") from error
-        if not base_url and address().plain != address().host:
-            self._api.mount("http+docker://", _SharedPoolAdapter(f"http+{address().plain}"))
+        if not base_url and address().unencrypted_host != address().host:
+            self._api.mount("http+docker://", _SharedPoolAdapter(f"http+{address().unencrypted_host}"))
 
     def version(self) -> str:
         """Return the engine's version."""
@@ -107,24 +107,24 @@ class Docker:
         Raises:
             Unavailable: the engine does not answer or reports an error. The same applies to all methods.
         """
-        return _nodes(container for container, address in self._named(cluster) if address is not None)
+        return _parse_nodes(container for container, address in self._containers_of_cluster(cluster) if address is not None)
 
     def foreign_nodes(self, cluster: str = CLUSTER) -> list[NodeContainer]:
         """Return the node containers of a cluster with the lab's name that the lab did not create."""
-        return _nodes(container for container, address in self._named(cluster) if address is None)
+        return _parse_nodes(container for container, address in self._containers_of_cluster(cluster) if address is None)
 
-    def _named(self, cluster: str) -> list[tuple[dict[str, Any], str | None]]:
+    def _containers_of_cluster(self, cluster: str) -> list[tuple[dict[str, Any], str | None]]:
         """Return the node containers of all clusters with this name, each with its address on the lab's network, or None if it is not on
         it.
         """
         with _translate_errors("list the lab's nodes"):
             containers = self._api.containers(all=True, filters={"label": f"{_KIND_CLUSTER_LABEL}={cluster}"})
-            networks = self._networks() if containers else []
-        return [(container, _address(container, networks)) for container in containers]
+            networks = self._lab_networks() if containers else []
+        return [(container, _container_address(container, networks)) for container in containers]
 
-    def _networks(self) -> list[str]:
+    def _lab_networks(self) -> list[str]:
         """Return the names of the lab's networks."""
-        return [str(network["Name"]) for network in self._api.networks(filters={"label": _PART_OF})]
+        return [str(network["Name"]) for network in self._api.networks(filters={"label": _PART_OF_LABEL})]
 
     def inspect(self, container: str) -> dict[str, Any]:
         """Return the engine's full description of a container."""
@@ -159,13 +159,13 @@ class Docker:
         """
         with _translate_errors("start the node agent"):
             image = self._api.inspect_image(AGENT_IMAGE)["Id"]  # type: ignore[no-untyped-call]
-            for there in self._agents():
+            for there in self._agent_containers():
                 fits = there["ImageID"] == image and any(mount.get("Name") == AGENT_VOLUME for mount in there["Mounts"])
                 if there["State"] == "running" and (fits or self._api.inspect_container(there["Id"])["ExecIDs"]):
-                    return AGENT
+                    return AGENT_CONTAINER
                 self._api.remove_container(there["Id"], force=True)
-            labels = dict([_PART_OF.split("=")])
-            if _is_foreign(self._api.create_volume(AGENT_VOLUME, labels=labels)):  # The engine returns an existing volume.
+            labels = dict([_PART_OF_LABEL.split("=")])
+            if _lacks_lab_label(self._api.create_volume(AGENT_VOLUME, labels=labels)):  # The engine returns an existing volume.
                 raise Refused(f"make the volume {AGENT_VOLUME}", "somebody else has one with this name", f"docker volume rm {AGENT_VOLUME}")
             settings = self._api.create_host_config(
                 privileged=True,
@@ -181,14 +181,16 @@ class Docker:
                 init=True,
             )
             argv = ["sleep", "infinity"]
-            made = self._api.create_container(image, argv, name=AGENT, labels=labels, host_config={**settings, "CgroupnsMode": "host"})
+            made = self._api.create_container(
+                image, argv, name=AGENT_CONTAINER, labels=labels, host_config={**settings, "CgroupnsMode": "host"}
+            )
             self._api.start(made["Id"])
-        return AGENT
+        return AGENT_CONTAINER
 
     def has_agent(self) -> bool:
         """Return whether the node agent's container or volume exists."""
         with _translate_errors("look for the node agent"):
-            return bool(self._agents() or self._volumes())
+            return bool(self._agent_containers() or self._lab_volumes())
 
     def counters_folder(self) -> str:
         """Return the folder on the engine's machine that app nodes mount, and that the node agent reads (`lab.agent.commands.COUNTERS`)."""
@@ -198,30 +200,30 @@ class Docker:
     def remove_agent(self) -> None:
         """Remove the container of the node agent, and its volume. Idempotent."""
         with _translate_errors("remove the node agent"):
-            for agent in self._agents():
+            for agent in self._agent_containers():
                 self._api.remove_container(agent["Id"], force=True)
-            for volume in self._volumes():
+            for volume in self._lab_volumes():
                 self._api.remove_volume(volume)
 
-    def _agents(self) -> list[dict[str, Any]]:
-        return list(self._api.containers(all=True, filters={"name": f"^/{AGENT}$", "label": _PART_OF}))
+    def _agent_containers(self) -> list[dict[str, Any]]:
+        return list(self._api.containers(all=True, filters={"name": f"^/{AGENT_CONTAINER}$", "label": _PART_OF_LABEL}))
 
-    def _volumes(self) -> list[str]:
+    def _lab_volumes(self) -> list[str]:
         """Return the names of the volumes with the lab's label."""
-        return [str(volume["Name"]) for volume in self._api.volumes(filters={"label": _PART_OF}).get("Volumes") or []]
+        return [str(volume["Name"]) for volume in self._api.volumes(filters={"label": _PART_OF_LABEL}).get("Volumes") or []]
 
     def name_conflicts(self) -> list[str]:
         """Return the foreign objects that have names that the lab needs, as `container NAME`, `network NAME` and `volume NAME`."""
         with _translate_errors("look for names that the lab needs"):
-            containers = self._api.containers(all=True, filters={"name": f"^/{AGENT}$"})
+            containers = self._api.containers(all=True, filters={"name": f"^/{AGENT_CONTAINER}$"})
             networks = self._api.networks(names=[NETWORK])
             volumes = self._api.volumes(filters={"name": AGENT_VOLUME}).get("Volumes") or []
-        agents = [_name(entry) for entry in containers if _is_foreign(entry)]
+        agents = [_container_name(entry) for entry in containers if _lacks_lab_label(entry)]
         nodes = [node.name for node in self.foreign_nodes()]
         return [
             *(f"container {name}" for name in (*agents, *nodes)),
-            *(f"network {NETWORK}" for entry in networks if entry["Name"] == NETWORK and _is_foreign(entry)),
-            *(f"volume {AGENT_VOLUME}" for entry in volumes if entry["Name"] == AGENT_VOLUME and _is_foreign(entry)),
+            *(f"network {NETWORK}" for entry in networks if entry["Name"] == NETWORK and _lacks_lab_label(entry)),
+            *(f"volume {AGENT_VOLUME}" for entry in volumes if entry["Name"] == AGENT_VOLUME and _lacks_lab_label(entry)),
         ]
 
     def exec_attached(self, container: str, argv: Sequence[str]) -> tuple[Any, str]:
@@ -253,13 +255,13 @@ class Docker:
             with _translate_errors(f"pause {container}"):
                 self._api.pause(container)
 
-    def addresses(self, cluster: str = CLUSTER) -> dict[str, str]:
+    def node_addresses(self, cluster: str = CLUSTER) -> dict[str, str]:
         """Return the address of each node on the lab's network, by name."""
-        return {_name(container): address for container, address in self._named(cluster) if address is not None}
+        return {_container_name(container): address for container, address in self._containers_of_cluster(cluster) if address is not None}
 
-    def published(self, cluster: str = CLUSTER) -> list[int]:
+    def published_ports(self, cluster: str = CLUSTER) -> list[int]:
         """Return the ports that the running nodes have on the engine's 127.0.0.1."""
-        nodes = [node for node, address in self._named(cluster) if address]
+        nodes = [node for node, address in self._containers_of_cluster(cluster) if address]
         return sorted({port["PublicPort"] for node in nodes for port in node.get("Ports") or () if "PublicPort" in port})
 
     def ensure_network(self, subnet: str) -> str:
@@ -269,19 +271,19 @@ class Docker:
             Refused: somebody else's network has that name.
         """
         with _translate_errors(f"make the network {NETWORK}"):
-            if own := self._networks():
+            if own := self._lab_networks():
                 return own[0]
             if any(network["Name"] == NETWORK for network in self._api.networks(names=[NETWORK])):
                 raise Refused(f"make the network {NETWORK}", "somebody else has one with this name", f"docker network rm {NETWORK}")
             pool = IPAMConfig(pool_configs=[IPAMPool(subnet=subnet)])
             options = {"com.docker.network.bridge.enable_ip_masquerade": "true", "com.docker.network.driver.mtu": "1500"}
-            self._api.create_network(NETWORK, driver="bridge", ipam=pool, options=options, labels=dict([_PART_OF.split("=")]))
+            self._api.create_network(NETWORK, driver="bridge", ipam=pool, options=options, labels=dict([_PART_OF_LABEL.split("=")]))
         return NETWORK
 
     def remove_network(self) -> None:
         """Remove the lab's network. Idempotent."""
         with _translate_errors("remove the lab's network"):
-            for name in self._networks():
+            for name in self._lab_networks():
                 self._api.remove_network(name)
 
     def leftovers(self) -> list[str]:
@@ -291,15 +293,15 @@ class Docker:
         cannot be recognized.
         """
         with _translate_errors("list the lab's containers, networks and volumes"):
-            networks = self._networks()
+            networks = self._lab_networks()
             kind = [
                 entry
                 for entry in self._api.containers(all=True, filters={"label": _KIND_CLUSTER_LABEL})
-                if _address(entry, networks) is not None
+                if _container_address(entry, networks) is not None
             ]
-            own = self._api.containers(all=True, filters={"label": _PART_OF})
-            volumes: Any = self._api.volumes(filters={"label": _PART_OF}).get("Volumes") or []
-        containers = {_name(entry): entry for entry in (*kind, *own)}
+            own = self._api.containers(all=True, filters={"label": _PART_OF_LABEL})
+            volumes: Any = self._api.volumes(filters={"label": _PART_OF_LABEL}).get("Volumes") or []
+        containers = {_container_name(entry): entry for entry in (*kind, *own)}
         mounted = {m["Name"] for entry in containers.values() for m in entry.get("Mounts", []) if m.get("Type") == "volume"}
         return [
             *(f"container {name}" for name in sorted(containers)),
@@ -312,27 +314,27 @@ class Docker:
         self._api.close()
 
 
-def _nodes(containers: Iterable[dict[str, Any]]) -> list[NodeContainer]:
-    return sorted((_node(container) for container in containers), key=lambda node: node.name)
+def _parse_nodes(containers: Iterable[dict[str, Any]]) -> list[NodeContainer]:
+    return sorted((_parse_node(container) for container in containers), key=lambda node: node.name)
 
 
-def _is_foreign(raw: dict[str, Any]) -> bool:
+def _lacks_lab_label(raw: dict[str, Any]) -> bool:
     """Return whether a container, network or volume lacks the lab's label."""
-    label, _, text = _PART_OF.partition("=")
+    label, _, text = _PART_OF_LABEL.partition("=")
     return (raw.get("Labels") or {}).get(label) != text
 
 
-def _address(raw: dict[str, Any], networks: Sequence[str]) -> str | None:
+def _container_address(raw: dict[str, Any], networks: Sequence[str]) -> str | None:
     """Return a container's address on the first of these networks that it has joined: "" if it has none yet, None if it has joined none."""
     joined = (raw.get("NetworkSettings") or {}).get("Networks") or {}
     return next((str(joined[name].get("IPAddress") or "") for name in networks if name in joined), None)
 
 
-def _node(raw: dict[str, Any]) -> NodeContainer:
-    return NodeContainer(_name(raw), raw["Id"], raw["Labels"].get(_ROLE_LABEL, ""), raw["State"], raw["Image"])
+def _parse_node(raw: dict[str, Any]) -> NodeContainer:
+    return NodeContainer(_container_name(raw), raw["Id"], raw["Labels"].get(_ROLE_LABEL, ""), raw["State"], raw["Image"])
 
 
-def _name(raw: dict[str, Any]) -> str:
+def _container_name(raw: dict[str, Any]) -> str:
     return str(raw["Names"][0]).lstrip("/")
 
 

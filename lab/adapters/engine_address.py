@@ -18,8 +18,8 @@ from urllib.parse import urlsplit
 
 SOCKET = Path("/var/run/docker.sock")
 """kind, the Docker SDK and the docker command look at this socket first."""
-DEFAULT = f"unix://{SOCKET}"
-CONTEXT = "Docker context "
+DEFAULT_HOST = f"unix://{SOCKET}"
+CONTEXT_PREFIX = "Docker context "
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,14 +47,14 @@ class Address:
         """Return the variables that point the docker command at this engine. A context is passed by name, because it may have
         certificates.
         """
-        if self.chosen_by.startswith(CONTEXT):
-            return {"DOCKER_CONTEXT": self.chosen_by.removeprefix(CONTEXT), "DOCKER_HOST": ""}
+        if self.chosen_by.startswith(CONTEXT_PREFIX):
+            return {"DOCKER_CONTEXT": self.chosen_by.removeprefix(CONTEXT_PREFIX), "DOCKER_HOST": ""}
         return {"DOCKER_CONTEXT": "default", "DOCKER_HOST": self.host}
 
     @property
-    def plain(self) -> str:
+    def unencrypted_host(self) -> str:
         """Return an address at which this process reaches the engine without SSH or TLS."""
-        may_have_tls = self.chosen_by.startswith(CONTEXT) or os.environ.get("DOCKER_TLS_VERIFY") or os.environ.get("DOCKER_TLS")
+        may_have_tls = self.chosen_by.startswith(CONTEXT_PREFIX) or os.environ.get("DOCKER_TLS_VERIFY") or os.environ.get("DOCKER_TLS")
         return _proxy_socket(self) if self.host.startswith("ssh://") or (self.host.startswith("tcp://") and may_have_tls) else self.host
 
 
@@ -89,32 +89,37 @@ def address() -> Address:
     if given := os.environ.get("DOCKER_HOST"):
         return Address(given, "DOCKER_HOST")
     if name := os.environ.get("DOCKER_CONTEXT"):
-        return Address(DEFAULT) if name == "default" else Address(_of_context(name), CONTEXT + name)
+        return Address(DEFAULT_HOST) if name == "default" else Address(_context_host(name), CONTEXT_PREFIX + name)
     name = _current_context()
-    host = _of_context(name)
-    if host != DEFAULT and not _usable(SOCKET) and host.startswith("unix://") and _usable(Path(host.removeprefix("unix://"))):
-        return Address(host, CONTEXT + name)
-    return Address(DEFAULT, unused="" if host == DEFAULT else name)
+    host = _context_host(name)
+    if (
+        host != DEFAULT_HOST
+        and not _can_read_and_write(SOCKET)
+        and host.startswith("unix://")
+        and _can_read_and_write(Path(host.removeprefix("unix://")))
+    ):
+        return Address(host, CONTEXT_PREFIX + name)
+    return Address(DEFAULT_HOST, unused="" if host == DEFAULT_HOST else name)
 
 
-def _usable(place: Path) -> bool:
+def _can_read_and_write(place: Path) -> bool:
     return os.access(place, os.R_OK | os.W_OK)
 
 
 def _current_context() -> str:
     """Return the context that `docker context use` has saved."""
-    return str(_settings("config.json").get("currentContext") or "default")
+    return str(_read_docker_config("config.json").get("currentContext") or "default")
 
 
-def _of_context(name: str) -> str:
+def _context_host(name: str) -> str:
     """Return the address that a Docker context has; "" if there is no such context."""
     if name == "default":
-        return DEFAULT
-    context = _settings("contexts", "meta", sha256(name.encode()).hexdigest(), "meta.json")
+        return DEFAULT_HOST
+    context = _read_docker_config("contexts", "meta", sha256(name.encode()).hexdigest(), "meta.json")
     return str(context.get("Endpoints", {}).get("docker", {}).get("Host", ""))
 
 
-def _settings(*path: str) -> dict[str, Any]:
+def _read_docker_config(*path: str) -> dict[str, Any]:
     """Read a settings file of the docker command (docker/cli, cli/context/store); return an empty dict if it is unreadable."""
     folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker")
     try:

@@ -23,16 +23,16 @@ from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 
-MODULE = "lab.adapters.forwarder"
+MODULE_NAME = "lab.adapters.forwarder"
 EXIT_WITH_STDIN = "--exit-with-stdin"
 """With this first argument, the forwarder exits when its standard input closes. The remote end's command follows as JSON."""
-LISTENS_WITHIN_S = 30.0
+LISTEN_TIMEOUT_S = 30.0
 """The forwarder starts in under a second, or in several while nodes boot."""
 CONNECTIONS_MAX = 8192
 """`cascade` opens 750 connections, and macOS allows a process only 256 unless it asks for more."""
 
 
-def is_free(port: int, host: str = tunnel.LOOPBACK) -> bool:
+def is_port_free(port: int, host: str = tunnel.LOOPBACK) -> bool:
     """Return whether a program on this machine could listen on the port."""
     try:
         socket.create_server((host, port)).close()
@@ -47,10 +47,10 @@ def start(cluster: str, ports: Sequence[int], clock: Clock) -> None:
     Raises:
         Unavailable: the ports were not ready in time.
     """
-    if not (missing := list(filter(is_free, ports))):
+    if not (missing := list(filter(is_port_free, ports))):
         return
     log = paths.cache() / "logs" / "forwarder.log"
-    shell.spawn([sys.executable, "-m", MODULE, cluster, *map(str, missing)], log=log)
+    shell.spawn([sys.executable, "-m", MODULE_NAME, cluster, *map(str, missing)], log=log)
     await_port(cluster, missing[-1], clock, log)
 
 
@@ -60,21 +60,21 @@ def await_port(cluster: str, port: int, clock: Clock, log: Path) -> None:
     Raises:
         Unavailable: the port was not ready in time.
     """
-    end_s = clock.now_s() + LISTENS_WITHIN_S
+    end_s = clock.now_s() + LISTEN_TIMEOUT_S
     while clock.now_s() < end_s:
-        with contextlib.suppress(OSError), socket.create_connection((tunnel.LOOPBACK, port), LISTENS_WITHIN_S):
+        with contextlib.suppress(OSError), socket.create_connection((tunnel.LOOPBACK, port), LISTEN_TIMEOUT_S):
             return
         clock.sleep(0.1)
-    raise Unavailable(f"forward the ports of {cluster}", f"timed out after {LISTENS_WITHIN_S:.0f} s", f"cat {log}")
+    raise Unavailable(f"forward the ports of {cluster}", f"timed out after {LISTEN_TIMEOUT_S:.0f} s", f"cat {log}")
 
 
 def stop(cluster: str) -> None:
     """Stop the forwarder of a cluster, if it is running."""
-    for pid in local_processes.matching(lambda argv: argv[1:4] == ["-m", MODULE, cluster]):
-        local_processes.kill(pid)
+    for pid in local_processes.find_by_command_line(lambda argv: argv[1:4] == ["-m", MODULE_NAME, cluster]):
+        local_processes.kill_process_tree(pid)
 
 
-async def forward(remote_command: Sequence[str], ports: dict[int, int]) -> None:
+async def forward_ports(remote_command: Sequence[str], ports: dict[int, int]) -> None:
     """Start the tunnel's remote end, and forward each local port to its remote port until that command exits."""
     program = await asyncio.create_subprocess_exec(*remote_command, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE)
     assert program.stdin is not None
@@ -95,4 +95,4 @@ if __name__ == "__main__":
     else:
         source, wanted = Path(tunnel.__file__).read_text(encoding="utf-8"), sys.argv[2:]
         command = ["docker", "exec", "--interactive", Docker().ensure_agent(), "python3", "-S", "-c", source, *wanted]
-    asyncio.run(forward(command, {int(port): int(port) for port in wanted}))
+    asyncio.run(forward_ports(command, {int(port): int(port) for port in wanted}))

@@ -19,12 +19,12 @@ with warnings.catch_warnings():
     from kafka.protocol.metadata import MetadataRequest
     from kafka.protocol.parser import KafkaProtocol
 
-_Protocol: Any = KafkaProtocol
-_METADATA: Final = MetadataRequest[9]
-_LIST_OFFSETS: Final = ListOffsetsRequest[6]
+_UntypedKafkaProtocol: Any = KafkaProtocol
+_METADATA_REQUEST: Final = MetadataRequest[9]
+_OFFSETS_REQUEST: Final = ListOffsetsRequest[6]
 """Kafka 2.4 to 4.3 support these API versions."""
 
-_UNANSWERED_MAX: Final = 5
+_UNANSWERED_REQUESTS_MAX: Final = 5
 """The connection is closed after this many unanswered requests. The number is low enough to notice a dead connection, and high enough to
 keep the listen queue of a frozen broker (50 by default) from filling up.
 """
@@ -37,7 +37,7 @@ class Broker:
         self._clock = clock
         self._address = (host, port)
         self._socket: socket.socket | None = None
-        self._protocol = _Protocol(client_id="cascade-lab")
+        self._protocol = _UntypedKafkaProtocol(client_id="cascade-lab")
 
     def check(self, timeout_s: float) -> None:
         """Send a metadata request and wait for the answer.
@@ -45,7 +45,7 @@ class Broker:
         Raises:
             Unavailable: no answer within `timeout_s`.
         """
-        self._request(_METADATA(topics=[], allow_auto_topic_creation=False), timeout_s)
+        self._request(_METADATA_REQUEST(topics=[], allow_auto_topic_creation=False), timeout_s)
 
     def answers(self, timeout_s: float) -> bool:
         """Return whether the broker answers a metadata request within `timeout_s`."""
@@ -61,9 +61,9 @@ class Broker:
         Raises:
             Unavailable: no answer within `timeout_s`, or the broker has no such topic.
         """
-        topic_type = _LIST_OFFSETS.ListOffsetsTopic
+        topic_type = _OFFSETS_REQUEST.ListOffsetsTopic
         part = topic_type.ListOffsetsPartition(partition_index=0, current_leader_epoch=-1, timestamp=-1)
-        request = _LIST_OFFSETS(replica_id=-1, isolation_level=0, topics=[topic_type(name=topic, partitions=[part])])
+        request = _OFFSETS_REQUEST(replica_id=-1, isolation_level=0, topics=[topic_type(name=topic, partitions=[part])])
         answer = self._request(request, timeout_s).topics[0].partitions[0]
         if answer.error_code:
             raise Unavailable(f"read the end offset of {topic}", f"Kafka error code {answer.error_code}")
@@ -78,23 +78,23 @@ class Broker:
     def _request(self, request: Any, timeout_s: float) -> Any:
         deadline_s = self._clock.now_s() + timeout_s
         try:
-            connection = self._connection(timeout_s)
+            connection = self._ensure_connection(timeout_s)
             correlation_id = self._protocol.send_request(request)
             connection.settimeout(max(0.001, deadline_s - self._clock.now_s()))
             connection.sendall(self._protocol.send_bytes())
             return self._read_response(correlation_id, connection, deadline_s)
         except TimeoutError as error:
-            raise Unavailable(self._tried(), f"timed out after {timeout_s:g} s") from error
+            raise Unavailable(self._describe_request(), f"timed out after {timeout_s:g} s") from error
         except (OSError, KafkaError) as error:
             self.close()
-            raise Unavailable(self._tried(), f"{type(error).__name__}: {error}") from error
+            raise Unavailable(self._describe_request(), f"{type(error).__name__}: {error}") from error
 
-    def _connection(self, timeout_s: float) -> socket.socket:
+    def _ensure_connection(self, timeout_s: float) -> socket.socket:
         """Return the open connection, or a new one. Late responses to earlier requests can still arrive on an open connection."""
-        if self._socket is not None and len(self._protocol.in_flight_requests) >= _UNANSWERED_MAX:
+        if self._socket is not None and len(self._protocol.in_flight_requests) >= _UNANSWERED_REQUESTS_MAX:
             self.close()
         if self._socket is None:
-            self._protocol = _Protocol(client_id="cascade-lab")
+            self._protocol = _UntypedKafkaProtocol(client_id="cascade-lab")
             self._socket = socket.create_connection(self._address, timeout_s)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return self._socket
@@ -110,5 +110,5 @@ class Broker:
                     return response
         raise TimeoutError
 
-    def _tried(self) -> str:
+    def _describe_request(self) -> str:
         return f"get an answer from the Kafka broker at {self._address[0]}:{self._address[1]}"

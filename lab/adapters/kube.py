@@ -26,7 +26,7 @@ from lab.core.errors import Refused, Unavailable
 from lab.core.paths import KUBECONFIG
 
 Object = dict[str, Any]
-_load: Any = load_kube_config
+_load_kubeconfig: Any = load_kube_config
 
 NAMESPACE: Final = "lab"
 NAME_LABEL: Final = "app.kubernetes.io/name"
@@ -35,17 +35,17 @@ NODES: Final = "/api/v1/nodes"
 LEASES: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 EVENTS: Final = "/api/v1/events"
 NAMESPACES: Final = "/api/v1/namespaces"
-_APPS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}"
-DEPLOYMENTS: Final = f"{_APPS}/deployments"
+_APPS_API_PATH: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}"
+DEPLOYMENTS: Final = f"{_APPS_API_PATH}/deployments"
 
 _REQUEST_TIMEOUT_S: Final = 10.0
 """A busy API server can take several seconds to answer."""
-_WATCH_S: Final = 300
+_WATCH_DURATION_S: Final = 300
 """The client renews a watch after this time, well below the server's own limit of 30 to 60 minutes."""
 _DELETE_ALL_TIMEOUT_S: Final = 60.0
 """The server deletes a whole collection before it answers, which takes 11 s for 50 pods on a busy machine."""
 _MESSAGE_CHARS_MAX: Final = 200
-_APPLY: Final = "application/apply-patch+yaml"
+_APPLY_CONTENT_TYPE: Final = "application/apply-patch+yaml"
 """This content type selects server-side apply, which creates missing objects. JSON is valid YAML."""
 _THROTTLED_S_MAX: Final = 30.0
 """A request that gets status 429 is repeated for this long. kubectl makes ten attempts, usually one second apart."""
@@ -99,7 +99,7 @@ class KubeWatch:
         try:
             for chunk in self._response.stream(65536, decode_content=False):
                 *lines, rest = (rest + chunk).split(b"\n")
-                yield from (self._event(line) for line in lines if line)
+                yield from (self._parse_event(line) for line in lines if line)
         except (urllib3.exceptions.HTTPError, OSError, ValueError) as error:
             if not self._closed:
                 raise Unavailable(self._tried, f"{type(error).__name__}: {error}"[:_MESSAGE_CHARS_MAX]) from error
@@ -114,7 +114,7 @@ class KubeWatch:
         except (ValueError, RuntimeError, OSError):
             return  # The watch has already ended.
 
-    def _event(self, line: bytes) -> tuple[str, Object]:
+    def _parse_event(self, line: bytes) -> tuple[str, Object]:
         event = json.loads(line)
         if event["type"] == "ERROR":
             status = event["object"]
@@ -179,7 +179,9 @@ class DirectTransport:
     def __init__(self, kubeconfig: Path) -> None:
         configuration: Any = Configuration()
         try:  # The package writes the certificates to files, which a killed process must not leave in /tmp.
-            _load(str(kubeconfig), client_configuration=configuration, persist_config=False, temp_file_path=str(kubeconfig.parent))
+            _load_kubeconfig(
+                str(kubeconfig), client_configuration=configuration, persist_config=False, temp_file_path=str(kubeconfig.parent)
+            )
         except (ConfigException, YAMLError, OSError) as error:
             raise Refused(f"read the kubeconfig {kubeconfig}", str(error)[:_MESSAGE_CHARS_MAX], "lab up") from error
         configuration.proxy = None  # The API server is on this host.
@@ -216,26 +218,29 @@ class Kube:
             Unavailable: the request timed out or got an error status. All other methods raise it too.
         """
         with _as_unavailable(f"GET {path}"):
-            return dict(json.loads(self._call("GET", path, query or {}, timeout_s=timeout_s)))
+            return dict(json.loads(self._request_with_retry("GET", path, query or {}, timeout_s=timeout_s)))
 
     def text(self, path: str, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> str:
         """Return a plain text response, such as metrics. Probes use this method, so it does not retry a throttled request."""
         with _as_unavailable(f"GET {path}"):
-            return self._send("GET", path, {}, None, timeout_s).read().decode()
+            return self._send_request("GET", path, {}, None, timeout_s).read().decode()
 
     def watch(self, path: str, version: str, query: Mapping[str, str] | None = None) -> KubeWatch:
         """Watch `path`, starting at resource version `version`."""
         parameters = {
             "watch": "1",
             "allowWatchBookmarks": "true",
-            "timeoutSeconds": str(_WATCH_S),
+            "timeoutSeconds": str(_WATCH_DURATION_S),
             "resourceVersion": version,
             **(query or {}),
         }
         tried = f"watch {path}"
         with _as_unavailable(tried):
             return KubeWatch(
-                self._send("GET", path, parameters, None, urllib3.Timeout(connect=_REQUEST_TIMEOUT_S, read=_WATCH_S + 30.0)), tried
+                self._send_request(
+                    "GET", path, parameters, None, urllib3.Timeout(connect=_REQUEST_TIMEOUT_S, read=_WATCH_DURATION_S + 30.0)
+                ),
+                tried,
             )
 
     def nodes(self) -> list[Object]:
@@ -251,18 +256,18 @@ class Kube:
         """Return the StatefulSets that still have pods, or whose controller has not observed their latest generation."""
         return [
             str(stateful["metadata"]["name"])
-            for stateful in self.get(f"{_APPS}/statefulsets")["items"]
+            for stateful in self.get(f"{_APPS_API_PATH}/statefulsets")["items"]
             if any(stateful.get("status", {}).get(count, 0) for count in ("replicas", "currentReplicas"))
             or stateful.get("status", {}).get("observedGeneration", 0) < stateful["metadata"]["generation"]
         ]
 
     def scale(self, name: str, replicas: int, *, kind: str = "deployments") -> None:
         """Scale a Deployment, or a StatefulSet if `kind` is "statefulsets"."""
-        self._call("PATCH", f"{_APPS}/{kind}/{name}/scale", {}, {"spec": {"replicas": replicas}})
+        self._request_with_retry("PATCH", f"{_APPS_API_PATH}/{kind}/{name}/scale", {}, {"spec": {"replicas": replicas}})
 
     def merge(self, path: str, change: Object) -> None:
         """Apply a merge patch (RFC 7386) to the object at `path`; null removes a field."""
-        self._call("PATCH", path, {}, change)
+        self._request_with_retry("PATCH", path, {}, change)
 
     def apply_secret(self, name: str, files: Mapping[str, SecretStr]) -> None:
         """Write these files to a Secret, which is created if missing. No message or log shows their content."""
@@ -270,32 +275,34 @@ class Kube:
         labels = {"app.kubernetes.io/part-of": "cascade-lab"}
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "labels": labels}, "data": encoded}
         manager = {"fieldManager": "cascade-lab", "force": "true"}
-        self._call("PATCH", f"{NAMESPACES}/{NAMESPACE}/secrets/{name}", manager, secret)
+        self._request_with_retry("PATCH", f"{NAMESPACES}/{NAMESPACE}/secrets/{name}", manager, secret)
 
     def delete(self, path: str) -> None:
         """Delete the object at `path` if it exists. Kubernetes deletes its dependents in the background."""
         try:
-            self._call("DELETE", path, {}, {"propagationPolicy": "Background"})
+            self._request_with_retry("DELETE", path, {}, {"propagationPolicy": "Background"})
         except NotFound:
             return
 
     def delete_pods(self, selector: str, *, grace_s: int = 0) -> None:
         """Delete all pods with these labels at once."""
-        self._call("DELETE", PODS, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_DELETE_ALL_TIMEOUT_S)
+        self._request_with_retry(
+            "DELETE", PODS, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_DELETE_ALL_TIMEOUT_S
+        )
 
-    def pods_source(self) -> KubeCollection:
+    def pods_collection(self) -> KubeCollection:
         """Return the collection of the workload's pods."""
         return KubeCollection(self, PODS, {"labelSelector": label_selector("app")})
 
-    def nodes_source(self) -> KubeCollection:
+    def nodes_collection(self) -> KubeCollection:
         """Return the collection of all nodes."""
         return KubeCollection(self, NODES)
 
-    def leases_sources(self) -> list[KubeCollection]:
+    def lease_collections(self) -> list[KubeCollection]:
         """Return the collections that contain the kubelets' leases."""
         return [KubeCollection(self, LEASES)]
 
-    def events_source(self) -> KubeCollection:
+    def events_collection(self) -> KubeCollection:
         """Return the collection of new Kubernetes events in all namespaces."""
         return KubeCollection(self, EVENTS, from_now=True)
 
@@ -304,33 +311,33 @@ class Kube:
         self._transport.close()
 
     @retry(retry=retry_if_exception_type(Throttled), wait=_retry_after_s, stop=stop_before_delay(_THROTTLED_S_MAX), reraise=True)
-    def _call(
+    def _request_with_retry(
         self, method: str, path: str, query: Mapping[str, str], body: Object | None = None, *, timeout_s: float = _REQUEST_TIMEOUT_S
     ) -> bytes:
         with _as_unavailable(f"{method} {path}"):
-            return bytes(self._send(method, path, query, body, timeout_s).read())
+            return bytes(self._send_request(method, path, query, body, timeout_s).read())
 
-    def _send(
+    def _send_request(
         self, method: str, path: str, query: Mapping[str, str], body: Object | None, timeout: float | urllib3.Timeout
     ) -> urllib3.BaseHTTPResponse:
         """Send a request and return the unread response. A patch with a field manager is a server-side apply."""
         headers = {"Accept": "application/json", "User-Agent": "cascade-lab"}
         if body is not None:
-            patch = _APPLY if "fieldManager" in query else "application/merge-patch+json"
+            patch = _APPLY_CONTENT_TYPE if "fieldManager" in query else "application/merge-patch+json"
             headers["Content-Type"] = patch if method == "PATCH" else "application/json"
         target = f"{path}?{urlencode(query, quote_via=quote)}" if query else path
         encoded = None if body is None else json.dumps(body).encode()
         response = self._transport.request(method, target, body=encoded, headers=headers, timeout=timeout, preload_content=False)
         if response.status >= HTTPStatus.MULTIPLE_CHOICES:
             kind = {404: NotFound, 410: VersionTooOld, 429: Throttled}.get(response.status, Unavailable)
-            error = kind(f"{method} {path}", f"{response.status} {_message(response.read())}")
+            error = kind(f"{method} {path}", f"{response.status} {_parse_error_message(response.read())}")
             if isinstance(error, Throttled) and (seconds := response.headers.get("Retry-After", "")).isdecimal():
                 error.retry_after_s = max(0.1, float(seconds))
             raise error
         return response
 
 
-def _message(answer: bytes) -> str:
+def _parse_error_message(answer: bytes) -> str:
     """Extract the server's message from an error response."""
     try:
         return str(json.loads(answer)["message"])[: 2 * _MESSAGE_CHARS_MAX]

@@ -34,12 +34,12 @@ class Context:
     @property
     def state(self) -> Path:
         """Return the local folder that holds the ledger, the lock and the Vault keys for this cluster."""
-        return paths.contexts() / hashlib.sha256(self.server.encode()).hexdigest()[:12]
+        return paths.contexts_dir() / hashlib.sha256(self.server.encode()).hexdigest()[:12]
 
     @property
     def options(self) -> str:
         """Return the command-line options that select this context in `lab` or kubectl, for use in messages."""
-        file = [] if self.files == _default_files() else ["--kubeconfig", self.files]
+        file = [] if self.files == _default_kubeconfig_files() else ["--kubeconfig", self.files]
         return shlex.join([*file, "--context", self.name])
 
     @property
@@ -64,7 +64,7 @@ def kubectl() -> str:
     raise Refused("find kubectl", "it is not installed", "install it, or let the lab get one: lab images ensure")
 
 
-def resolve(name: str | None, kubeconfig: Path | None) -> Context:
+def resolve_context(name: str | None, kubeconfig: Path | None) -> Context:
     """Look up a context by name.
 
     Args:
@@ -74,7 +74,7 @@ def resolve(name: str | None, kubeconfig: Path | None) -> Context:
     Raises:
         Refused: no name is given, the context does not exist, or its login plugin is not installed.
     """
-    files = str(paths.expand_user(kubeconfig).absolute()) if kubeconfig else _default_files()
+    files = str(paths.expand_user(kubeconfig).absolute()) if kubeconfig else _default_kubeconfig_files()
     return _read_context(name, files)[0]
 
 
@@ -95,7 +95,7 @@ def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
     if result.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
         raise Refused(f"read the kubeconfig {files}", result.err.strip()[-300:] or "there is no such file", "--kubeconfig FILE")
     config = json.loads(result.out)
-    contexts, clusters, users = (_by_name(config, part) for part in ("context", "cluster", "user"))
+    contexts, clusters, users = (_entries_by_name(config, part) for part in ("context", "cluster", "user"))
     available = f"{files} has {', '.join(list(contexts)[:LISTED_CONTEXTS_MAX]) or 'no context'}"
     if not name:
         raise Refused(
@@ -113,10 +113,10 @@ def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
     return Context(name, files, server), plugin.get("command")
 
 
-def _default_files() -> str:
+def _default_kubeconfig_files() -> str:
     named = filter(None, (os.environ.get("KUBECONFIG") or "~/.kube/config").split(os.pathsep))
     return os.pathsep.join(str(paths.expand_user(file).absolute()) for file in named)
 
 
-def _by_name(config: dict[str, Any], part: str) -> dict[str, dict[str, Any]]:
+def _entries_by_name(config: dict[str, Any], part: str) -> dict[str, dict[str, Any]]:
     return {entry["name"]: entry[part] for entry in config.get(f"{part}s") or ()}

@@ -32,9 +32,9 @@ CONNECTIONS_MAX = 1024
 """The lab keeps one watch open for the lease of each node."""
 _TEMP_PATH_MAX = 70
 """The path of a Unix socket can have 103 bytes on macOS, and the lab appends about 30."""
-_KUBECTL_LOG = re.compile(r"(?:[IWEF]\d{4}|\d{4}/\d\d/\d\d) \d\d:\d\d:\d\d[. ].*", re.DOTALL)
+_KUBECTL_LOG_PATTERN = re.compile(r"(?:[IWEF]\d{4}|\d{4}/\d\d/\d\d) \d\d:\d\d:\d\d[. ].*", re.DOTALL)
 """Matches kubectl's own log entries. They repeat the errors of requests, and they can quote a plugin's output."""
-_LOGIN_ERROR = "getting credentials: "
+_LOGIN_ERROR_PREFIX = "getting credentials: "
 
 
 class LoginFailed(Unavailable):
@@ -44,8 +44,8 @@ class LoginFailed(Unavailable):
 class KubectlProxy:
     """Implements `lab.adapters.kube.Transport` for a kubeconfig context. It is thread-safe, and restarts kubectl if that has exited."""
 
-    _open: ClassVar[dict[Context, "KubectlProxy"]] = {}
-    _open_lock: ClassVar = threading.RLock()
+    _proxies_by_context: ClassVar[dict[Context, "KubectlProxy"]] = {}
+    _proxies_lock: ClassVar = threading.RLock()
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -61,16 +61,16 @@ class KubectlProxy:
             Refused: kubectl rejects the context, or the login plugin fails.
             Unavailable: the API server does not answer.
         """
-        with cls._open_lock:
-            if context not in cls._open:
+        with cls._proxies_lock:
+            if context not in cls._proxies_by_context:
                 proxy = cls(context)
                 with contextlib.ExitStack() as on_error:
                     on_error.callback(proxy._process.stop)
                     proxy._log_in()
                     on_error.pop_all()
-                cls._open[context] = proxy
-            cls._open[context]._users += 1
-            return cls._open[context]
+                cls._proxies_by_context[context] = proxy
+            cls._proxies_by_context[context]._users += 1
+            return cls._proxies_by_context[context]
 
     def request(self, method: str, target: str, **options: Any) -> urllib3.BaseHTTPResponse:
         """Send a request, and repeat it up to twice if the API server rejects the credentials.
@@ -78,26 +78,26 @@ class KubectlProxy:
         After a 401, kubectl runs the login plugin again by itself. It caches a token file or a static token, so the second 401 restarts it.
         """
         for restart in (False, True):
-            process = self._running()
+            process = self._ensure_process()
             try:
                 response = process.request(method, target, **options)
             except (urllib3.exceptions.ProtocolError, urllib3.exceptions.ClosedPoolError, OSError):
-                if process is self._running() or method == "POST":  # Only a POST is not safe to repeat.
+                if process is self._ensure_process() or method == "POST":  # Only a POST is not safe to repeat.
                     raise
                 continue
             if response.status != HTTPStatus.UNAUTHORIZED:
                 return response
             response.drain_conn()
             if restart and (process.was_authenticated or SystemClock().now_s() - process.started_s > RESTART_INTERVAL_S):
-                self._running(replacing=process)
-        return self._running().request(method, target, **options)
+                self._ensure_process(replacing=process)
+        return self._ensure_process().request(method, target, **options)
 
     def close(self) -> None:
         """Stop kubectl if no other client uses it."""
-        with self._open_lock, self._lock:
+        with self._proxies_lock, self._lock:
             self._users -= 1
             if not self._users:
-                del self._open[self._context]
+                del self._proxies_by_context[self._context]
                 self._process.stop()
 
     def _log_in(self) -> None:
@@ -112,7 +112,7 @@ class KubectlProxy:
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise Unavailable(tried, f"the login plugin {plugin} or the server did not answer in {LOGIN_TIMEOUT_S:g} s", hint) from error
 
-    def _running(self, replacing: "_ProxyProcess | None" = None) -> "_ProxyProcess":
+    def _ensure_process(self, replacing: "_ProxyProcess | None" = None) -> "_ProxyProcess":
         with self._lock:
             if not self._users:
                 raise Unavailable(f"reach {self._context.server}", "the connection is closed")
@@ -166,10 +166,10 @@ class _ProxyProcess:
         response = self._pool.urlopen(method, target, **options)
         if response.status == HTTPStatus.INTERNAL_SERVER_ERROR and response.headers.get("Content-Type", "").startswith("text/plain"):
             message = response.data.decode(errors="replace").strip().partition("\n")[0]
-            if _LOGIN_ERROR not in message:
+            if _LOGIN_ERROR_PREFIX not in message:
                 raise Unavailable(f"reach {self._server}", message[:300])
             # When kubectl cannot decode the plugin's output, it can quote parts of that output.
-            reason = re.sub("decoding stdout.*", "its output is not a valid ExecCredential", message.partition(_LOGIN_ERROR)[2])
+            reason = re.sub("decoding stdout.*", "its output is not a valid ExecCredential", message.partition(_LOGIN_ERROR_PREFIX)[2])
             raise LoginFailed(f"log in to {self._server}", f"the login plugin failed: {reason[:300]}")
         self.was_authenticated |= response.status != HTTPStatus.UNAUTHORIZED
         return response
@@ -192,7 +192,7 @@ class _ProxyProcess:
         previous = ""
         with self._child.stdout, self._child.stderr as stderr:
             while chunk := os.read(stderr.fileno(), 1 << 20):
-                if (text := _KUBECTL_LOG.sub("", chunk.decode(errors="replace"))) not in ("", previous):
+                if (text := _KUBECTL_LOG_PATTERN.sub("", chunk.decode(errors="replace"))) not in ("", previous):
                     previous = text
                     with contextlib.suppress(OSError, ValueError):
                         sys.stderr.write(text)

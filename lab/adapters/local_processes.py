@@ -9,7 +9,7 @@ import psutil
 
 from lab.agent import processes
 
-_GONE_OR_HIDDEN = (psutil.Error, OSError)
+_INACCESSIBLE_PROCESS_ERRORS = (psutil.Error, OSError)
 """These errors mean that a process has exited or belongs to another user."""
 
 
@@ -18,34 +18,34 @@ def process_tree(pid: int) -> dict[int, tuple[str, float]]:
     if sys.platform == "linux":  # psutil would read every process of the machine, including those of all nodes.
         return {member: (argv, processes.used_s(member)) for member, argv in processes.process_tree(pid).items() if argv}
     members: dict[int, tuple[str, float]] = {}
-    for process in _with_descendants(pid):
-        with contextlib.suppress(*_GONE_OR_HIDDEN):
+    for process in _process_and_descendants(pid):
+        with contextlib.suppress(*_INACCESSIBLE_PROCESS_ERRORS):
             used = process.cpu_times()
             members[process.pid] = (" ".join(process.cmdline()), used.user + used.system)
     return members
 
 
-def _with_descendants(pid: int) -> list[psutil.Process]:
+def _process_and_descendants(pid: int) -> list[psutil.Process]:
     try:
         process = psutil.Process(pid)
         return [process, *process.children(recursive=True)]
-    except _GONE_OR_HIDDEN:
+    except _INACCESSIBLE_PROCESS_ERRORS:
         return []
 
 
-def matching(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
+def find_by_command_line(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
     """Return the command line of each process that `predicate` accepts, by pid."""
     lines = {process.pid: process.info["cmdline"] or [] for process in psutil.process_iter(["cmdline"])}
     return {pid: argv for pid, argv in lines.items() if predicate(argv)}
 
 
-def kill(pid: int) -> None:
+def kill_process_tree(pid: int) -> None:
     """Kill a process and all its descendants."""
-    for member in _with_descendants(pid):
-        with contextlib.suppress(*_GONE_OR_HIDDEN):
+    for member in _process_and_descendants(pid):
+        with contextlib.suppress(*_INACCESSIBLE_PROCESS_ERRORS):
             member.kill()
 
 
-def started_s() -> float:
+def own_start_time_s() -> float:
     """Return the start time of this process in seconds since the epoch."""
     return float(psutil.Process(os.getpid()).create_time())

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from lab.adapters.local_processes import started_s
+from lab.adapters.local_processes import own_start_time_s
 from lab.agent.commands import Handlers
 from lab.agent.protocol import Transport, send
 
@@ -16,8 +16,8 @@ def at_niceness(niceness: int, agent: Transport) -> Iterator[None]:
     Nothing changes if the nodes are on another machine, where the agent does not see this process.
     """
     before = os.getpriority(os.PRIO_PROCESS, 0)
-    send(agent, Handlers.set_niceness, pid=os.getpid(), started_s=started_s(), niceness=niceness)
+    send(agent, Handlers.set_niceness, pid=os.getpid(), started_s=own_start_time_s(), niceness=niceness)
     try:
         yield
     finally:
-        send(agent, Handlers.set_niceness, pid=os.getpid(), started_s=started_s(), niceness=before)
+        send(agent, Handlers.set_niceness, pid=os.getpid(), started_s=own_start_time_s(), niceness=before)

@@ -23,7 +23,7 @@ from lab.adapters.rpc_client import RpcClient, timeout_error
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S
 from lab.core.errors import Unavailable
 
-BOOTSTRAP = """
+BOOTSTRAP_SCRIPT = """
 import base64, io, os, runpy, sys, zipfile
 digest, program = sys.stdin.readline().split()
 folder = os.path.join(os.environ.get("TMPDIR", "/tmp"), f"lab-agent-{digest}")
@@ -36,14 +36,14 @@ if not os.path.isdir(folder):
 sys.path.insert(0, folder)
 runpy.run_module("agent", run_name="__main__")
 """
-COMMAND = ("python3", "-S", "-c", BOOTSTRAP, uuid4().hex)
+SESSION_COMMAND = ("python3", "-S", "-c", BOOTSTRAP_SCRIPT, uuid4().hex)
 """This command unpacks and runs the program in its first line of input, so a session always matches the version of its client. The last
 argument identifies this process, whose sessions share the lock and the undo files."""
 
 
 @cache
-def program() -> bytes:
-    """Pack `lab.agent` into the line that `BOOTSTRAP` reads: a hash and a zip file."""
+def packed_agent_code() -> bytes:
+    """Pack `lab.agent` into the line that `BOOTSTRAP_SCRIPT` reads: a hash and a zip file."""
     zipped = io.BytesIO()
     with zipfile.ZipFile(zipped, "w", zipfile.ZIP_DEFLATED) as archive:
         for file in sorted((Path(__file__).parents[1] / "agent").glob("*.py")):
@@ -68,7 +68,7 @@ class NodeAgent:
             if self._session is None or self._session.client.closed:
                 self._session = _Session(self._docker)
             session = self._session
-        return session.call({COMMAND_KEY: command, **params}, within_s)
+        return session.send_and_wait({COMMAND_KEY: command, **params}, within_s)
 
     def close(self) -> None:
         """End the session, which makes the agent undo all open faults."""
@@ -80,14 +80,14 @@ class NodeAgent:
 
 class _Session:
     def __init__(self, docker: Docker) -> None:
-        self._socket, self._program = docker.exec_attached(docker.ensure_agent(), COMMAND)
+        self._socket, self._program = docker.exec_attached(docker.ensure_agent(), SESSION_COMMAND)
         self._docker = docker
-        self._socket.sendall(program())
+        self._socket.sendall(packed_agent_code())
         self._write_lock = threading.Lock()
-        self.client = RpcClient(self._send)
-        threading.Thread(target=self._listen, name="node agent", daemon=True).start()
+        self.client = RpcClient(self._send_line)
+        threading.Thread(target=self._read_replies, name="node agent", daemon=True).start()
 
-    def call(self, request: dict[str, Any], within_s: float) -> Any:
+    def send_and_wait(self, request: dict[str, Any], within_s: float) -> Any:
         reply = self.client.submit(request)
         try:
             return reply.result(within_s)
@@ -103,7 +103,7 @@ class _Session:
         with contextlib.suppress(OSError):  # The agent may have exited already.
             self._socket.shutdown(socket.SHUT_RDWR)  # `close` has no effect while another thread reads.
 
-    def _send(self, line: bytes) -> None:
+    def _send_line(self, line: bytes) -> None:
         with self._write_lock:
             self._socket.sendall(line)
 
@@ -111,7 +111,7 @@ class _Session:
         with contextlib.suppress(Unavailable):
             self.client.closed = self.client.closed or not self._docker.exec_is_running(self._program)
 
-    def _listen(self) -> None:
+    def _read_replies(self) -> None:
         stderr = b""
         try:
             for stream, received in frames_iter(self._socket, tty=False):  # type: ignore[no-untyped-call]

@@ -12,7 +12,7 @@ from lab.core.progress import Progress
 ENGINE_TOOLS = ("docker", "dockerd", "containerd", "runc", "iptables", "ip")
 """Running containers requires these programs."""
 
-ENGINE_PARTS = frozenset({"dockerd", "containerd", "runc", "iptables", "ip"})
+DAEMON_ONLY_TOOLS = frozenset({"dockerd", "containerd", "runc", "iptables", "ip"})
 """These programs are not needed if a container engine is already running."""
 
 BUILD_TOOLS = ("debootstrap", "mvn")
@@ -40,7 +40,7 @@ class Distribution:
         return self.install.startswith("apt-get")
 
 
-_DEBIAN = {
+_DEBIAN_PACKAGES = {
     "docker": "docker.io",
     # Docker needs both, but its package only recommends them: without apparmor no container starts on a kernel with AppArmor
     # (moby issue 44900), without certificates no image can be pulled.
@@ -48,15 +48,15 @@ _DEBIAN = {
     "ip": "iproute2",
     "mvn": "maven",
 }
-_APT = "apt-get install --yes --no-install-recommends"
-DEBIAN_12 = Distribution(_APT, _DEBIAN)
+_APT_INSTALL_COMMAND = "apt-get install --yes --no-install-recommends"
+DEBIAN_12 = Distribution(_APT_INSTALL_COMMAND, _DEBIAN_PACKAGES)
 """Ubuntu 22.04 and 24.04 use the same package names."""
-DEBIAN_13 = Distribution(_APT, {**_DEBIAN, "docker": "docker-cli"})
+DEBIAN_13 = Distribution(_APT_INSTALL_COMMAND, {**_DEBIAN_PACKAGES, "docker": "docker-cli"})
 FEDORA = Distribution(
     "dnf install", {"docker": "docker-cli", "dockerd": "moby-engine", "iptables": "iptables-nft", "ip": "iproute", "mvn": "maven"}
 )
 ARCH = Distribution("pacman -S --needed", {"dockerd": "docker", "ip": "iproute2", "mvn": "maven"})
-UNKNOWN = Distribution("", {})
+UNKNOWN_DISTRIBUTION = Distribution("", {})
 
 
 def distribution(release: Mapping[str, str]) -> Distribution:
@@ -69,7 +69,7 @@ def distribution(release: Mapping[str, str]) -> Distribution:
         return DEBIAN_12 if major.isdigit() and int(major) < 13 else DEBIAN_13
     if "fedora" in names and "rhel" not in names:  # Red Hat and its derivatives have no Docker package
         return FEDORA
-    return ARCH if "arch" in names else UNKNOWN
+    return ARCH if "arch" in names else UNKNOWN_DISTRIBUTION
 
 
 def host_distribution() -> Distribution:
@@ -77,7 +77,7 @@ def host_distribution() -> Distribution:
     try:
         return distribution(platform.freedesktop_os_release())
     except OSError:
-        return UNKNOWN
+        return UNKNOWN_DISTRIBUTION
 
 
 def missing_tools(programs: Iterable[str] = (*ENGINE_TOOLS, *BUILD_TOOLS)) -> list[str]:
@@ -97,7 +97,7 @@ def packages_for(programs: Iterable[str], on: Distribution) -> list[str]:
     return sorted({package for name in programs for package in on.packages.get(name, name).split()})
 
 
-def ensure(programs: Iterable[str], progress: Progress) -> list[str]:
+def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
     """Install the missing programs, and return the installed packages.
 
     Raises:

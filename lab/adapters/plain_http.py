@@ -39,7 +39,9 @@ def request(
     """
     connection = http.client.HTTPConnection(HOST, port, timeout=timeout_s)
     with as_unavailable(f"{method} {path} at {HOST}:{port}", timeout_s), closing(connection):
-        response, received = exchange(connection, method, path, body, {"Connection": "close", **(headers or {})}, timeout_s=timeout_s)
+        response, received = request_on_connection(
+            connection, method, path, body, {"Connection": "close", **(headers or {})}, timeout_s=timeout_s
+        )
         return HttpResponse(response.status, received)
 
 
@@ -55,7 +57,7 @@ def as_unavailable(tried: str, timeout_s: float, *others: type[Exception]) -> It
         raise Unavailable(tried, f"{type(error).__name__}: {error}"[:_MESSAGE_CHARS_MAX]) from error
 
 
-def exchange(
+def request_on_connection(
     connection: http.client.HTTPConnection, method: str, path: str, body: bytes, headers: Mapping[str, str], *, timeout_s: float
 ) -> tuple[http.client.HTTPResponse, bytes]:
     """Send a request and read the response. The connection is opened if necessary, and the caller closes it.

@@ -22,7 +22,7 @@ def lookup_error(image: str, timeout_s: float) -> str | None:
         timeout_s: seconds to wait; a firewall that drops packets never answers.
     """
     try:
-        with closing(docker.DockerClient(address().plain, timeout=timeout_s)) as client:  # type: ignore[arg-type]  # the stubs require int
+        with closing(docker.DockerClient(address().unencrypted_host, timeout=timeout_s)) as client:  # type: ignore[arg-type]  # the stubs require int
             client.images.get_registry_data(image)
     except (DockerException, requests.RequestException) as error:
         return str(getattr(error, "explanation", None) or error)[:300]

@@ -47,7 +47,7 @@ class RpcClient:
         """
         *lines, self._rest = (self._rest + received).split(b"\n")
         for message in map(json.loads, lines):
-            if not (reply := self._take(message["id"])):
+            if not (reply := self._pop_pending_reply(message["id"])):
                 continue  # The caller has stopped waiting.
             if "failed" in message:
                 reply.set_exception(Unavailable(*message["failed"]))
@@ -57,10 +57,10 @@ class RpcClient:
     def end(self, why: str) -> None:
         """Mark the stream as ended, and fail all pending requests."""
         self.closed = True
-        for reply in filter(None, map(self._take, list(self._waiting))):
+        for reply in filter(None, map(self._pop_pending_reply, list(self._waiting))):
             reply.set_exception(Unavailable("reach the node agent", f"it has ended: {why}", "lab heal"))
 
-    def _take(self, number: int) -> Future[Any] | None:
+    def _pop_pending_reply(self, number: int) -> Future[Any] | None:
         reply = self._waiting.pop(number, None)
         return reply if reply and reply.set_running_or_notify_cancel() else None
 

@@ -10,10 +10,10 @@ from lab.adapters.kube import LEASES, NAMESPACE, NAMESPACES, NODES, Kube, KubeCo
 from lab.adapters.kubeconfig import Context
 from lab.adapters.kubectl_proxy import KubectlProxy
 
-ROLE = "lab.role"
+ROLE_LABEL = "lab.role"
 """A label and a taint with this key reserve a node for the lab. The label's value is core or app."""
-LAB_NODES = {"labelSelector": f"{ROLE} in (core,app)"}
-KINDS: Mapping[str, str] = {
+LAB_NODES_QUERY = {"labelSelector": f"{ROLE_LABEL} in (core,app)"}
+PATH_BY_KIND: Mapping[str, str] = {
     "Deployment": f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments",
     "StatefulSet": f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets",
     "DaemonSet": f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets",
@@ -26,7 +26,7 @@ KINDS: Mapping[str, str] = {
 """Maps each kind of object that the lab creates in its namespace to the path of its collection."""
 
 
-def quantity(text: str | float) -> float:
+def quantity_to_float(text: str | float) -> float:
     """Convert a Kubernetes quantity, such as 100m or 2Gi, to a number."""
     return float(parse_quantity(text))  # type: ignore[no-untyped-call]
 
@@ -50,17 +50,17 @@ class ScopedKube(Kube):
 
     def nodes(self) -> list[Object]:
         """Return the nodes that are reserved for the lab."""
-        return list(self.get(NODES, LAB_NODES)["items"])
+        return list(self.get(NODES, LAB_NODES_QUERY)["items"])
 
-    def nodes_source(self) -> KubeCollection:
+    def nodes_collection(self) -> KubeCollection:
         """Return the collection of the nodes that are reserved for the lab."""
-        return KubeCollection(self, NODES, LAB_NODES)
+        return KubeCollection(self, NODES, LAB_NODES_QUERY)
 
-    def leases_sources(self) -> list[KubeCollection]:
+    def lease_collections(self) -> list[KubeCollection]:
         """Return one collection per node lease, because leases have no labels and a field selector takes only one name."""
         return [KubeCollection(self, LEASES, {"fieldSelector": f"metadata.name={node['metadata']['name']}"}) for node in self.nodes()]
 
-    def events_source(self) -> KubeCollection:
+    def events_collection(self) -> KubeCollection:
         """Return the collection of new events in the lab's namespace."""
         return KubeCollection(self, f"{NAMESPACES}/{NAMESPACE}/events", from_now=True)
 
@@ -72,12 +72,16 @@ class ScopedKube(Kube):
 
     def create(self, path: str, item: Object, *, dry_run: bool = False) -> Object:
         """Create an object in the collection at `path`, and return the server's version of it."""
-        return dict(json.loads(self._call("POST", path, {"dryRun": "All"} if dry_run else {}, item)))
+        return dict(json.loads(self._request_with_retry("POST", path, {"dryRun": "All"} if dry_run else {}, item)))
 
     def apply(self, item: Object) -> None:
-        """Create or update an object with server-side apply. Its kind must be in `KINDS`."""
-        self._call("PATCH", f"{KINDS[item['kind']]}/{item['metadata']['name']}", {"fieldManager": "cascade-lab", "force": "true"}, item)
+        """Create or update an object with server-side apply. Its kind must be in `PATH_BY_KIND`."""
+        self._request_with_retry(
+            "PATCH", f"{PATH_BY_KIND[item['kind']]}/{item['metadata']['name']}", {"fieldManager": "cascade-lab", "force": "true"}, item
+        )
 
     def delete_collection(self, kind: str, selector: str) -> None:
         """Delete all objects of a kind that match a label selector. Kubernetes deletes their dependents in the background."""
-        self._call("DELETE", KINDS[kind], {"labelSelector": selector}, {"propagationPolicy": "Background"}, timeout_s=60.0)
+        self._request_with_retry(
+            "DELETE", PATH_BY_KIND[kind], {"labelSelector": selector}, {"propagationPolicy": "Background"}, timeout_s=60.0
+        )

@@ -14,7 +14,7 @@ from lab.core.files import write_atomically
 from lab.core.strict import Strict
 
 
-class Deployer(Strict):
+class AppRoleCredentials(Strict):
     """Holds the AppRole credentials with which the deploy engine gets a short-lived token."""
 
     role_id: SecretStr
@@ -26,7 +26,7 @@ class VaultKeys(Strict):
 
     unseal_key: SecretStr
     root_token: SecretStr
-    deployer: Deployer | None = Field(None)
+    deployer: AppRoleCredentials | None = Field(None)
 
     def save(self, path: Path) -> None:
         """Write the keys atomically to a file that only its owner can read."""

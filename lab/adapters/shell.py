@@ -22,18 +22,18 @@ from lab.core.errors import LabError, Unavailable
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 """The largest expected output, that of `docker inspect`, is below 1 MB. The limit keeps runaway output from filling the memory."""
 
-TAIL_BYTES = 2_000
+LOG_TAIL_BYTES = 2_000
 """An error message shows this much output, which is about one screen."""
 
-GRACE_S = 5.0
+KILL_GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. Maven and Docker clients exit within a second."""
 
-_running: set[subprocess.Popen[bytes]] = set()
-_lock = threading.Lock()
+_running_children: set[subprocess.Popen[bytes]] = set()
+_children_lock = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
-class Exited:
+class ExitResult:
     """Holds the exit code of a finished program, and its output unless that went to a log file."""
 
     code: int
@@ -66,28 +66,28 @@ def run(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions])
     """
     result = attempt(argv, timeout_s=timeout_s, **options)
     if result.code != 0:
-        shown = (result.err.strip() or result.out.strip())[-TAIL_BYTES:]
+        shown = (result.err.strip() or result.out.strip())[-LOG_TAIL_BYTES:]
         hint = f"read {log}" if (log := options.get("log")) else f"run it by hand: {shlex.join(argv)}"
         raise LabError(f"run {shlex.join(argv)}", f"exit {result.code}: {shown}", hint)
     return result.out
 
 
-def attempt(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions]) -> Exited:
+def attempt(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions]) -> ExitResult:
     """Run a program like `run`, but return a non-zero exit code instead of raising an error."""
     log = options.get("log")
     with _output_files(log) as (out, err), (options.get("stdin") or Path(os.devnull)).open("rb") as stdin:
-        child = _start(argv, options.get("env"), stdin=stdin, stdout=out, stderr=err, cwd=options.get("cwd"))
+        child = _start_tracked(argv, options.get("env"), stdin=stdin, stdout=out, stderr=err, cwd=options.get("cwd"))
         try:
             code = child.wait(timeout_s)
         except subprocess.TimeoutExpired as error:
-            end(child)
-            seen = tail(log) if log else _read(err)[-TAIL_BYTES:]
+            terminate(child)
+            seen = read_log_tail(log) if log else _read_output(err)[-LOG_TAIL_BYTES:]
             raise Unavailable(f"run {shlex.join(argv)}", f"timed out after {timeout_s:.0f} s: {seen}") from error
         finally:
-            end(child)
+            terminate(child)
         if log:
-            return Exited(code, "", tail(log) if code else "")
-        return Exited(code, _read(out), _read(err))
+            return ExitResult(code, "", read_log_tail(log) if code else "")
+        return ExitResult(code, _read_output(out), _read_output(err))
 
 
 def pipe(left: Sequence[str], right: Sequence[str], *, timeout_s: float, log: Path | None = None) -> None:
@@ -101,8 +101,8 @@ def pipe(left: Sequence[str], right: Sequence[str], *, timeout_s: float, log: Pa
     """
     tried = f"run {shlex.join(left)} | {shlex.join(right)}"
     with _output_files(log) as (out, err):
-        first = _start(left, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=err)
-        second = _start(right, stdin=first.stdout, stdout=out, stderr=err)
+        first = _start_tracked(left, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=err)
+        second = _start_tracked(right, stdin=first.stdout, stdout=out, stderr=err)
         assert first.stdout is not None
         first.stdout.close()
         try:
@@ -110,16 +110,16 @@ def pipe(left: Sequence[str], right: Sequence[str], *, timeout_s: float, log: Pa
         except subprocess.TimeoutExpired as error:
             raise Unavailable(tried, f"timed out after {timeout_s:.0f} s") from error
         finally:
-            end(first)
-            end(second)
+            terminate(first)
+            terminate(second)
         if any(codes):
-            raise LabError(tried, f"exits {codes[1]} and {codes[0]}: {tail(log) if log else _read(err)[-TAIL_BYTES:]}")
+            raise LabError(tried, f"exits {codes[1]} and {codes[0]}: {read_log_tail(log) if log else _read_output(err)[-LOG_TAIL_BYTES:]}")
 
 
 def spawn(argv: Sequence[str], *, log: Path) -> int:
     """Start a program in the background, in its own session, and return its pid. It keeps running after the lab exits."""
     with _output_files(log) as (out, err):
-        child = _start_in_new_session(argv, env=_environment(None), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
+        child = _start_in_new_session(argv, env=_child_environment(None), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
     threading.Thread(target=child.wait, daemon=True, name=f"reap-{child.pid}").start()  # Waiting prevents a zombie.
     return child.pid
 
@@ -131,15 +131,15 @@ def which(program: str) -> Path | None:
     return Path(place) if place else None
 
 
-def end_all() -> None:
+def terminate_all() -> None:
     """Kill every program that `run` or `pipe` is waiting for in any thread. The main thread calls this on an interrupt."""
-    with _lock:
-        children = list(_running)
+    with _children_lock:
+        children = list(_running_children)
     for child in children:
-        end(child)
+        terminate(child)
 
 
-def _environment(env: Mapping[str, str] | None) -> dict[str, str]:
+def _child_environment(env: Mapping[str, str] | None) -> dict[str, str]:
     """Return a program's environment. It points docker and kind to the lab's Docker daemon and to that daemon's own platform."""
     chosen = {**address().variables, "DOCKER_DEFAULT_PLATFORM": ""}
     return {**os.environ, **chosen, **(env or {})}
@@ -152,17 +152,17 @@ def _start_in_new_session(argv: Sequence[str], **options: Any) -> subprocess.Pop
         raise Unavailable(f"run {shlex.join(argv)}", str(error)) from error
 
 
-def _start(argv: Sequence[str], env: Mapping[str, str] | None = None, **options: Any) -> subprocess.Popen[bytes]:
-    child = _start_in_new_session(argv, env=_environment(env), **options)
-    with _lock:
-        _running.add(child)
+def _start_tracked(argv: Sequence[str], env: Mapping[str, str] | None = None, **options: Any) -> subprocess.Popen[bytes]:
+    child = _start_in_new_session(argv, env=_child_environment(env), **options)
+    with _children_lock:
+        _running_children.add(child)
     return child
 
 
-def end(child: subprocess.Popen[bytes], grace_s: float = GRACE_S) -> None:
+def terminate(child: subprocess.Popen[bytes], grace_s: float = KILL_GRACE_S) -> None:
     """Send SIGTERM to a program's process group, and SIGKILL after `grace_s`. This function is idempotent."""
-    with _lock:
-        _running.discard(child)
+    with _children_lock:
+        _running_children.discard(child)
     if child.poll() is not None:
         return
     for number in (signal.SIGTERM, signal.SIGKILL):
@@ -184,13 +184,13 @@ def _output_files(log: Path | None) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
         yield out, err
 
 
-def _read(sink: IO[bytes]) -> str:
+def _read_output(sink: IO[bytes]) -> str:
     sink.seek(0)
     return sink.read(OUTPUT_BYTES_MAX).decode(errors="replace")
 
 
-def tail(log: Path) -> str:
+def read_log_tail(log: Path) -> str:
     """Return the end of a log file for an error message."""
     with log.open("rb") as file:
-        file.seek(max(0, log.stat().st_size - TAIL_BYTES))
+        file.seek(max(0, log.stat().st_size - LOG_TAIL_BYTES))
         return file.read().decode(errors="replace").strip()

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from lab.core.errors import Refused
 
 HOST = "127.0.0.1"
-_OWN_NAMES = {HOST, "localhost"}
+_LOCAL_HOST_NAMES = {HOST, "localhost"}
 
 
 class ServedPage(Protocol):
@@ -40,7 +40,7 @@ def listen(port: int) -> socket.socket:
         raise Refused(f"listen on {HOST}:{port}", error.strerror or str(error), "lab serve --port 8322") from error
 
 
-def address_of(listener: socket.socket) -> str:
+def listener_url(listener: socket.socket) -> str:
     """Return the URL of the site on this socket."""
     return f"http://{HOST}:{listener.getsockname()[1]}/"
 
@@ -56,11 +56,11 @@ class LocalSite:
     def __init__(self, answer: Callable[[str], ServedPage], listener: socket.socket) -> None:
         self._replying: set[object] = set()
         self._replied = threading.Condition()
-        handler = type("Handler", (_Handler,), {"answer": staticmethod(answer), "reply": self._reply})
+        handler = type("Handler", (_Handler,), {"answer": staticmethod(answer), "reply": self._track_reply})
         self._server = _Server(listener.getsockname(), handler, bind_and_activate=False)
         self._server.socket.close()
         self._server.socket = listener
-        self.address = address_of(listener)
+        self.address = listener_url(listener)
 
     def serve(self, close_within_s: float | None = 0.2) -> None:
         """Serve requests until `close` or Ctrl-C. With None the server never wakes up to check for `close`."""
@@ -72,7 +72,7 @@ class LocalSite:
             self._replied.wait_for(lambda: not self._replying, within_s)
 
     @contextmanager
-    def _reply(self) -> Iterator[None]:
+    def _track_reply(self) -> Iterator[None]:
         self._replying.add(token := object())
         try:
             yield
@@ -116,9 +116,9 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_error(403, "only for this machine")
             return
         with self.reply():
-            self._send(self.answer(self.path))
+            self._send_page(self.answer(self.path))
 
-    def _send(self, page: ServedPage) -> None:
+    def _send_page(self, page: ServedPage) -> None:
         self.send_response_only(page.status)
         self.send_header("Content-Type", page.kind)
         self.send_header("Content-Length", str(len(page.body)))
@@ -134,4 +134,4 @@ class _Handler(BaseHTTPRequestHandler):
     def _has_local_host_header(self) -> bool:
         """Check the Host header, to prevent DNS rebinding attacks through a browser."""
         host = self.headers.get("Host", "")
-        return host in _OWN_NAMES or host.rpartition(":")[0] in _OWN_NAMES
+        return host in _LOCAL_HOST_NAMES or host.rpartition(":")[0] in _LOCAL_HOST_NAMES

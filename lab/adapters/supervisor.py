@@ -28,7 +28,7 @@ def main(pipe: str, folder: str, *argv: str) -> int:
 
 def _kill_on_close(pipe: int, pid: int) -> None:
     os.read(pipe, 1)
-    local_processes.kill(pid)
+    local_processes.kill_process_tree(pid)
 
 
 if __name__ == "__main__":

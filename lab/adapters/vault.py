@@ -11,20 +11,20 @@ from typing import Any, Final
 from pydantic import SecretStr
 
 from lab.adapters import plain_http
-from lab.adapters.secrets import Deployer, VaultKeys
+from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
-ROLE: Final = "auth/approle/role/deployer"
+APPROLE_PATH: Final = "auth/approle/role/deployer"
 DEPLOYER_TTL: Final = "60s"
 """A deploy takes seconds, and a token that was not revoked should expire soon."""
 
 _FIRST_FAILURE_STATUS: Final = 300
 """A redirect counts as a failure, because a standby redirects to an address that is only reachable inside the cluster."""
-_ALREADY_ENABLED: Final = "path is already in use"
+_ALREADY_ENABLED_MESSAGE: Final = "path is already in use"
 _MESSAGE_CHARS_MAX: Final = 200
 
-Body = Mapping[str, str | int | SecretStr]
+RequestBody = Mapping[str, str | int | SecretStr]
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,19 +75,21 @@ class Vault:
         """Unseal this instance if it is sealed."""
         self._request_json("PUT", "sys/unseal", {"key": key})
 
-    def make_deployer(self, root: SecretStr) -> Deployer:
+    def make_deployer(self, root: SecretStr) -> AppRoleCredentials:
         """Create or update a role whose short-lived tokens can only look up and revoke themselves."""
         try:
             self._request_json("POST", "sys/auth/approle", {"type": "approle"}, token=root)
         except Unavailable as error:
-            if _ALREADY_ENABLED not in error.cause:
+            if _ALREADY_ENABLED_MESSAGE not in error.cause:
                 raise
-        self._request_json("POST", ROLE, {"policies": "default", "token_ttl": DEPLOYER_TTL, "token_max_ttl": DEPLOYER_TTL}, token=root)
-        role = self._request_json("GET", f"{ROLE}/role-id", token=root)["data"]["role_id"]
-        secret = self._request_json("POST", f"{ROLE}/secret-id", token=root)["data"]["secret_id"]
-        return Deployer(role_id=SecretStr(role), secret_id=SecretStr(secret))
+        self._request_json(
+            "POST", APPROLE_PATH, {"policies": "default", "token_ttl": DEPLOYER_TTL, "token_max_ttl": DEPLOYER_TTL}, token=root
+        )
+        role = self._request_json("GET", f"{APPROLE_PATH}/role-id", token=root)["data"]["role_id"]
+        secret = self._request_json("POST", f"{APPROLE_PATH}/secret-id", token=root)["data"]["secret_id"]
+        return AppRoleCredentials(role_id=SecretStr(role), secret_id=SecretStr(secret))
 
-    def login(self, deployer: Deployer) -> SecretStr:
+    def login(self, deployer: AppRoleCredentials) -> SecretStr:
         """Get a token for one deploy; this causes several writes to Vault's storage."""
         body = {"role_id": deployer.role_id, "secret_id": deployer.secret_id}
         return SecretStr(self._request_json("POST", "auth/approle/login", body)["auth"]["client_token"])
@@ -96,7 +98,7 @@ class Vault:
         """Make a token revoke itself."""
         self._request_json("POST", "auth/token/revoke-self", token=token)
 
-    def _request_json(self, method: str, path: str, body: Body | None = None, *, token: SecretStr | None = None) -> dict[str, Any]:
+    def _request_json(self, method: str, path: str, body: RequestBody | None = None, *, token: SecretStr | None = None) -> dict[str, Any]:
         answer = self._request(method, path, body, token)
         text = answer.body.decode(errors="replace")
         if answer.status >= _FIRST_FAILURE_STATUS:
@@ -108,12 +110,12 @@ class Vault:
         except ValueError:
             raise Unavailable(f"{method} {path} at {self.name}", f"{answer.status} without JSON") from None
 
-    def _request(self, method: str, path: str, body: Body | None = None, token: SecretStr | None = None) -> plain_http.HttpResponse:
-        sent = b"" if body is None else json.dumps(body, default=_reveal).encode()
+    def _request(self, method: str, path: str, body: RequestBody | None = None, token: SecretStr | None = None) -> plain_http.HttpResponse:
+        sent = b"" if body is None else json.dumps(body, default=_secret_to_text).encode()
         headers = {} if token is None else {"X-Vault-Token": token.get_secret_value()}
         return plain_http.request(method, self._port, f"/v1/{path}", timeout_s=self._timeout_s, body=sent, headers=headers)
 
 
-def _reveal(secret: object) -> str:
+def _secret_to_text(secret: object) -> str:
     assert isinstance(secret, SecretStr)
     return secret.get_secret_value()

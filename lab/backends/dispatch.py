@@ -7,7 +7,7 @@ from lab.adapters.clock import SystemClock
 from lab.backends.judging import Judged
 from lab.backends.sidecar_limit import find_kustomization, sidecar_cores
 from lab.core.errors import Refused
-from lab.core.series import NOT_SIMULATED, statistic_of
+from lab.core.series import NOT_SIMULATED, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.traits import settings
 from lab.live.console import LabConsole
@@ -103,7 +103,7 @@ def _refuse_to_simulate(experiment: Experiment) -> None:
     if unsupported:
         why = "the simulator supports only the defaults of these fields, and no components but a CPU limit on the logging sidecars"
         raise Refused(f"simulate {', '.join(unsupported)}", why, "run the same command without --world sim")
-    if limit := next((limit for limit in experiment.limits if statistic_of(limit.series)[0] in NOT_SIMULATED), None):
+    if limit := next((limit for limit in experiment.limits if split_statistic(limit.series)[0] in NOT_SIMULATED), None):
         raise Refused(f"simulate the limit {limit.name}", f"the simulator has no {limit.series}", "remove the limit, or --world sim")
     Scenario(experiment)  # This refuses faults that the simulator has no model of.
 

@@ -5,9 +5,9 @@ from typing import Any
 
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
-from lab.adapters.secrets import Deployer, VaultKeys
+from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.core import paths
-from lab.core.series import OF_SHIPPERS, TOTALS, statistic_of
+from lab.core.series import SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
@@ -54,9 +54,9 @@ def topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicF
     workload = experiment.workload
     if not workload.logging:
         return None
-    has_limit = any(statistic_of(limit.series)[0] in {*OF_SHIPPERS, *TOTALS} for limit in experiment.limits)
+    has_limit = any(split_statistic(limit.series)[0] in {*SHIPPER_SERIES, *SHIPPER_TOTALS_HELP} for limit in experiment.limits)
     if [shipper.name for shipper in workload.shippers] == [DEFAULT_SHIPPER] and not has_limit:
-        counted = tallies(cluster.nodes.counters()).values() if experiment.components else None
+        counted = tallies(cluster.nodes.read_counter_files()).values() if experiment.components else None
         if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
             return None
     return _topic_follower(experiment, cluster)
@@ -79,7 +79,7 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
 def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None) -> dict[str, Any]:
     """Implement `World.accounting`. `topics` is the follower that the probes have used, if any."""
     running = {pod["metadata"]["name"] for pod in kube.pods(label_selector("app"))}
-    counted = tallies(cluster.nodes.counters())
+    counted = tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
         return asdict(account(counted, Arrivals(), running, acks=True, settled=False))
     follower = topics or _topic_follower(experiment, cluster)
@@ -89,7 +89,7 @@ def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, top
         follower.close()
 
 
-def _deployer(cluster: PlatformCluster) -> Deployer | None:
+def _deployer(cluster: PlatformCluster) -> AppRoleCredentials | None:
     """Return the deployer's credentials, if it was set up."""
     keys = VaultKeys.load(cluster.state / paths.VAULT_KEYS.name)
     return keys.deployer if keys else None

@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from typing import TypeVar
 
-from lab.adapters.capabilities import cores
+from lab.adapters.capabilities import usable_cores
 from lab.core.errors import Aborted
 from lab.core.progress import Progress
 
@@ -42,7 +42,7 @@ def as_finished(jobs: Jobs[Key, Result], allowed_s: float, next_step: str) -> It
         Aborted: the time is up.
     """
     done = 0
-    with ProcessPoolExecutor(min(len(jobs), cores()), multiprocessing.get_context("spawn")) as pool:
+    with ProcessPoolExecutor(min(len(jobs), usable_cores()), multiprocessing.get_context("spawn")) as pool:
         running = {pool.submit(job): key for key, job in jobs.items()}
         try:
             for future in as_completed(running, timeout=allowed_s):

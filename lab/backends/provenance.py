@@ -16,7 +16,7 @@ def git_state() -> dict[str, object]:
 
     An installed package has a commit only if it was installed from git.
     """
-    if paths.INSTALLED.is_dir():
+    if paths.PACKAGED_PROJECT_DIR.is_dir():
         noted = json.loads(distribution("cascade-lab").read_text("direct_url.json") or "{}").get("vcs_info")
         return {"commit": noted["commit_id"], "dirty": False} if noted else {}
     try:
@@ -33,6 +33,6 @@ def code_digest() -> str:
     digest = hashlib.sha256(f"numpy {version('numpy')} numba {version('numba')}".encode())
     root = Path(__file__).parents[1]
     for source in sorted(root.rglob("*.py")):
-        if not source.is_relative_to(paths.INSTALLED):
+        if not source.is_relative_to(paths.PACKAGED_PROJECT_DIR):
             digest.update(f"{source.relative_to(root)} ".encode() + source.read_bytes())
     return digest.hexdigest()[:16]

@@ -7,7 +7,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
 from lab.core.errors import Refused
-from lab.core.paths import in_project
+from lab.core.paths import resolve_in_project
 
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """Kustomize accepts these file names."""
@@ -40,7 +40,7 @@ def find_kustomization(component: str) -> Path:
     Raises:
         Refused: its folder has none.
     """
-    folder = in_project(component)
+    folder = resolve_in_project(component)
     if file := next((folder / name for name in KUSTOMIZATIONS if (folder / name).is_file()), None):
         return file
     raise Refused(

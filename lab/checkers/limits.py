@@ -14,7 +14,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import attempted_samples, has_enough_samples, latencies_ms, percentile, present_values, samples_between
 from lab.core.formatting import number
 from lab.core.requests import LoadRequest
-from lab.core.series import REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
+from lab.core.series import REQUEST_SERIES_HELP, SHIPPER_TOTALS_HELP, STATISTICS, TIMED_OUT_MS, split_statistic, unit_of
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
 
@@ -33,7 +33,7 @@ class LimitResult(VerdictPart):
     @property
     def summary(self) -> str:
         """Return the status and value, such as `broken, 1.2 s`."""
-        return self.status if self.value is None else f"{self.status}, {number(self.value, unit_of(statistic_of(self.series)[0])[0])}"
+        return self.status if self.value is None else f"{self.status}, {number(self.value, unit_of(split_statistic(self.series)[0])[0])}"
 
 
 def check_limits(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[LimitResult]:
@@ -58,9 +58,9 @@ def _check(limit: Limit, history: History, times: RunTimes | None, requests: Seq
     when = _span(limit, history, times)
     if when is None:
         return result("unknown", None, f"the {limit.during or 'steady'} phase never {'began' if limit.during else 'ended'}")
-    if limit.series in TOTALS and times:
+    if limit.series in SHIPPER_TOTALS_HELP and times:
         return result(*_judge_total(limit, shippers.total(limit.series, history, times)))
-    series, statistic = statistic_of(limit.series)
+    series, statistic = split_statistic(limit.series)
     points = samples_between(_points(series, history, requests), *when)
     numbers = present_values(points)
     if not numbers:
@@ -102,7 +102,7 @@ def _span(limit: Limit, history: History, times: RunTimes | None) -> tuple[float
 
 def _points(series: str, history: History, requests: Sequence[LoadRequest]) -> list[Sample]:
     """Return the samples of all targets in order of time, without skipped requests."""
-    if series in REQUESTS:
+    if series in REQUEST_SERIES_HELP:
         return [Sample(event.at_s, event["value"]) for event in samples(requests) if event["series"] == series]
     return latencies_ms(history, series) if series in TIMED_OUT_MS else attempted_samples(history, series)
 

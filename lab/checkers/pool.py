@@ -12,7 +12,7 @@ from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, WRONGLY_FAILED, m
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import attempted_samples, by_target, latencies_ms, percentile, present_values, read_series, samples_between
-from lab.core.agents import member
+from lab.core.agents import parse_member_name
 from lab.history.history import Event, History
 
 EXTRA_CHANGES_MAX = 1
@@ -140,7 +140,7 @@ def rejoined_members(history: History, begin_s: float, end_s: float) -> tuple[li
         if event.kind != "member_change":
             continue
         name = str(event["member"])
-        who = member(name)
+        who = parse_member_name(name)
         if event["state"] != "alive":
             gone.add(name)
             continue

@@ -63,7 +63,7 @@ def summary(requests: Sequence[LoadRequest], history: History, times: RunTimes |
 
 
 def samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
-    """Yield the users' requests as samples of the two series in `lab.core.series.REQUESTS`."""
+    """Yield the users' requests as samples of the two series in `lab.core.series.REQUEST_SERIES_HELP`."""
     for request in requests:
         if request.by_user:
             common = {"target": "users", "reason": "no answer" if request.failed else None}

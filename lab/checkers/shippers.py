@@ -49,7 +49,7 @@ def returned_at_s(history: History, times: RunTimes) -> float | None:
 
 
 def total(series: str, history: History, times: RunTimes) -> tuple[float, bool] | None:
-    """Return the worst shipper's value of one of `lab.core.series.TOTALS`, and whether it is final or only a lower bound."""
+    """Return the worst shipper's value of one of `lab.core.series.SHIPPER_TOTALS_HELP`, and whether it is final or only a lower bound."""
     results, returned_s = shipper_results(history, times), returned_at_s(history, times)
     if not results:
         return None

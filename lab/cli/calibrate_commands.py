@@ -15,7 +15,7 @@ from lab.cli.help import ABORT_EXIT_CODES, command
 from lab.cli.output import path_option, write_output
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.core.requests import parse
+from lab.core.requests import parse_requests
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
@@ -97,7 +97,7 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
     if not folders:
         raise Refused("fit the simulator", "no runs given", "lab calibrate --sim runs/A runs/B")
     if not find_spec("scipy"):
-        raise Refused("fit the simulator", "SciPy is not installed", paths.add_packages("--group fit", "scipy"))
+        raise Refused("fit the simulator", "SciPy is not installed", paths.package_install_command("--group fit", "scipy"))
     console = terminal()
     with console.step("Reading the runs", READ_ALLOWED_S):
         folders = list(_conclusive_runs(console, folders))
@@ -190,7 +190,7 @@ def _stored(folder: Path) -> worlds.ComparedRun:
 def _simulated(experiment: Experiment, costs: Costs) -> worlds.ComparedRun:
     outcome = simulate(experiment, costs)
     history = History(outcome.events)
-    return worlds.ComparedRun(f"seed {experiment.seed}", history, judge(history, parse(outcome.requests)))
+    return worlds.ComparedRun(f"seed {experiment.seed}", history, judge(history, parse_requests(outcome.requests)))
 
 
 def _facts(runs: list[Path], calibration: Fit, place: Path, seeds: int) -> list[str]:

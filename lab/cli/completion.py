@@ -5,7 +5,7 @@ from pathlib import Path
 import typer
 
 from lab.core.errors import LabError
-from lab.core.stored import folders_with
+from lab.core.stored import subfolders_with_file
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldDoc, fields
 from lab.experiments.load import EXPERIMENTS, load_experiment
@@ -38,7 +38,7 @@ def settings(context: typer.Context, incomplete: str) -> list[Completion]:
 
 def runs(incomplete: str) -> list[Completion]:
     """Complete the folder of a run, with the latest run first."""
-    folders = reversed(list(folders_with(HISTORY_FILE, RUNS)))
+    folders = reversed(list(subfolders_with_file(HISTORY_FILE, RUNS)))
     return [(str(folder), "") for folder in folders if str(folder).startswith(incomplete)]
 
 

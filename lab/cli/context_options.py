@@ -36,9 +36,9 @@ def context_of(name: str | None, kubeconfig: Path | None) -> "Context | None":
     """
     if name is None and kubeconfig is None:
         return None
-    from lab.adapters.kubeconfig import resolve  # noqa: PLC0415  # A simulated run must not load the Kubernetes client.
+    from lab.adapters.kubeconfig import resolve_context  # noqa: PLC0415  # A simulated run must not load the Kubernetes client.
 
-    return resolve(name, kubeconfig)
+    return resolve_context(name, kubeconfig)
 
 
 def _remote_target(

@@ -11,7 +11,7 @@ from lab.cli import completion
 from lab.cli.help import command
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.core.stored import find_stored, folders_with
+from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
@@ -69,7 +69,7 @@ def watch(
 
 def active_runs() -> list[Path]:
     """Return the folders of the active runs, on this machine's cluster and on others."""
-    return list(filter(None, map(active_run_folder, (paths.LOCK, *paths.contexts().glob(f"*/{paths.LOCK.name}")))))
+    return list(filter(None, map(active_run_folder, (paths.LOCK, *paths.contexts_dir().glob(f"*/{paths.LOCK.name}")))))
 
 
 def _default_run() -> Path:
@@ -77,7 +77,7 @@ def _default_run() -> Path:
     now = next(iter(active_runs()), None)
     if now is not None and find_stored(now / HISTORY_FILE):
         return now
-    for folder in reversed(list(folders_with(HISTORY_FILE, completion.RUNS))):
+    for folder in reversed(list(subfolders_with_file(HISTORY_FILE, completion.RUNS))):
         try:
             read_header(folder)
         except Refused as error:

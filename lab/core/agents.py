@@ -12,7 +12,7 @@ _MULTI_AGENT_NAME = re.compile(r"^(?P<pod>.+)-a(?P<slot>\d+)-(?P<generation>\d+)
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class GossipMember:
     """Describes a member of the gossip pool.
 
     Args:
@@ -26,12 +26,12 @@ class Member:
     generation: int = 0
 
 
-def member(name: str) -> Member:
+def parse_member_name(name: str) -> GossipMember:
     """Parse a member's name."""
     match = _MULTI_AGENT_NAME.match(name)
-    return Member(match["pod"], int(match["slot"]), int(match["generation"])) if match else Member(name)
+    return GossipMember(match["pod"], int(match["slot"]), int(match["generation"])) if match else GossipMember(name)
 
 
-def pod_of(name: str) -> str:
+def pod_of_member(name: str) -> str:
     """Return the name of a member's pod."""
-    return member(name).pod
+    return parse_member_name(name).pod

@@ -30,7 +30,7 @@ class Redeployment(Protocol):
     def stop(self) -> None:
         """Stop the redeployment, if it is running. Replaced pods stay."""
 
-    def replaced(self) -> int:
+    def count_replaced_pods(self) -> int:
         """Return the number of pods replaced so far."""
         ...
 

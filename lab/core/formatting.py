@@ -7,7 +7,7 @@ from lab.core.requests import TIMEOUT_MS
 NBSP = "\u00a0"
 """This no-break space keeps a number and its unit on one line."""
 
-_BYTES = ("B", "kB", "MB", "GB", "TB")
+_BYTE_UNITS = ("B", "kB", "MB", "GB", "TB")
 
 
 def number(value: float | None, unit: str = "") -> str:
@@ -19,15 +19,15 @@ def number(value: float | None, unit: str = "") -> str:
         return "-"
     match unit:
         case "ms" | "answer ms":
-            return f">{_milliseconds(TIMEOUT_MS)}" if unit != "ms" and value >= TIMEOUT_MS else _milliseconds(value)
+            return f">{_format_ms(TIMEOUT_MS)}" if unit != "ms" and value >= TIMEOUT_MS else _format_ms(value)
         case "B":
-            return _bytes(value)
+            return _format_bytes(value)
         case "share":
             return f"{100 * value:.2g}{NBSP}%" if 0 < 100 * value < 1 else f"{100 * value:.0f}{NBSP}%"
         case "nodes" | "pods" | "members" | "links" | "deploys" | "backends" if value == 1:
             return f"1{NBSP}{unit[:-1]}"
         case _:
-            return f"{_short(value)}{NBSP}{unit}".rstrip(NBSP)
+            return f"{_format_three_digits(value)}{NBSP}{unit}".rstrip(NBSP)
 
 
 def format_range(low: float, high: float, unit: str) -> str:
@@ -56,19 +56,19 @@ def short_node(node: str) -> str:
     return node.removeprefix("cascade-lab-").removesuffix("-plane")
 
 
-def _short(value: float) -> str:
+def _format_three_digits(value: float) -> str:
     if abs(value) >= 1000:
         return f"{value:,.0f}"
     return f"{value:.3g}"
 
 
-def _milliseconds(value: float) -> str:
+def _format_ms(value: float) -> str:
     return f"{value / 1000:.3g}{NBSP}s" if abs(value) >= 1000 else f"{value:.3g}{NBSP}ms"
 
 
-def _bytes(value: float) -> str:
-    for unit in _BYTES:
-        if abs(value) < 1000 or unit == _BYTES[-1]:
+def _format_bytes(value: float) -> str:
+    for unit in _BYTE_UNITS:
+        if abs(value) < 1000 or unit == _BYTE_UNITS[-1]:
             break
         value /= 1000
     return f"{value:.3g}{NBSP}{unit}"

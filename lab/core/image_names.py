@@ -4,12 +4,12 @@ import re
 
 from lab.core.errors import Refused
 
-REGISTRY = re.compile(r"(?!-)(?:localhost|[\w-]+(?:[.][\w-]+)+|[\w-]+(?=:))(?::\d+)?(?:/[a-z0-9][a-z0-9._-]*)*")
+REGISTRY_PATTERN = re.compile(r"(?!-)(?:localhost|[\w-]+(?:[.][\w-]+)+|[\w-]+(?=:))(?::\d+)?(?:/[a-z0-9][a-z0-9._-]*)*")
 """Docker takes the first part for a host only if it has a dot or a port, or is localhost. Any other name would go to Docker Hub."""
-DOCKER_HUB = ("docker.io", "index.docker.io", "registry-1.docker.io")
+DOCKER_HUB_HOSTS = ("docker.io", "index.docker.io", "registry-1.docker.io")
 
 
-def with_tag(image: str) -> str:
+def with_default_tag(image: str) -> str:
     """Return the image reference with the tag `latest` if it has neither a tag nor a digest."""
     return image if ":" in image.rpartition("/")[2] else f"{image}:latest"
 
@@ -17,7 +17,7 @@ def with_tag(image: str) -> str:
 def name_in_registry(registry: str, tag: str) -> str:
     """Return the name of a local image in the user's registry. Docker Hub has no nested repositories, so slashes become hyphens there."""
     name, _, version = tag.rpartition(":")
-    separators = "[:/]" if registry.partition("/")[0] in DOCKER_HUB else ":"
+    separators = "[:/]" if registry.partition("/")[0] in DOCKER_HUB_HOSTS else ":"
     return f"{registry}/{re.sub(separators, '-', name)}:{version}"
 
 
@@ -35,9 +35,9 @@ def parse_registry(text: str) -> str:
         cause, advice = "its path has capital letters, which Docker does not allow", f"write {host}/{path.lower()}"
     elif tag := re.search("[:@].*", path):
         cause, advice = "it ends with a tag, but each image has its own", f"write {host}/{path[: tag.start()]}"
-    elif not REGISTRY.fullmatch(registry):
+    elif not REGISTRY_PATTERN.fullmatch(registry):
         cause, advice = "it is not HOST[:PORT][/PATH]", "write it like registry.example/team, or docker.io/USER for Docker Hub"
-    elif host in DOCKER_HUB and registry.count("/") != 1:
+    elif host in DOCKER_HUB_HOSTS and registry.count("/") != 1:
         cause, advice = "repositories on Docker Hub are directly below a user or an organisation", "write docker.io/USER"
     else:
         return registry

@@ -41,7 +41,7 @@ class Ledger:
         Raises:
             OSError: the entry cannot be written, so nothing may be injected.
         """
-        self._append({"change": "open", **asdict(entry)})
+        self._append_line({"change": "open", **asdict(entry)})
 
     def close(self, entry_id: str) -> None:
         """Record that a fault is confirmed as healed. The call is idempotent, because the runner and the watchdog may both heal it.
@@ -49,7 +49,7 @@ class Ledger:
         Raises:
             OSError: the line cannot be written, so the fault stays open until the next heal.
         """
-        self._append({"change": "closed", "id": entry_id})
+        self._append_line({"change": "closed", "id": entry_id})
 
     def open_entries(self) -> list[Entry]:
         """Return the open faults, oldest first.
@@ -70,7 +70,7 @@ class Ledger:
                 continue
         return list(entries.values())
 
-    def _append(self, line: dict[str, Any]) -> None:
+    def _append_line(self, line: dict[str, Any]) -> None:
         self._path.parent.mkdir(parents=True, exist_ok=True)
         text = ("\n" if self._ends_mid_line() else "") + json.dumps(line) + "\n"
         file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)

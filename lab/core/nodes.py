@@ -159,7 +159,7 @@ class Nodes:
         reply = self.send(Handlers.cpu_batch, ids)
         return {node: CpuCounters(**reply[node_id]) for node, node_id in zip(nodes, ids, strict=True) if node_id in reply}
 
-    def cpu_below_s(self, node: str, group: str) -> float:
+    def cgroup_cpu_s(self, node: str, group: str) -> float:
         """Return the CPU seconds that a cgroup in a node has used."""
         return self.send_to(node, Handlers.cpu_below, group)
 
@@ -178,11 +178,11 @@ class Nodes:
         """
         self.send_to(node, Handlers.write_cap, cap_cores, period_s)
 
-    def pin(self, node: str, number: int | None) -> None:
+    def pin_to_core(self, node: str, number: int | None) -> None:
         """Pin a node to one core of its machine, or unpin it for None. Numbers beyond the last core wrap around."""
         self.send_to(node, Handlers.pin, number)
 
-    def runtime_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
+    def runtime_latency_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
         """Return how long a node's container runtime took to report its version, or the status of a container."""
         return self.send_to(node, Handlers.runtime, socket, timeout_s, container)
 
@@ -194,7 +194,7 @@ class Nodes:
         """Return the number of gossip messages that the Consul agents on a node have dropped."""
         return self.send_to(node, Handlers.dropped_messages)
 
-    def pods(self, nodes: Sequence[str]) -> set[str]:
+    def running_pod_uids(self, nodes: Sequence[str]) -> set[str]:
         """Return the uids of the pods with running processes in these nodes, including pods that Kubernetes has deleted."""
         return set(self.send(Handlers.pods, self._ids_of(nodes)))
 
@@ -206,11 +206,11 @@ class Nodes:
         """Return the names of all Consul agents that have a running process."""
         return set(self.send(Handlers.consul_agents))
 
-    def agent_family(self) -> dict[int, tuple[str, float]]:
+    def agent_process_tree(self) -> dict[int, tuple[str, float]]:
         """Return the command line and CPU seconds of the node agent and its descendants. Pids are negated, to differ from local ones."""
         return {-int(pid): (argv, used_s) for pid, (argv, used_s) in self.send(Handlers.family).items()}
 
-    def counters(self) -> dict[str, bytes]:
+    def read_counter_files(self) -> dict[str, bytes]:
         """Return the counter files of the workload's pods and log collectors, by name."""
         return {name: b64decode(text) for name, text in self.send(Handlers.counters).items()}
 
@@ -218,7 +218,7 @@ class Nodes:
         """Delete the counter files of earlier pods."""
         self.send(Handlers.delete_counters)
 
-    def claim(self) -> None:
+    def acquire_client_lock(self) -> None:
         """Lock the lab on these nodes until this process exits.
 
         Raises:
@@ -227,7 +227,7 @@ class Nodes:
         if holder := self.send(Handlers.claim, f"process {os.getpid()} on {platform.node()}"):
             raise Refused("use this lab", f"{holder} is using it", "wait until it ends, or stop it with Ctrl-C")
 
-    def recording(self, commands: list[dict[str, Any]]) -> "Nodes":
+    def recording_copy(self, commands: list[dict[str, Any]]) -> "Nodes":
         """Return a copy that appends its commands to this list instead of sending them."""
 
         def record(command: str, /, *, within_s: float = 0.0, **params: Any) -> Any:  # noqa: ARG001  # `Transport` requires it.
@@ -243,7 +243,7 @@ class Nodes:
 
         Args:
             name: identifies the fault until `clear_undo`.
-            commands: undo the fault. Collect them with `recording`.
+            commands: undo the fault. Collect them with `recording_copy`.
             after_s: sets the deadline, counted from now.
         """
         self.send(Handlers.register_undo, name, commands, after_s)

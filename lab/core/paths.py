@@ -30,12 +30,12 @@ def cache() -> Path:
     return expand_user(chosen) if chosen else expand_user(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "cascade-lab"
 
 
-def contexts() -> Path:
+def contexts_dir() -> Path:
     """Return the folder that has a state folder for each existing cluster on which the lab is installed."""
     return cache() / "contexts"
 
 
-INSTALLED = Path(__file__).resolve().parents[1] / "project"
+PACKAGED_PROJECT_DIR = Path(__file__).resolve().parents[1] / "project"
 """This folder exists only in an installed package (pyproject.toml)."""
 
 
@@ -46,18 +46,18 @@ def expand_user(path: str | Path) -> Path:
 
 def project() -> Path:
     """Return the folder with manifests/, images/ and kind-config.yaml: the checkout, or its copy in an installed package."""
-    return INSTALLED if INSTALLED.is_dir() else INSTALLED.parents[1]
+    return PACKAGED_PROJECT_DIR if PACKAGED_PROJECT_DIR.is_dir() else PACKAGED_PROJECT_DIR.parents[1]
 
 
-def in_project(path: str) -> Path:
+def resolve_in_project(path: str) -> Path:
     """Resolve `path` against the current folder, or else against the project, so that the lab's manifests work from any folder."""
     local = Path(path).expanduser()
     return local if local.exists() or not (project() / path).exists() else project() / path
 
 
-def add_packages(uv_option: str, package: str) -> str:
+def package_install_command(uv_option: str, package: str) -> str:
     """Return the command that installs an optional package. In a checkout, `uv_option` selects its extra or group."""
-    if not INSTALLED.is_dir():
+    if not PACKAGED_PROJECT_DIR.is_dir():
         return f"cd {project()} && {cache() / 'tools' / 'bin' / 'uv'} sync --frozen --inexact {uv_option}"
     if (Path(sys.prefix) / "uv-receipt.toml").exists():  # The next `uv tool install` recreates this environment.
         source = json.loads(distribution("cascade-lab").read_text("direct_url.json") or "{}").get("url", "cascade-lab")

@@ -13,21 +13,21 @@ from typing import NamedTuple
 
 from lab.core.stored import find_stored, open_stored
 
-COLUMNS = ("at_s", "profile", "name", "latency_ms", "status", "error")
+CSV_COLUMNS = ("at_s", "profile", "name", "latency_ms", "status", "error")
 REQUIRED_COLUMNS = frozenset({"at_s", "latency_ms"})
-SEPARATORS = ",;\t|"
+CSV_SEPARATORS = ",;\t|"
 TIMEOUT_MS = 10_000.0
 """A user waits this long for a response (loadtests/shared.py)."""
 HEADER_ROWS_MAX = 20
 """The column names must be within this many rows, which allows for a title, a date and some empty rows."""
-BLANK = frozenset({"", "-", "na", "n/a", "nan", "null", "none", "inf", "-inf", "infinity", "-infinity"})
+BLANK_CELL_TEXTS = frozenset({"", "-", "na", "n/a", "nan", "null", "none", "inf", "-inf", "infinity", "-infinity"})
 """These texts count as an empty cell."""
 _THOUSANDS_SEPARATOR = re.compile(r"(?<=\d)[\s'](?=\d)")
 REQUESTS_FILES = ("requests.csv", "locust.csv")
 """A run's folder stores the users' requests under the first name. Older runs use the second."""
 
 
-RECORDED_MAX = 1_000_000
+HISTORY_REQUESTS_MAX = 1_000_000
 """Beyond this number, requests are not copied into the history. They would take over 40 MB, a tenth of the largest readable history."""
 
 
@@ -64,7 +64,7 @@ def requests_for_history(folder: Path) -> list[LoadRequest] | None:
         requests = read_requests(folder / REQUESTS_FILES[0])
     except (OSError, EOFError, ValueError, MemoryError):
         return None
-    return requests if len(requests) <= RECORDED_MAX else None
+    return requests if len(requests) <= HISTORY_REQUESTS_MAX else None
 
 
 def read_requests(path: Path) -> list[LoadRequest]:
@@ -75,10 +75,10 @@ def read_requests(path: Path) -> list[LoadRequest]:
         ValueError: the file is not a valid table of requests.
     """
     with open_stored(path) as file:
-        return parse(file.read().decode(errors="replace").splitlines())
+        return parse_requests(file.read().decode(errors="replace").splitlines())
 
 
-def parse(lines: Iterable[str]) -> list[LoadRequest]:
+def parse_requests(lines: Iterable[str]) -> list[LoadRequest]:
     """Parse a table with the columns at_s, profile, name, latency_ms, status and error, in any order. An incomplete last line is ignored.
 
     Raises:
@@ -87,8 +87,8 @@ def parse(lines: Iterable[str]) -> list[LoadRequest]:
     lines = list(lines)
     if not any(map(str.strip, lines)):
         return []
-    rows, begin, columns = _table(lines)
-    at, profile, name, latency, status, error = (columns.index(column) if column in columns else len(columns) for column in COLUMNS)
+    rows, begin, columns = _find_header(lines)
+    at, profile, name, latency, status, error = (columns.index(column) if column in columns else len(columns) for column in CSV_COLUMNS)
     filled = [(number, row) for number, row in enumerate(rows[begin:], begin + 1) if "".join(row).strip()]
     if (len(filled) > 1 and len(filled[-1][1]) < min(len(filled[-2][1]), len(columns))) or (
         len(filled) == 1 and len(filled[0][1]) < len(columns)
@@ -100,20 +100,22 @@ def parse(lines: Iterable[str]) -> list[LoadRequest]:
         row = cells[: len(columns)]
         row += [""] * (len(columns) + 1 - len(row))  # The last cell stands for every missing column.
         try:
-            at_s = _number(row[at], comma=comma)
-            latency_ms = _number(row[latency], comma=comma)
+            at_s = _parse_number(row[at], comma=comma)
+            latency_ms = _parse_number(row[latency], comma=comma)
         except ValueError as invalid:
             raise ValueError(f"row {number}: {invalid} is not a number") from invalid
         if at_s is None:
             raise ValueError(f"row {number}: at_s is empty")
-        failed = not (row[error] == "" or _is_blank(row[error])) or not (row[status] == "200" or _ok(row[status], comma=comma))
+        failed = not (row[error] == "" or _is_blank(row[error])) or not (
+            row[status] == "200" or _is_success_status(row[status], comma=comma)
+        )
         found.append(LoadRequest(at_s, row[profile].strip().lower() or "steady", row[name], latency_ms, failed))
     return found
 
 
-def _table(lines: Sequence[str]) -> tuple[list[list[str]], int, list[str]]:
+def _find_header(lines: Sequence[str]) -> tuple[list[list[str]], int, list[str]]:
     """Return all rows, the index of the first row below the header, and the column names."""
-    for separator in SEPARATORS:
+    for separator in CSV_SEPARATORS:
         try:
             rows = list(csv.reader(lines, delimiter=separator))
         except csv.Error:  # A quote is not closed.
@@ -142,7 +144,7 @@ def _has_decimal_commas(cells: Sequence[str]) -> bool:
     return False
 
 
-def _number(cell: str, *, comma: bool) -> float | None:
+def _parse_number(cell: str, *, comma: bool) -> float | None:
     """Parse the number in a cell, or return None if the cell is empty.
 
     Raises:
@@ -163,13 +165,13 @@ def _number(cell: str, *, comma: bool) -> float | None:
 
 
 def _is_blank(cell: str) -> bool:
-    return cell.strip().lower() in BLANK
+    return cell.strip().lower() in BLANK_CELL_TEXTS
 
 
-def _ok(status: str, *, comma: bool) -> bool:
+def _is_success_status(status: str, *, comma: bool) -> bool:
     """Return whether the HTTP status is below 400. Without a status, only the error column counts."""
     try:
-        number = _number(status, comma=comma)
+        number = _parse_number(status, comma=comma)
     except ValueError:
         return status.strip().lower() in {"ok", "success", "true"}
     return number is None or 0 < number < 400

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 STATISTICS = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, "max": 1.0, "mean": None}
 """A limit can append one of these statistics to a series name. Each maps to its quantile, or to None for the mean."""
 
-HELP = {
+SERIES_HELP = {
     "kafka_answer_ms": "Duration of a metadata request to the Kafka broker.",
     "kafka_end_offset": "End offset of the log topic.",
     "shipped_lines_per_s": "Log lines per second that reached the broker.",
@@ -69,21 +69,21 @@ HELP = {
 }
 """This describes each series in the history. A name ends with its unit."""
 
-REQUESTS = {
+REQUEST_SERIES_HELP = {
     "request_latency_ms": "Duration of the users' requests; one that failed or got no answer counts with the time-out, 10 s.",
     "requests_failed_ratio": "Share of the users' requests that failed.",
 }
 """This describes the series that are computed from the users' requests, which are stored in their own file."""
 
 
-TOTALS = {
+SHIPPER_TOTALS_HELP = {
     "shipper_lost_lines": "Lines that a shipper dropped, or that were deleted with their pod.",
     "shipper_duplicate_lines": "Lines that a shipper delivered again.",
     "shipper_catch_up_s": "Time from Kafka's return until a shipper's backlog had arrived.",
 }
 """These have one value per shipper and run instead of samples. A limit applies to the worst shipper."""
 
-OF_SHIPPERS = frozenset(name for name in HELP if name.startswith(("shipper_", "log_written")) or name.endswith("_pressure"))
+SHIPPER_SERIES = frozenset(name for name in SERIES_HELP if name.startswith(("shipper_", "log_written")) or name.endswith("_pressure"))
 """These series exist if shippers are measured from outside, which the lab's own logger only is when a limit asks for it."""
 
 KAFKA_SERIES = frozenset(
@@ -103,8 +103,8 @@ NOT_SIMULATED = frozenset(
     {"system_services_cpu_cores", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
     | RUNTIME_SERIES
     | LOG_FILE_SERIES
-    | OF_SHIPPERS
-    | set(TOTALS)
+    | SHIPPER_SERIES
+    | set(SHIPPER_TOTALS_HELP)
 )
 """A simulated run lacks these series."""
 
@@ -116,7 +116,7 @@ TIMED_OUT_MS = {
 }
 """A sample without a response counts as its probe's time-out, because it took at least that long."""
 
-UNITS: Mapping[str, tuple[str, Mapping[str, float]]] = {
+UNITS_BY_SUFFIX: Mapping[str, tuple[str, Mapping[str, float]]] = {
     "_ratio": ("share", {"%": 0.01}),
     "_per_s": ("", {}),
     "_ms": ("answer ms", {"ms": 1, "s": 1_000, "min": 60_000}),
@@ -128,12 +128,12 @@ wins.
 """
 
 
-def statistic_of(name: str) -> tuple[str, str | None]:
+def split_statistic(name: str) -> tuple[str, str | None]:
     """Split a name such as `consul_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample."""
     series, _, statistic = name.rpartition("_")
-    return (series, statistic) if name not in HELP and statistic in STATISTICS else (name, None)
+    return (series, statistic) if name not in SERIES_HELP and statistic in STATISTICS else (name, None)
 
 
 def unit_of(series: str) -> tuple[str, Mapping[str, float]]:
-    """Return the entry of `UNITS` for this series."""
-    return next((unit for ending, unit in UNITS.items() if series.removesuffix("_max").endswith(ending)), ("", {}))
+    """Return the entry of `UNITS_BY_SUFFIX` for this series."""
+    return next((unit for ending, unit in UNITS_BY_SUFFIX.items() if series.removesuffix("_max").endswith(ending)), ("", {}))

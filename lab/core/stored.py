@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from io import BufferedReader, BytesIO
 from pathlib import Path
 
-COMPRESSED = ".gz"
+GZIP_SUFFIX = ".gz"
 
 
 def find_stored(path: Path) -> Path | None:
     """Return the path of the file or of its compressed form, if either exists."""
-    return next((candidate for candidate in (path, path.with_name(path.name + COMPRESSED)) if candidate.is_file()), None)
+    return next((candidate for candidate in (path, path.with_name(path.name + GZIP_SUFFIX)) if candidate.is_file()), None)
 
 
 def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
@@ -23,7 +23,7 @@ def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
         ValueError: the file has a UTF-16 byte order mark, but is not UTF-16.
     """
     stored = find_stored(path) or path
-    file = gzip.open(stored) if stored.suffix == COMPRESSED else stored.open("rb")  # noqa: SIM115  # The caller closes it.
+    file = gzip.open(stored) if stored.suffix == GZIP_SUFFIX else stored.open("rb")  # noqa: SIM115  # The caller closes it.
     prefix = file.peek(4)
     if prefix.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         with file:
@@ -33,21 +33,21 @@ def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
     return file
 
 
-def stored_bytes(path: Path) -> int:
+def uncompressed_bytes(path: Path) -> int:
     """Return the decompressed size of the file. For a compressed file it comes from the gzip trailer, modulo 4 GiB.
 
     Raises:
         OSError: the file does not exist, or cannot be read.
     """
     stored = find_stored(path) or path
-    if stored.suffix != COMPRESSED:
+    if stored.suffix != GZIP_SUFFIX:
         return stored.stat().st_size
     with stored.open("rb") as file:
         file.seek(-4, os.SEEK_END)
         return int.from_bytes(file.read(), "little")
 
 
-def folders_with(name: str, folder: Path) -> Iterator[Path]:
+def subfolders_with_file(name: str, folder: Path) -> Iterator[Path]:
     """Yield the subfolders that have the file `name`, plain or compressed, sorted by name. Unreadable subfolders are included."""
     candidates = sorted(folder.iterdir()) if folder.is_dir() else []
     for candidate in candidates:

@@ -8,7 +8,7 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from lab.core.durations import seconds
+from lab.core.durations import parse_duration_s
 from lab.experiments.fields import Schema, experiment_schema, fault_schema, resolved
 
 _BOOLEAN_WORDS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
@@ -44,7 +44,7 @@ def _scalar(text: str, schema: Schema) -> Any:
     if kind == "integer" and number is not None and number.is_integer():
         return int(text) if text.strip().isdecimal() else int(number)  # A float would keep only 15 digits.
     if kind == _DURATION and number is None:
-        number = seconds(text)
+        number = parse_duration_s(text)
     return number if kind in ("number", _DURATION) and number is not None else text
 
 

@@ -9,7 +9,7 @@ from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
-from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, OF_SHIPPERS, RUNTIME_SERIES, TOTALS, statistic_of
+from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, RUNTIME_SERIES, SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.core.strict import Strict
 from lab.experiments.consul import Consul
 from lab.experiments.limits import Limit
@@ -322,7 +322,7 @@ class Experiment(Strict):
         runtime, shipper = self.shape.runtime, self.workload.shipper
         reads_stdout = any(one.per_node for one in self.workload.shippers)
         needs = (
-            ({*KAFKA_SERIES, *OF_SHIPPERS, *TOTALS}, self.workload.logging, "workload.logging"),
+            ({*KAFKA_SERIES, *SHIPPER_SERIES, *SHIPPER_TOTALS_HELP}, self.workload.logging, "workload.logging"),
             (RUNTIME_SERIES, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
             (
                 LOG_FILE_SERIES,
@@ -332,7 +332,7 @@ class Experiment(Strict):
         )
         for number, limit in enumerate(self.limits if info.context else ()):
             for series, measured, needed in needs:
-                if statistic_of(limit.series)[0] in series and not measured:
+                if split_statistic(limit.series)[0] in series and not measured:
                     raise ValueError(f"limits.{number}.series ({limit.series}) is not measured in this experiment: it needs {needed}")
         return self
 

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema, field_validator, model_validator
 
 from lab.core.durations import Duration
-from lab.core.series import HELP, REQUESTS, STATISTICS, TIMED_OUT_MS, TOTALS, statistic_of, unit_of
+from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP, SHIPPER_TOTALS_HELP, STATISTICS, TIMED_OUT_MS, split_statistic, unit_of
 from lab.core.strict import Strict
 
 Phase = Literal["steady", "outage", "flood", "recovery"]
@@ -21,7 +21,7 @@ def _in_unit(value: Any, info: ValidationInfo) -> Any:
         return value
     if "series" not in info.data:  # The series is invalid, and that is the only error to report.
         return None
-    series, _ = statistic_of(info.data["series"])
+    series, _ = split_statistic(info.data["series"])
     units = unit_of(series)[1]
     match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?) ?(\S+)", value.strip())
     if match is None or match[2] not in units:
@@ -56,9 +56,9 @@ class Limit(Strict):
     @field_validator("series")
     @classmethod
     def _check_series(cls, name: str) -> str:
-        series, _ = statistic_of(name)
-        measured = {**REQUESTS, **HELP, **TOTALS}
-        if series in TOTALS and name != series:
+        series, _ = split_statistic(name)
+        measured = {**REQUEST_SERIES_HELP, **SERIES_HELP, **SHIPPER_TOTALS_HELP}
+        if series in SHIPPER_TOTALS_HELP and name != series:
             raise ValueError(f"there is no {name}: {series} has one value per run")
         if series in measured:
             return name
@@ -75,7 +75,7 @@ class Limit(Strict):
             raise ValueError(f"{self.name} needs max or min")
         if self.max is not None and self.min is not None and self.min > self.max:
             raise ValueError(f"{self.name} has a min ({self.min:g}) above its max ({self.max:g})")
-        if self.series in TOTALS and (self.during, self.from_s, self.to_s, self.min) != (None, None, None, None):
+        if self.series in SHIPPER_TOTALS_HELP and (self.during, self.from_s, self.to_s, self.min) != (None, None, None, None):
             raise ValueError(f"{self.name} can only have a max: {self.series} has one value per run")
         if self.during is not None and (self.from_s is not None or self.to_s is not None):
             raise ValueError(f"{self.name} has both during and from_s or to_s; use one of them")
@@ -84,7 +84,7 @@ class Limit(Strict):
         if info.context:  # Stored runs are read without a context.
             for bound in (self.max, self.min):
                 self._check_reachable(bound)
-            is_ratio = "%" in unit_of(statistic_of(self.series)[0])[1]
+            is_ratio = "%" in unit_of(split_statistic(self.series)[0])[1]
             if not self.min and (self.max is None or (is_ratio and self.max == 1)):
                 possible = "never below 0; did you mean max?" if self.max is None else "from 0 to 1, so 1 % is 0.01"
                 raise ValueError(f"{self.name} can never be broken: {self.series} is {possible}")
@@ -92,7 +92,7 @@ class Limit(Strict):
 
     def _check_reachable(self, bound: float | None) -> None:
         """Refuse a value that the series cannot have: such a limit never breaks, or always."""
-        series, _ = statistic_of(self.series)
+        series, _ = split_statistic(self.series)
         if bound is None:
             return
         if bound < 0:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from lab.core import paths
-from lab.core.image_names import with_tag
+from lab.core.image_names import with_default_tag
 from lab.shippers import table
 from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
 
@@ -27,8 +27,8 @@ def select(name: str, config: str, image: str, command: Sequence[str], compared:
         first = replace(
             first,
             name=OWN,
-            config=str(Path(paths.in_project(config)).resolve()) if config else first.config,
-            image=with_tag(image) if image else first.image,
+            config=str(Path(paths.resolve_in_project(config)).resolve()) if config else first.config,
+            image=with_default_tag(image) if image else first.image,
             command=tuple(command) or first.command,
         )
     others = (other for other in dict.fromkeys(compared) if other != first.name)

@@ -42,4 +42,4 @@ class RedeployAgents(Remedy):
         return cluster.redeployment().is_under_way()
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return cluster.redeployment().replaced() > 0
+        return cluster.redeployment().count_replaced_pods() > 0

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Any
 
-from lab.core.agents import pod_of
+from lab.core.agents import pod_of_member
 
 _ACTION_EVENT_KINDS = {"step", "fault", "locust"}
 _POD_ENDED_CHANGES = {"evicting", "deleted", "failed"}
@@ -75,7 +75,7 @@ class CauseTracker:
         return newest if before is None else before
 
     def _cause_of_member_change(self, fields: Mapping[str, Any], newest: int | None) -> int | None:
-        pod = self._pod.get(pod_of(fields["member"]))
+        pod = self._pod.get(pod_of_member(fields["member"]))
         if fields["state"] == "alive" or pod is None:
             return pod[0] if pod else self._member.get(fields["member"], newest)
         return self._cause_for_existing_pod(pod, newest)

@@ -19,7 +19,7 @@ from pydantic_core import from_json
 
 from lab.core.clock import Clock
 from lab.core.errors import Refused
-from lab.core.stored import find_stored, open_stored, stored_bytes
+from lab.core.stored import find_stored, open_stored, uncompressed_bytes
 from lab.history.event_fields import validation_error
 from lab.history.header import FORMAT, complete_header
 
@@ -215,7 +215,7 @@ def refuse_too_large(path: Path) -> None:
         OSError: it does not exist, or cannot be read.
         Refused: it is larger than `HISTORY_BYTES_MAX`.
     """
-    if (size := stored_bytes(path)) > HISTORY_BYTES_MAX:
+    if (size := uncompressed_bytes(path)) > HISTORY_BYTES_MAX:
         cause = f"it has {size / 1e6:,.0f} MB; the limit is {HISTORY_BYTES_MAX / 1e6:,.0f} MB"
         raise Refused(f"read the history {path}", cause, "run the experiment again with shorter phases or fewer pods")
 
@@ -281,7 +281,7 @@ class History:
             raise Refused(what, str(error), "restore the file") from error
         except MemoryError as error:
             raise Refused(
-                what, f"too little memory for {stored_bytes(path) / 1e6:,.0f} MB", "close other programs, or use a larger machine"
+                what, f"too little memory for {uncompressed_bytes(path) / 1e6:,.0f} MB", "close other programs, or use a larger machine"
             ) from error
         return cls(events, f"the history {path}")
 

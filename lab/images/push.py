@@ -66,7 +66,7 @@ def push(progress: Progress, registry: str, tags: Sequence[str]) -> None:
         write_atomically(cache() / RECORD_FILE, json.dumps(records, indent=1))
 
 
-def _docker_push(tag: str, name: str) -> shell.Exited:
+def _docker_push(tag: str, name: str) -> shell.ExitResult:
     shell.run(["docker", "tag", tag, name], timeout_s=60)
     try:
         return shell.attempt(["docker", "push", name], timeout_s=PUSH_TIMEOUT_S)

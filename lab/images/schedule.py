@@ -50,7 +50,7 @@ def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: C
     if "debootstrap" in tools and os.geteuid() != 0:
         cause = "no container registry answered, and debootstrap, which makes their base, needs root"
         raise Refused("build the images", cause, "lab images pull --registry HOST:PORT, or run the lab as root")
-    packages.ensure(tools, progress)
+    packages.install_missing(tools, progress)
     with _cache_lock():
         cleanup()
         return _make(parts, left, made, progress, clock)
@@ -75,7 +75,7 @@ def _make(parts: Sequence[Part], left: list[Part], made: Made, progress: Progres
                         _note_time(name, took_s, clock.utc().isoformat(timespec="seconds"))
         except BaseException:
             halted.set()
-            shell.end_all()
+            shell.terminate_all()
             raise
     return made
 

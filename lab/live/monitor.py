@@ -22,7 +22,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.clock import SystemClock
-from lab.adapters.site import LocalSite, address_of, listen
+from lab.adapters.site import LocalSite, listen, listener_url
 from lab.checkers.result import LinkResult
 from lab.core.errors import LabError
 from lab.history.tail import HistoryTail
@@ -88,7 +88,7 @@ def live_page() -> Iterator[str | None]:
     for port in (PORT, 0):
         try:
             with listen(port) as listener:
-                address, monitor = address_of(listener), Monitor(listener)
+                address, monitor = listener_url(listener), Monitor(listener)
             break
         except LabError:
             continue

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Literal
 
 from lab.adapters import shell
-from lab.adapters.balancer import CANARY, Balancer
+from lab.adapters.balancer import CANARY_ADDRESS, Balancer
 from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube
@@ -90,7 +90,7 @@ class PlatformCluster(Cluster):
 
     def canary(self) -> tuple[str, int]:
         """Return the address and port at which the balancer reaches the canaries' service."""
-        return CANARY
+        return CANARY_ADDRESS
 
     def apply(self, overlay: overlays.Overlay) -> None:
         """Apply the manifests of an overlay, with 0 workload pods.
@@ -138,7 +138,7 @@ class PlatformCluster(Cluster):
 
     def pin_node(self, node: str, number: int | None) -> None:
         """Run a node on the core with this number, or on all cores for None."""
-        self.nodes.pin(node, number)
+        self.nodes.pin_to_core(node, number)
 
     def set_weights(self, pods_weight: float) -> None:
         """Set the CPU weights of a large host in the app nodes (`caps.cpu_weights`). Idempotent. A restart of a node resets them."""

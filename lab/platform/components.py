@@ -17,7 +17,7 @@ from lab.adapters.kube import NAMESPACE, Object
 from lab.adapters.kubeconfig import kubectl
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.core.image_names import with_tag
+from lab.core.image_names import with_default_tag
 from lab.platform import overlays
 from lab.platform.overlays import Overlay
 
@@ -101,7 +101,7 @@ def require_local_images(overlay: Overlay) -> None:
         Refused: a container names its image by digest, or would always pull it.
     """
     for container in all_containers(render(overlay) if overlay.components else []):
-        image = with_tag(container["image"])
+        image = with_default_tag(container["image"])
         tried = f"use the image {image} on the kind cluster"
         if "@" in image:
             advice = f"docker tag {image} NAME:VERSION, and use that name in the component"
@@ -113,7 +113,7 @@ def require_local_images(overlay: Overlay) -> None:
 
 def images(objects: Iterable[Object]) -> list[str]:
     """Return the images of all containers in these objects, each once and with its tag or digest."""
-    return list(dict.fromkeys(with_tag(container["image"]) for container in all_containers(objects)))
+    return list(dict.fromkeys(with_default_tag(container["image"]) for container in all_containers(objects)))
 
 
 def pod_template(item: Object) -> Object | None:

@@ -54,7 +54,7 @@ def system_share(progress: Progress, cluster: PlatformCluster, normal_cores: flo
     """
     node, nodes = cluster.app_nodes[-1], cluster.nodes
     undo: list[dict[str, Any]] = []
-    nodes.recording(undo).end(FILL_LOOP)
+    nodes.recording_copy(undo).end(FILL_LOOP)
     with progress.step("Measuring the CPU that kubelet and runtime keep on a full node") as step:
         nodes.register_undo(FILL_LOOP, undo, FILL_S_MAX)
         try:

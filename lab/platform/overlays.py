@@ -69,7 +69,7 @@ class Overlay:
             encryption=experiment.consul.encryption if uses_key else "",
             shippers=experiment.workload.shippers,
             vault=experiment.vault.storage,
-            components=tuple(str(paths.in_project(component).resolve()) for component in experiment.components),
+            components=tuple(str(paths.resolve_in_project(component).resolve()) for component in experiment.components),
             stoppable_broker=any(fault.name == "stop-broker" for fault in experiment.faults),
         )
 

@@ -88,7 +88,7 @@ def _unready_pods(kube: Kube, now: datetime) -> str | None:
 
 def _orphaned_pods(cluster: ManagedCluster, kube: Kube) -> int:
     """Count the deleted pods that are still running. The running pods are read first, so that a new pod is not counted."""
-    alive = cluster.nodes.pods(cluster.app_nodes)
+    alive = cluster.nodes.running_pod_uids(cluster.app_nodes)
     return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # includes kube-proxy
 
 

@@ -73,7 +73,7 @@ class RollingRedeployment:
             if rollout_in_progress(kube.get(APP)):
                 kube.merge(APP, {"spec": {"paused": True}})
 
-    def replaced(self) -> int:
+    def count_replaced_pods(self) -> int:
         """Return the number of pods replaced so far.
 
         The pods are counted, because the deployment's status lags by seconds on a busy cluster.

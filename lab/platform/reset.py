@@ -12,7 +12,7 @@ from functools import partial
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, label_selector
-from lab.core.agents import member, pod_of
+from lab.core.agents import parse_member_name, pod_of_member
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
@@ -190,13 +190,13 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
     labels = {pod["metadata"]["name"]: pod["metadata"]["labels"].get(NAME_LABEL) for pod in kube.pods()}
     wanted = {pod: agents_per_pod if label == "app" else 1 for pod, label in labels.items() if label in {"app", "consul"}}
     members = cluster.consul().members()
-    alive = Counter(pod_of(name) for name, state in members.items() if state == "alive")
+    alive = Counter(pod_of_member(name) for name, state in members.items() if state == "alive")
     absent = sum(max(0, agents - alive[pod]) for pod, agents in wanted.items())
     newest: dict[tuple[str, int], int] = {}
-    for who in map(member, members):
+    for who in map(parse_member_name, members):
         newest[who.pod, who.slot] = max(who.generation, newest.get((who.pod, who.slot), 0))
-    replaced = {name for name in members if (who := member(name)).generation < newest[who.pod, who.slot]}
-    foreign = {name for name, state in members.items() if pod_of(name) not in wanted or (state != "alive" and name in replaced)}
+    replaced = {name for name in members if (who := parse_member_name(name)).generation < newest[who.pod, who.slot]}
+    foreign = {name for name, state in members.items() if pod_of_member(name) not in wanted or (state != "alive" and name in replaced)}
     surplus = sum(max(0, alive[pod] - agents) for pod, agents in wanted.items())
     if not absent and not foreign and not surplus:
         return None, []

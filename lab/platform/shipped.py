@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 
-from lab.adapters.kafka_topic import Batch, TopicReader, split
+from lab.adapters.kafka_topic import Batch, TopicReader, split_batches
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.shippers.table import Shipper
@@ -59,7 +59,7 @@ class Arrivals:
         lines_before, gaps_before = self.distinct.total(), self._gaps()
         numbers: defaultdict[bytes, list[int]] = defaultdict(list)
         offset = self.offset
-        for batch in split(raw):
+        for batch in split_batches(raw):
             for pod, number in self._lines(batch):
                 numbers[pod].append(int(number))
             offset = batch.next_offset

@@ -43,5 +43,5 @@ def parse(raw: bytes) -> Tally:
 
 
 def tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
-    """Return the tally of each pod from the files of `Nodes.counters`. Files of another size are not, or not yet, a tally."""
+    """Return the tally of each pod from the files of `Nodes.read_counter_files`. Files of another size are not, or not yet, a tally."""
     return {pod: parse(raw) for pod, raw in files.items() if len(raw) == SIZE_BYTES}

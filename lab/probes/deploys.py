@@ -12,7 +12,7 @@ from pydantic import SecretStr
 
 from lab.adapters.balancer import Balancer
 from lab.adapters.consul import Consul
-from lab.adapters.secrets import Deployer
+from lab.adapters.secrets import AppRoleCredentials
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
@@ -50,7 +50,7 @@ class DeployProbe:
     """
 
     vaults: Sequence[Vault]
-    deployer: Deployer | None
+    deployer: AppRoleCredentials | None
     catalog: Consul
     balancer: Balancer
     address: tuple[str, int]
@@ -77,7 +77,7 @@ class DeployProbe:
             return [Reading("deploy_ms", SERVICE, None, NO_CREDENTIALS)]
         return self._poller.poll(lambda: self._deploy(instance, deployer), self.name)
 
-    def _deploy(self, instance: str, deployer: Deployer) -> Sequence[Reading]:
+    def _deploy(self, instance: str, deployer: AppRoleCredentials) -> Sequence[Reading]:
         start_s = self.clock.now_s()
         step = "token"
         issued: IssuedToken | None = None
@@ -104,7 +104,7 @@ class DeployProbe:
                 self._failed[failed_step] += 1
             return [Reading("deploys_failed", step, float(self._failed[step])) for step in STEPS]
 
-    def _token(self, deployer: Deployer) -> IssuedToken:
+    def _token(self, deployer: AppRoleCredentials) -> IssuedToken:
         *others, last = self.vaults
         for vault in others:
             with contextlib.suppress(Unavailable):
@@ -115,7 +115,7 @@ class DeployProbe:
         last = "the balancer does not know this instance"
         while True:
             try:
-                if self.balancer.serves(instance):
+                if self.balancer.serves_canary(instance):
                     return
             except Unavailable as error:
                 last = reason(error)

@@ -26,7 +26,7 @@ def agent_views(agents: Consul, running_agents: Callable[[], set[str]]) -> Probe
 
     def measure() -> list[Reading]:
         try:
-            view = agents.view()
+            view = agents.gossip_pool_view()
         except Unavailable as error:
             return missing(("gossip_fp", "gossip_fp_minus"), TARGET, reason(error))
         failed = {name for name, state in view.members.items() if state == "failed"}

@@ -16,7 +16,7 @@ def balancer_answers(balancer: Balancer, clock: Clock) -> Probe:
 
     The interval is 1 s because link 8 is judged over 20 requests. The time-out is that of the users' requests.
     """
-    return latency("lb_answer_ms", TARGET, balancer.page, clock, interval_s=1.0, timeout_s=10.0)
+    return latency("lb_answer_ms", TARGET, balancer.request_page, clock, interval_s=1.0, timeout_s=10.0)
 
 
 def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
@@ -43,8 +43,8 @@ def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
 def _backends(balancer: Balancer, catalog: Consul) -> list[Reading]:
     """Count the backends that only one side has, the healthy backends, and the config renderings since the balancer's pod started."""
     try:
-        backends, renders = balancer.backends(), balancer.renders()
+        backends, renders = balancer.backends(), balancer.render_count()
     except Unavailable as error:
         return missing(("lb_config_differs", "lb_backends_live", "lb_rerenders"), TARGET, reason(error))
-    differs = measured("lb_config_differs", TARGET, lambda: len(backends.keys() ^ catalog.passing(SERVICE)))
+    differs = measured("lb_config_differs", TARGET, lambda: len(backends.keys() ^ catalog.healthy_instances(SERVICE)))
     return [differs, Reading("lb_backends_live", TARGET, sum(backends.values())), Reading("lb_rerenders", TARGET, renders)]

@@ -65,8 +65,8 @@ class NeighbourContext:
         self.agents_port = agents_port
         # The watch keeps asking the same agent of the neighbour, as the programs on that agent's node do.
         self.members = MemberWatch(Consul(agents_port, timeout_s=5.0), running_agents)
-        self.ready = NodeWatch(kube.nodes_source())
-        self.leases = [LeaseWatch(source) for source in kube.leases_sources()]
+        self.ready = NodeWatch(kube.nodes_collection())
+        self.leases = [LeaseWatch(source) for source in kube.lease_collections()]
 
 
 def neighbour_watches(context: NeighbourContext) -> list[Watch]:

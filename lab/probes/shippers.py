@@ -84,7 +84,7 @@ class BacklogProbe:
         if self.watch.problem:
             return self._unknown(self.watch.problem)
         try:
-            counted = tallies(self.nodes.counters())
+            counted = tallies(self.nodes.read_counter_files())
         except Unavailable as error:
             return self._unknown(reason(error))
         written = {pod: tally.written_lines for pod, tally in counted.items()}

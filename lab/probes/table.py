@@ -10,7 +10,7 @@ from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import PODS, Kube, KubeCollection
 from lab.adapters.local_processes import process_tree
-from lab.adapters.secrets import Deployer
+from lab.adapters.secrets import AppRoleCredentials
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
@@ -60,27 +60,27 @@ class ProbeContext:
     nodes: Nodes
     all_nodes: Sequence[str]
     app_nodes: Sequence[str]
-    deployer: Deployer | None = None
+    deployer: AppRoleCredentials | None = None
     logging: bool = True
     consul_and_vault: bool = True
     topics: TopicFollower | None = None
     storage: Storage = DEFAULT_STORAGE
     runtime: NodeRuntime = CONTAINERD
     running_agents: Callable[[], set[str]] = set
-    canary: tuple[str, int] = balancer.CANARY
+    canary: tuple[str, int] = balancer.CANARY_ADDRESS
     endpoints: Endpoints = DEFAULT_ENDPOINTS
 
     def __post_init__(self) -> None:
-        self.pods = PodWatch(self.kube.pods_source())
-        self.ready = NodeWatch(self.kube.nodes_source())
-        self.leases = [LeaseWatch(source) for source in self.kube.leases_sources()]
+        self.pods = PodWatch(self.kube.pods_collection())
+        self.ready = NodeWatch(self.kube.nodes_collection())
+        self.leases = [LeaseWatch(source) for source in self.kube.lease_collections()]
         self.shippers = ShipperWatch(KubeCollection(self.kube, PODS, {"labelSelector": SELECTOR}))
         self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.running_agents)
 
 
 def standard_watches(context: ProbeContext) -> list[Watch]:
     """Return the watches of a run. Start them before the probes, which read their caches."""
-    events = EventWatch(context.kube.events_source(), context.clock)
+    events = EventWatch(context.kube.events_collection(), context.clock)
     optional: list[Watch] = [*([context.members] if context.consul_and_vault else []), *([context.shippers] if context.topics else [])]
     return [context.pods, context.ready, *context.leases, events, *optional]
 
@@ -97,7 +97,7 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
         runtime_latency(context.app_nodes, partial(_runtime_s, context)),
         *_runtime_probes(context),
         *_log_probes(context),
-        LabCpu(lambda: {**process_tree(os.getpid()), **nodes.agent_family()}, clock),
+        LabCpu(lambda: {**process_tree(os.getpid()), **nodes.agent_process_tree()}, clock),
         StolenProbe(nodes.machine_cpu),
     ]
 
@@ -133,7 +133,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
 
 def _runtime_s(context: ProbeContext, node: str, timeout_s: float, container: str = "") -> float:
     """Return how long the runtime of a node took to answer, in seconds."""
-    return context.nodes.runtime_s(node, context.runtime.socket, timeout_s, container)
+    return context.nodes.runtime_latency_s(node, context.runtime.socket, timeout_s, container)
 
 
 def _runtime_probes(context: ProbeContext) -> list[Probe]:
@@ -145,7 +145,7 @@ def _runtime_probes(context: ProbeContext) -> list[Probe]:
         runtime.stuck_pods(nodes, pods, clock),
         runtime.status_latency(nodes, pods, partial(_runtime_s, context)),
         runtime.list_age(nodes, context.kube, clock),
-        runtime.runtime_cpu(nodes, context.nodes.cpu_below_s, clock),
+        runtime.runtime_cpu(nodes, context.nodes.cgroup_cpu_s, clock),
     ]
 
 

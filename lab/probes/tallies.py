@@ -41,7 +41,7 @@ class TalliesProbe:
         running = [pod for pod in self.watch.pods() if pod.phase not in ("Succeeded", "Failed")]
         names = {pod.name for pod in running}
         try:
-            counted = {name: tally for name, tally in tallies(self.nodes.counters()).items() if name in names}
+            counted = {name: tally for name, tally in tallies(self.nodes.read_counter_files()).items() if name in names}
         except Unavailable as error:
             return _unknown(self.app_nodes, reason(error))
         before, now_s = self._counted, self.clock.now_s()

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from pydantic import SecretStr
 
-from lab.adapters.secrets import Deployer
+from lab.adapters.secrets import AppRoleCredentials
 from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
@@ -72,7 +72,7 @@ class VaultLogins:
     """
 
     instances: Sequence[Vault]
-    deployer: Deployer | None
+    deployer: AppRoleCredentials | None
     clock: Clock
     interval_s: float = 3.0
     timeout_s: float = 10.0
@@ -91,7 +91,7 @@ class VaultLogins:
             return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS)]
         return self._poller.poll(lambda: [self._login(instance, deployer)], self.name)
 
-    def _login(self, instance: Vault, deployer: Deployer) -> Reading:
+    def _login(self, instance: Vault, deployer: AppRoleCredentials) -> Reading:
         tokens: list[SecretStr] = []
         reading = timed(self.clock, "vault_login_ms", instance.name, lambda: tokens.append(instance.login(deployer)))
         for token in tokens:

@@ -9,7 +9,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
-from lab.core.stored import find_stored, folders_with
+from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
@@ -35,7 +35,7 @@ def read(folder: Path) -> tuple[History, Verdict]:
 def _refuse_folder_of_runs(folder: Path) -> None:
     """Refuse the folder of a study, or a folder with runs in it, and say where to look instead."""
     what = f"read a run in {folder}"
-    runs = list(folders_with(HISTORY_FILE, folder))
+    runs = list(subfolders_with_file(HISTORY_FILE, folder))
     choose = [f"name the folder of one run, such as {quote(str(runs[-1]))}"] if runs else []
     for name, study in STUDY_PAGES.items():
         if (folder / name).is_file():

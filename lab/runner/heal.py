@@ -54,7 +54,7 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
         Refused: a process elsewhere uses the lab.
         NotHealed: at least one fault is not healed; the others are.
     """
-    cluster.nodes.claim()
+    cluster.nodes.acquire_client_lock()
     healed = heal_open(ledger, cluster)
     cluster.nodes.undo_all()
     return healed

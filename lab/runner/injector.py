@@ -35,7 +35,7 @@ def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
     """Return the commands that undo a fault, by running its `heal` on a copy of the cluster that only records commands."""
     commands: list[dict[str, Any]] = []
     recording = copy(cluster)
-    recording.nodes = cluster.nodes.recording(commands)
+    recording.nodes = cluster.nodes.recording_copy(commands)
     fault.heal(recording)
     return commands
 

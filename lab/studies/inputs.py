@@ -20,7 +20,7 @@ def input_digests(experiments: Iterable[Experiment], *, simulated: bool) -> dict
     """Return a digest for each input of these experiments, keyed by a name that messages can show."""
     components = {component for experiment in experiments for component in experiment.components}
     digests = {
-        f"the component {component}": _digest(file.read_bytes() for file in _kustomize_files(paths.in_project(component), set()))
+        f"the component {component}": _digest(file.read_bytes() for file in _kustomize_files(paths.resolve_in_project(component), set()))
         for component in sorted(components)
     }
     return digests | (_simulator_digests() if simulated else _project_digests())

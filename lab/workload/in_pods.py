@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from lab.adapters.child_process import ChildProcess
-from lab.adapters.shell import tail
+from lab.adapters.shell import read_log_tail
 from lab.experiments.experiment import Workload
 from lab.workload.locust import GRACE_S, LoadSettings, environment
 
@@ -76,7 +76,7 @@ class LoadInPods:
     def problem(self) -> str | None:
         """Return why a program stopped early, with the end of the log, or None."""
         code = next((program.code for program in (*self._locust, *self._watchers) if program.code), None)
-        return f"a program of the load stopped with exit code {code}: {tail(self._log)}" if code else None
+        return f"a program of the load stopped with exit code {code}: {read_log_tail(self._log)}" if code else None
 
     def _run(self, pod: str, variables: Mapping[str, str], program: str, *args: str) -> ChildProcess:
         command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/leash.py"]

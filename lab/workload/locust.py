@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters.child_process import ChildProcess
-from lab.adapters.shell import tail
+from lab.adapters.shell import read_log_tail
 from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST, Endpoints
 from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES
@@ -92,7 +92,7 @@ class Load:
         """Return why Locust or the watchers stopped early, with the end of the log, or None."""
         for name, running in (("Locust", self._running), ("the program that watches Consul", self._watchers)):
             if running is not None and running.code:
-                return f"{name} stopped with exit code {running.code}: {tail(self._log)}"
+                return f"{name} stopped with exit code {running.code}: {read_log_tail(self._log)}"
         return None
 
     def _start_child(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:

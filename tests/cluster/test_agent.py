@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.adapters.docker import AGENT, AGENT_IMAGE, Docker
+from lab.adapters.docker import AGENT_CONTAINER, AGENT_IMAGE, Docker
 from lab.agent.commands import Handlers
 from lab.clusters.kind.cluster import KindCluster, open_main
 from lab.core.errors import Refused, Unavailable
@@ -24,7 +24,7 @@ def cluster(up: Callable[[], None]) -> KindCluster:
     """Return the cluster, claimed by this process."""
     up()
     cluster = open_main()
-    cluster.nodes.claim()
+    cluster.nodes.acquire_client_lock()
     return cluster
 
 
@@ -38,20 +38,20 @@ def newer_image() -> Iterator[None]:
 
 
 def test_an_agent_that_somebody_uses_is_not_replaced(cluster: KindCluster, newer_image: None) -> None:
-    before = cluster.docker.inspect(AGENT)["Id"]
+    before = cluster.docker.inspect(AGENT_CONTAINER)["Id"]
     assert status()["clusters"] == ["cascade-lab"]
     assert lab("heal").code == Refused.exit_code  # This process holds the agent's lock, but not the lock file.
-    assert cluster.docker.inspect(AGENT)["Id"] == before
+    assert cluster.docker.inspect(AGENT_CONTAINER)["Id"] == before
 
 
 def test_a_fault_outlives_its_agent_and_lab_status_and_is_healed(cluster: KindCluster) -> None:
     broker = ([cluster.core], "java")
     undo: list[dict[str, object]] = []
-    cluster.nodes.recording(undo).signal(*broker, signal.SIGCONT)
+    cluster.nodes.recording_copy(undo).signal(*broker, signal.SIGCONT)
     cluster.nodes.register_undo("test/0", undo, HOUR_S)
     try:
         cluster.nodes.signal(*broker, signal.SIGSTOP)
-        docker("rm", "--force", AGENT)
+        docker("rm", "--force", AGENT_CONTAINER)
         assert status()["open_faults"] == []  # The fault is not in the ledger.
         with suppress(Unavailable):  # Docker keeps the connection open, so the first command times out.
             cluster.nodes.stopped(*broker)

@@ -17,7 +17,7 @@ import json, pathlib, sys
 from lab.adapters import engine_address, shell
 place = pathlib.Path(sys.argv[1])
 engine_address.SOCKET = place / "engine.sock"
-engine_address.DEFAULT = f"unix://{engine_address.SOCKET}"
+engine_address.DEFAULT_HOST = f"unix://{engine_address.SOCKET}"
 
 from lab.clusters.kind import engine, firewall, obstacles
 from tests.fakes import FakeProgress
@@ -48,7 +48,7 @@ print(json.dumps({"before": before, "during": during, "after": seen(), "same": f
 def life(tmp_path_factory):
     if os.geteuid() != 0:
         pytest.skip("starting an engine takes root")
-    packages.ensure(packages.ENGINE_TOOLS, FakeProgress())
+    packages.install_missing(packages.ENGINE_TOOLS, FakeProgress())
     place = tmp_path_factory.mktemp("engine")
     env = {"CASCADE_LAB_CACHE": str(place / "cache")}
     argv = ["unshare", "--net", sys.executable, "-c", LIFE, str(place)]

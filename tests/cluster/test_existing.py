@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from lab.adapters import shell
-from lab.adapters.kubeconfig import kubectl, resolve
+from lab.adapters.kubeconfig import kubectl, resolve_context
 from lab.clusters.existing.manifests import FOLDER
 from lab.core import paths
 from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, verdict, wait_for
@@ -299,4 +299,4 @@ def test_down_leaves_the_objects_that_were_there(foreign, limited_user, seen):
     assert answer.code == 0, answer.text
     assert status(limited_user) == {"clusters": [], "open_faults": [], "leftovers": []}
     assert foreign.objects() == seen["objects"]
-    assert not resolve("sam", Path(limited_user[1])).state.exists()
+    assert not resolve_context("sam", Path(limited_user[1])).state.exists()

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab.adapters.docker import AGENT, AGENT_VOLUME, NETWORK
+from lab.adapters.docker import AGENT_CONTAINER, AGENT_VOLUME, NETWORK
 from lab.clusters.kind import engine
 from tests.cluster.command import docker, lab
 from tests.fakes import FakeProgress
@@ -19,7 +19,7 @@ UNRELATED = {
     "container": "cascade-lab-bake-strangers",
     "image": IMAGE,
 }
-CONFLICTING = {"network": NETWORK, "container": AGENT, "volume": AGENT_VOLUME}
+CONFLICTING = {"network": NETWORK, "container": AGENT_CONTAINER, "volume": AGENT_VOLUME}
 
 
 def create(kind: str, name: str) -> None:

@@ -140,9 +140,9 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
     replacing.begin("here", "new", 1.0, verify=True)
     give_up_s = clock.now_s() + REDEPLOYED_WITHIN_S
     while replacing.is_under_way() or _alive() != 2 + 3:
-        assert clock.now_s() < give_up_s, (replacing.replaced(), _alive())
+        assert clock.now_s() < give_up_s, (replacing.count_replaced_pods(), _alive())
         clock.sleep(0.5)
-    assert replacing.replaced() == 2
+    assert replacing.count_replaced_pods() == 2
     new = (FOLDER / "gossip-2.key").read_bytes()
     assert new != key()
     kube = Kube()

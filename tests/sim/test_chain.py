@@ -5,7 +5,7 @@ import pytest
 
 from lab.checkers.judge import judge
 from lab.checkers.verdict import Verdict
-from lab.core.requests import parse
+from lab.core.requests import parse_requests
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import History
@@ -22,7 +22,7 @@ COSTS = Costs()
 
 def judged(name: str, seed: int = 20190115) -> Verdict:
     outcome = simulate(load_experiment(name, [f"seed={seed}"]), load(BUILTIN_CALIBRATION).costs())
-    return judge(History(outcome.events), parse(outcome.requests))
+    return judge(History(outcome.events), parse_requests(outcome.requests))
 
 
 def one_node() -> AppNodes:

@@ -134,7 +134,7 @@ def test_the_api_and_the_plugin_run_on_an_existing_cluster(
     stored: Path, started: list[str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     installs, expected = [], []
-    monkeypatch.setattr("lab.adapters.kubeconfig.resolve", lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"))
+    monkeypatch.setattr("lab.adapters.kubeconfig.resolve_context", lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"))
     monkeypatch.setattr("lab.backends.existing.remote.deployed", lambda target, *_: nullcontext(installs.append(target)))
     monkeypatch.setattr(
         "lab.backends.existing.runner.run", lambda _, experiment, *__: expected.append(experiment.expected) or judge(stored)

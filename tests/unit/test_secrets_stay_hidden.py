@@ -8,7 +8,7 @@ import json
 from pydantic import SecretStr
 
 from lab.adapters.plain_http import HttpResponse
-from lab.adapters.secrets import Deployer, VaultKeys
+from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.checkers.judge import judge
 from lab.core.errors import Unavailable
 from lab.history.history import HISTORY_FILE, History, HistoryWriter
@@ -22,7 +22,7 @@ from tests import histories
 from tests.fakes import FakeClock
 
 MARK = "s3cr3t"
-DEPLOYER = Deployer(role_id=SecretStr(f"{MARK}-role"), secret_id=SecretStr(f"{MARK}-secret"))
+DEPLOYER = AppRoleCredentials(role_id=SecretStr(f"{MARK}-role"), secret_id=SecretStr(f"{MARK}-secret"))
 KEYS = VaultKeys(unseal_key=SecretStr(f"{MARK}-key"), root_token=SecretStr(f"{MARK}-root"), deployer=DEPLOYER)
 TOKEN = SecretStr(f"{MARK}-token")
 
@@ -47,7 +47,7 @@ class Platform:
     status = 200
     sealed = False
 
-    def login(self, deployer: Deployer) -> SecretStr:
+    def login(self, deployer: AppRoleCredentials) -> SecretStr:
         self.held.append(deployer)  # type: ignore[arg-type]
         self._act("token")
         return TOKEN
@@ -62,7 +62,7 @@ class Platform:
     def deregister(self, instance: str) -> None:
         self._act("deregister")
 
-    def serves(self, canary: str) -> bool:
+    def serves_canary(self, canary: str) -> bool:
         self._act("serve")
         return True
 

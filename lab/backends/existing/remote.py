@@ -72,7 +72,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
         shippers.provide(console, wanted)
     with connect(target.context, console) as kube:
         plan = _show_plan(kube, target, experiments, console, runs)
-        if taken := [port for port in ExistingCluster.endpoints.services if not forwarder.is_free(port)]:
+        if taken := [port for port in ExistingCluster.endpoints.services if not forwarder.is_port_free(port)]:
             advice = "stop that program; if it is the local kind cluster: lab down (without --context)"
             raise Refused(f"use the port {taken[0]} of 127.0.0.1", "another lab or program on this machine listens there", advice)
         if not target.confirm():
@@ -181,7 +181,7 @@ def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: La
         registry = plan.installation.registry
         if install.find_installation(kube):
             with contextlib.suppress(Unavailable):  # Agents that do not answer are applied again below.
-                cluster.nodes.claim()  # This fails if a run on another machine is active, which must not lose its pods.
+                cluster.nodes.acquire_client_lock()  # This fails if a run on another machine is active, which must not lose its pods.
         install.ensure_namespace(console, kube, plan.installation)
         print_checks(console, [checks.admission(kube, adapt(plan.objects, plan.installation))])
         push.push(console, registry, plan.tags_to_push)
@@ -189,7 +189,7 @@ def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: La
             plan.installation, digests={tag: image.digest for tag, image in push.pushed_images(registry).items()}
         )
         install.install(console, cluster, plan.pull_secret)
-        cluster.nodes.claim()
+        cluster.nodes.acquire_client_lock()
     for line in _describe_cpu_left(cluster):
         console.line(line)
 

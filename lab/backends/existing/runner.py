@@ -137,5 +137,5 @@ class ExistingWorld:
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(label_selector("load")) if reset.pod_ready(pod)}
 
     def _orphaned_pods(self) -> str | None:
-        orphans = self.cluster.nodes.pods(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))
+        orphans = self.cluster.nodes.running_pod_uids(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))
         return f"{len(orphans)} still run" if orphans else None

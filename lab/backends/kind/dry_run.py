@@ -77,7 +77,7 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
         yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
         return
     yield from (f"adapt to this machine: {reason}" for reason in known.reasons)
-    planned = caps.plan(known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.cores(), neighbour)
+    planned = caps.plan(known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.usable_cores(), neighbour)
     yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
 
 

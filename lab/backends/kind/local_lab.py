@@ -69,7 +69,7 @@ def bring_lab_up(
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
-        clusters[0].nodes.claim()
+        clusters[0].nodes.acquire_client_lock()
         prepare.remove_neighbours(console, clusters)  # A killed run may have left them.
         return bring_up.up(console, clusters[0], runtime, first)
 
@@ -114,7 +114,7 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
             clusters = open_all()
             if clusters[0].docker.has_agent():
                 with contextlib.suppress(Unavailable):  # A broken agent must not prevent the removal.
-                    clusters[0].nodes.claim()
+                    clusters[0].nodes.acquire_client_lock()
             bring_up.down(console, clusters)
         if engine_too:
             engine.stop(console)

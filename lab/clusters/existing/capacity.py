@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from lab.adapters.kube import Object
-from lab.adapters.scoped_kube import quantity
+from lab.adapters.scoped_kube import quantity_to_float
 from lab.platform.components import pod_template
 
 Resources = Counter[str]
@@ -77,4 +77,4 @@ def _requests(container: Object) -> Resources:
 
 
 def _parse(quantities: Mapping[str, str | float] | None) -> Resources:
-    return Resources({name: round(1000 * quantity(text)) for name, text in (quantities or {}).items() if name in UNITS})
+    return Resources({name: round(1000 * quantity_to_float(text)) for name, text in (quantities or {}).items() if name in UNITS})

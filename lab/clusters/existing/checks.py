@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.adapters.kube import NAMESPACE, NAMESPACES, NODES, Object
-from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
+from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL, ScopedKube
 from lab.clusters.existing import manifests
 from lab.clusters.existing.capacity import UNITS, Resources, first_unschedulable, free_resources, total_requests
 from lab.clusters.existing.objects import RUN_LABEL
@@ -131,10 +131,10 @@ def namespace(item: Object | None, kubectl: str) -> Check:
 def labels(nodes: Sequence[Object], kubectl: str) -> Check:
     """Check that there is exactly one core node and at least one app node."""
     roles = Counter(map(_role, nodes))
-    finding = f"{pluralize(roles['core'], 'node')} with {ROLE}=core, {roles['app']} with {ROLE}=app"
+    finding = f"{pluralize(roles['core'], 'node')} with {ROLE_LABEL}=core, {roles['app']} with {ROLE_LABEL}=app"
     if roles["core"] == 1 and roles["app"]:
         return Check("label", finding)
-    fix = f"{kubectl} label --overwrite node NODE {ROLE}=core && {kubectl} label --overwrite node OTHER_NODES {ROLE}=app"
+    fix = f"{kubectl} label --overwrite node NODE {ROLE_LABEL}=core && {kubectl} label --overwrite node OTHER_NODES {ROLE_LABEL}=app"
     return Check("label", f"{finding}; the lab needs one core node and at least one app node", fix)
 
 
@@ -146,15 +146,15 @@ def tolerated_taints(nodes: Sequence[Object], objects: Sequence[Object]) -> tupl
     annotations = (node["metadata"].get("annotations", {}).get(TOLERATE_ANNOTATION, "") for node in nodes)
     allowed = {key.strip() for annotation in annotations for key in annotation.split(",")}
     allowed |= {entry.get("key") for pod in filter(None, map(pod_template, objects)) for entry in pod["spec"].get("tolerations", ())}
-    present = {key for node in nodes for key, _ in _blocking_taints(node) if key != ROLE and not key.startswith(CONDITION_TAINT)}
+    present = {key for node in nodes for key, _ in _blocking_taints(node) if key != ROLE_LABEL and not key.startswith(CONDITION_TAINT)}
     return tuple(sorted(present & allowed))
 
 
 def taints(nodes: Sequence[Object], tolerated: Collection[str], kubectl: str) -> Check:
     """Check that every node has the lab's taint, and no other taint that keeps the lab's pods away."""
-    own = (ROLE, "NoSchedule")
+    own = (ROLE_LABEL, "NoSchedule")
     if untainted := [_name(node) for node in nodes if own not in _blocking_taints(node)]:
-        fix = f"{kubectl} taint node {' '.join(untainted)} {ROLE}:NoSchedule"
+        fix = f"{kubectl} taint node {' '.join(untainted)} {ROLE_LABEL}:NoSchedule"
         return Check("taint", f"other pods can be scheduled on {summarize(untainted)}", fix)
     blocked: dict[tuple[str, str], list[str]] = {}
     for node in nodes:
@@ -162,10 +162,12 @@ def taints(nodes: Sequence[Object], tolerated: Collection[str], kubectl: str) ->
             if (key, effect) != own and key not in tolerated and not key.startswith(CONDITION_TAINT):
                 blocked.setdefault((key, effect), []).append(_name(node))
     if not blocked:
-        return Check("taint", f"all have {ROLE}:NoSchedule" + (f"; the lab's pods tolerate {', '.join(tolerated)}" if tolerated else ""))
+        return Check(
+            "taint", f"all have {ROLE_LABEL}:NoSchedule" + (f"; the lab's pods tolerate {', '.join(tolerated)}" if tolerated else "")
+        )
     finding = "; ".join(f"{key}:{effect} keeps the lab's pods off {summarize(names)}" for (key, effect), names in blocked.items())
     fix = " && ".join(f"{kubectl} taint node {' '.join(names)} {key}:{effect}-" for (key, effect), names in blocked.items())
-    if all(key != ROLE for key, _ in blocked):
+    if all(key != ROLE_LABEL for key, _ in blocked):
         affected = " ".join(dict.fromkeys(name for names in blocked.values() for name in names))
         keys = ",".join(dict.fromkeys([*tolerated, *(key for key, _ in blocked)]))
         fix = f"to tolerate: {kubectl} annotate --overwrite node {affected} {TOLERATE_ANNOTATION}={keys}; or to remove: {fix}"
@@ -245,7 +247,7 @@ def zones(kube: ScopedKube, nodes: Sequence[Object], kubectl: str) -> Check:
         total = len(kube.get(NODES, {"labelSelector": selector, "limit": str(required)})["items"])
         if total < required:
             where = f"in {zone}" if zone else "without a zone"
-            fix = f"add {pluralize(required - total, 'node')} there, or give the lab fewer: {kubectl} label node NODE {ROLE}-"
+            fix = f"add {pluralize(required - total, 'node')} there, or give the lab fewer: {kubectl} label node NODE {ROLE_LABEL}-"
             return Check("zone", f"the lab has {lab_nodes} of {total} nodes {where}: losing them stops all evictions there", fix)
     return Check("zone", f"the lab's nodes are less than {UNHEALTHY_ZONE_PERCENT}% of each")
 
@@ -256,7 +258,9 @@ def admission(kube: ScopedKube, objects: Sequence[Object]) -> Check:
         if pod := pod_template(item):
             metadata = {**pod["metadata"], "name": f"{_name(item)}-trial"}
             try:
-                kube.create(KINDS["Pod"], {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}, dry_run=True)
+                kube.create(
+                    PATH_BY_KIND["Pod"], {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod["spec"]}, dry_run=True
+                )
             except Unavailable as error:
                 fix = f"have the namespace {NAMESPACE} exempted from that policy; the node agent needs a privileged pod with hostPID"
                 return Check("admission", f"the pods of {_name(item)} are refused: {error.cause}", fix)
@@ -299,7 +303,7 @@ def _name(item: Object) -> str:
 
 
 def _role(node: Object) -> str:
-    return str(node["metadata"]["labels"][ROLE])
+    return str(node["metadata"]["labels"][ROLE_LABEL])
 
 
 def summarize(names: Sequence[str]) -> str:

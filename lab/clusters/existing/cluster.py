@@ -9,10 +9,10 @@ from pathlib import Path
 from lab.adapters import forwarder
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.clock import NodesClock, SystemClock
-from lab.adapters.coordinator import COORDINATOR, Coordinator, in_pod
+from lab.adapters.coordinator import COORDINATOR_DEPLOYMENT, Coordinator, kubectl_exec_command
 from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
-from lab.adapters.scoped_kube import KINDS, ROLE, ScopedKube
+from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL, ScopedKube
 from lab.agent.commands import Handlers
 from lab.clusters.existing.agents import Agents
 from lab.clusters.existing.objects import Installation, adapt
@@ -37,7 +37,7 @@ class ExistingCluster(PlatformCluster):
         self.context = context
         self.installation = installation
         with contextlib.closing(self.kube()) as kube:
-            roles = {node["metadata"]["name"]: node["metadata"]["labels"][ROLE] for node in kube.nodes()}
+            roles = {node["metadata"]["name"]: node["metadata"]["labels"][ROLE_LABEL] for node in kube.nodes()}
         self._coordinator = Coordinator(context)
         agents = Agents(self._coordinator.send_all, next((name for name in roles if roles[name] == "core"), ""), list(roles))
         super().__init__(
@@ -52,7 +52,7 @@ class ExistingCluster(PlatformCluster):
     def canary(self) -> tuple[str, int]:
         """Return the address that the cluster has assigned to the canary service, and its port."""
         with contextlib.closing(self.kube()) as kube:
-            return kube.get(f"{KINDS['Service']}/canary")["spec"]["clusterIP"], super().canary()[1]
+            return kube.get(f"{PATH_BY_KIND['Service']}/canary")["spec"]["clusterIP"], super().canary()[1]
 
     def apply(self, overlay: Overlay) -> None:
         """Apply the manifests of an overlay, with no workload pods."""
@@ -78,10 +78,10 @@ class ExistingCluster(PlatformCluster):
         """
         ports = self.endpoints.services
         routes = [f"{port}:{service}" for port, service in ports.items()]
-        tunnel_command = in_pod(self.context, COORDINATOR, ["python3", "-S", "-m", "agent.tunnel", *routes])
+        tunnel_command = kubectl_exec_command(self.context, COORDINATOR_DEPLOYMENT, ["python3", "-S", "-m", "agent.tunnel", *routes])
         log = self.state / "kubectl.log"
         local_forwarder = ChildProcess(
-            [sys.executable, "-m", forwarder.MODULE, forwarder.EXIT_WITH_STDIN, json.dumps(tunnel_command), *map(str, ports)],
+            [sys.executable, "-m", forwarder.MODULE_NAME, forwarder.EXIT_WITH_STDIN, json.dumps(tunnel_command), *map(str, ports)],
             log,
             self.context.env,
         )

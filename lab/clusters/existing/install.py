@@ -6,7 +6,7 @@ import secrets
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Object
-from lab.adapters.scoped_kube import KINDS, ScopedKube
+from lab.adapters.scoped_kube import PATH_BY_KIND, ScopedKube
 from lab.agent.commands import Handlers
 from lab.clusters.existing import checks, manifests
 from lab.clusters.existing.checks import NAMESPACE_PATH
@@ -32,7 +32,7 @@ CLOCK = SystemClock()
 
 def find_installation(kube: ScopedKube) -> Installation | None:
     """Return the current installation, if any."""
-    record = kube.find(f"{KINDS['ConfigMap']}/{INSTALLATION_CONFIGMAP}") if _lab_namespace(kube) else None
+    record = kube.find(f"{PATH_BY_KIND['ConfigMap']}/{INSTALLATION_CONFIGMAP}") if _lab_namespace(kube) else None
     if record is None or RUN_LABEL not in record["metadata"].get("labels", {}):
         return None
     return Installation(record["metadata"]["labels"][RUN_LABEL], record["data"]["registry"], bool(record["data"].get("login")))
@@ -71,13 +71,13 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
         "nodes": json.dumps({"tolerated_taints": installation.tolerated_taints, "selinux": installation.selinux}),
     }
     with contextlib.closing(cluster.kube()) as kube:
-        if (previous := kube.find(f"{KINDS['ConfigMap']}/{INSTALLATION_CONFIGMAP}")) and previous["data"] != record:
+        if (previous := kube.find(f"{PATH_BY_KIND['ConfigMap']}/{INSTALLATION_CONFIGMAP}")) and previous["data"] != record:
             overlays.record_applied(kube, overlays.UNFINISHED)  # The next reset applies the platform again, with the new settings.
         objects = [manifests.v1_object("ConfigMap", INSTALLATION_CONFIGMAP, data=record)]
         if pull_secret:
             content = {".dockerconfigjson": pull_secret}
             objects.append(manifests.v1_object("Secret", PULL_SECRET, type="kubernetes.io/dockerconfigjson", stringData=content))
-        if kube.find(f"{KINDS['Secret']}/agents") is None:
+        if kube.find(f"{PATH_BY_KIND['Secret']}/agents") is None:
             objects.append(manifests.v1_object("Secret", "agents", stringData={"token": secrets.token_hex()}))
         for item in adapt([*objects, *manifests.support_objects()], installation):
             kube.apply(item)
@@ -103,7 +103,7 @@ def await_agents(progress: Progress, cluster: ExistingCluster) -> None:
 def has_platform(kube: ScopedKube) -> bool:
     """Return whether the platform's manifests have been applied."""
     annotations = kube.get(NAMESPACE_PATH)["metadata"].get("annotations", {})
-    return overlays.MADE_FROM in annotations and kube.find(f"{KINDS['Deployment']}/app") is not None
+    return overlays.MADE_FROM in annotations and kube.find(f"{PATH_BY_KIND['Deployment']}/app") is not None
 
 
 def owned_objects(kube: ScopedKube) -> list[str]:
@@ -111,7 +111,7 @@ def owned_objects(kube: ScopedKube) -> list[str]:
     if (namespace := _lab_namespace(kube)) is None:
         return []
     owned = [f"Namespace/{NAMESPACE}"] if RUN_LABEL in namespace["metadata"]["labels"] else []
-    for kind, path in KINDS.items():
+    for kind, path in PATH_BY_KIND.items():
         owned.extend(f"{kind}/{item['metadata']['name']}" for item in kube.get(path, {"labelSelector": RUN_LABEL})["items"])
     return owned
 
@@ -128,8 +128,8 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
             return []
         warnings = []
         with contextlib.suppress(Unavailable):  # Agents that do not answer must not block the removal.
-            cluster.nodes.claim()
-        if kube.find(f"{KINDS['DaemonSet']}/node-agent"):
+            cluster.nodes.acquire_client_lock()
+        if kube.find(f"{PATH_BY_KIND['DaemonSet']}/node-agent"):
             _delete_workloads(progress, kube, "the platform's pods to end", f"{RUN_LABEL},{NAME_LABEL} notin {AGENT_PODS}")
             try:
                 cluster.nodes.send(Handlers.remove_files)
@@ -141,7 +141,7 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
             kube.delete(NAMESPACE_PATH)
         else:
             kube.merge(NAMESPACE_PATH, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
-            for kind in KINDS:
+            for kind in PATH_BY_KIND:
                 kube.delete_collection(kind, RUN_LABEL)
         wait_until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)) or None, DELETE_TIMEOUT_S)
     return warnings

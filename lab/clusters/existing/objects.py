@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from lab.adapters.kube import NAMESPACE, Object
-from lab.adapters.scoped_kube import KINDS, ROLE
+from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL
 from lab.core.errors import Refused
-from lab.core.image_names import name_in_registry, with_tag
+from lab.core.image_names import name_in_registry, with_default_tag
 from lab.platform.components import all_containers, pod_template
 
 RUN_LABEL = "cascade-lab/run"
@@ -49,13 +49,13 @@ class Installation:
 
         An image that is named by digest, or that is in the registry already, is pulled as it is named, unless a copy was pushed before.
         """
-        return with_tag(image) in self.digests or not ("@" in image or image.startswith(f"{self.registry}/"))
+        return with_default_tag(image) in self.digests or not ("@" in image or image.startswith(f"{self.registry}/"))
 
     def image(self, image: str) -> str:
         """Return the reference that the nodes pull for an image of the manifests."""
         if not self.is_copied(image):
             return image
-        tag = with_tag(image)
+        tag = with_default_tag(image)
         return name_in_registry(self.registry, tag) + (f"@{self.digests[tag]}" if tag in self.digests else "")
 
 
@@ -71,10 +71,10 @@ def adapt(objects: Iterable[Object], installation: Installation) -> list[Object]
 
 def _adapt_object(item: Object, installation: Installation) -> Object:
     metadata = item["metadata"]
-    if item["kind"] not in KINDS or metadata.setdefault("namespace", NAMESPACE) != NAMESPACE:
+    if item["kind"] not in PATH_BY_KIND or metadata.setdefault("namespace", NAMESPACE) != NAMESPACE:
         raise Refused(
             f"create {item['kind']} {metadata['name']} on this cluster",
-            f"on an existing cluster the lab only creates {', '.join(KINDS)}, and only in the namespace {NAMESPACE}",
+            f"on an existing cluster the lab only creates {', '.join(PATH_BY_KIND)}, and only in the namespace {NAMESPACE}",
             "remove it from your component",
         )
     metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
@@ -102,10 +102,10 @@ def _adapt_pod(pod: Object, installation: Installation) -> None:
     metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
     metadata.setdefault("annotations", {}).update(NO_SIDECARS)
     tolerations = spec.setdefault("tolerations", [])
-    tolerations.append({"key": ROLE, "operator": "Exists", "effect": "NoSchedule"})
+    tolerations.append({"key": ROLE_LABEL, "operator": "Exists", "effect": "NoSchedule"})
     tolerations.extend({"key": key, "operator": "Exists"} for key in installation.tolerated_taints)
-    if ROLE not in json.dumps(spec.get("affinity", {}).get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")):
-        spec.setdefault("nodeSelector", {}).setdefault(ROLE, "app")
+    if ROLE_LABEL not in json.dumps(spec.get("affinity", {}).get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")):
+        spec.setdefault("nodeSelector", {}).setdefault(ROLE_LABEL, "app")
     if installation.has_pull_secret and {"name": PULL_SECRET} not in spec.setdefault("imagePullSecrets", []):
         spec["imagePullSecrets"].append({"name": PULL_SECRET})
     if installation.selinux and any("hostPath" in volume for volume in spec.get("volumes", ())):

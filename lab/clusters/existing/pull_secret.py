@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.core.image_names import DOCKER_HUB
+from lab.core.image_names import DOCKER_HUB_HOSTS
 
 
 def read_pull_secret(file: Path, registry: str) -> str:
@@ -45,7 +45,7 @@ def _applies_to(key: str, registry: str) -> bool:
 def _segments(address: str) -> list[str]:
     """Split an address into its host and the parts of its path. Like the kubelet, this ignores the scheme and the API version."""
     host, *path = re.sub(r"^((?:https?://)?[^/]+)/v[12](?=/|$)", r"\1", address).split("://")[-1].rstrip("/").split("/")
-    return [DOCKER_HUB[0] if host in DOCKER_HUB else host.lower(), *path]
+    return [DOCKER_HUB_HOSTS[0] if host in DOCKER_HUB_HOSTS else host.lower(), *path]
 
 
 def _has_password(entry: Mapping[str, str]) -> bool:

@@ -166,7 +166,7 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, firs
                     applied = applied or _apply_early(cluster, first)
             creating.result()
         except BaseException:  # Ctrl-C does not reach kind, which has its own session
-            shell.end_all()
+            shell.terminate_all()
             raise
     EARLY_KUBECONFIG.unlink(missing_ok=True)
     with progress.step("Setting up network and manifests"):

@@ -110,7 +110,7 @@ class KindCluster(ManagedCluster):
             LabError: a node still exists after `DELETE_TRIES`; the message has the engine's answer.
         """
         for pid in self.creating_pids():
-            local_processes.kill(pid)
+            local_processes.kill_process_tree(pid)
         forwarder.stop(self.name)
         for node in self.docker.nodes(self.name):
             self.docker.cap(node.name, 0)
@@ -130,7 +130,7 @@ class KindCluster(ManagedCluster):
     def creating_pids(self) -> list[int]:
         """Return the pids of the lab's `kind create cluster` for this cluster. They can outlive a killed lab and keep creating nodes."""
         create = [str(_kind()), "create", "cluster"]
-        return list(local_processes.matching(lambda argv: argv[:3] == create and str(self.kubeconfig) in argv))
+        return list(local_processes.find_by_command_line(lambda argv: argv[:3] == create and str(self.kubeconfig) in argv))
 
     def connect(self, others: Sequence["KindCluster"] = ()) -> bool:
         """Set up the nodes' network, and the routes between this cluster's pods and those of other clusters.
@@ -138,7 +138,7 @@ class KindCluster(ManagedCluster):
         Returns:
             False if some of its nodes have no address yet.
         """
-        addresses = self.docker.addresses(self.name)
+        addresses = self.docker.node_addresses(self.name)
         if not all(addresses.get(name) for name in self.roles):
             return False
         self.forward_ports()
@@ -150,8 +150,8 @@ class KindCluster(ManagedCluster):
 
     def forward_ports(self) -> None:
         """Forward the cluster's ports to the local 127.0.0.1, unless the engine shares this network. Idempotent."""
-        if not forwarder.is_free(0, network.GATEWAY):
-            forwarder.start(self.name, self.docker.published(self.name), self.clock)
+        if not forwarder.is_port_free(0, network.GATEWAY):
+            forwarder.start(self.name, self.docker.published_ports(self.name), self.clock)
 
     def disconnect(self, others: Sequence["KindCluster"]) -> None:
         """Remove the routes to this cluster, which may be gone already, from the nodes of other clusters."""
@@ -166,7 +166,7 @@ class KindCluster(ManagedCluster):
 
     def routes(self) -> dict[str, str]:
         """Return the next hop for each of the cluster's address ranges. Any node forwards the service range."""
-        addresses = self.docker.addresses(self.name)
+        addresses = self.docker.node_addresses(self.name)
         served = (self.with_role("core") or self.with_role("app"))[0]
         return {**{cidr: addresses[node] for node, cidr in self.ranges.items()}, self.config.networking["serviceSubnet"]: addresses[served]}
 

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any, Literal
 
 from lab.adapters import packages, shell
-from lab.adapters.capabilities import CAPABILITY_NAMES, cores, missing_capabilities
+from lab.adapters.capabilities import CAPABILITY_NAMES, missing_capabilities, usable_cores
 from lab.adapters.engine_address import address
-from lab.adapters.forwarder import is_free
+from lab.adapters.forwarder import is_port_free
 from lab.adapters.packages import Distribution
 from lab.clusters.kind import memory
 from lab.clusters.kind.obstacles import Obstacle, is_remote
@@ -102,7 +102,7 @@ def read_host(
     return Host(
         root=os.geteuid() == 0,
         distribution=packages.host_distribution(),
-        cores=engine_info.get("NCPU") or cores(),
+        cores=engine_info.get("NCPU") or usable_cores(),
         memory=_memory_bytes(engine_info),
         disk_free=shutil.disk_usage(_existing(paths.cache())).free,
         cgroup=f"v{engine_info['CgroupVersion']}" if engine_info.get("CgroupVersion") else "",
@@ -114,7 +114,7 @@ def read_host(
         obstacle=obstacle,
         conflicts=tuple(conflicts),
         lab_is_up=lab_is_up,
-        ports_taken=() if lab_is_up else tuple(port for port in PORTS if not is_free(port)),
+        ports_taken=() if lab_is_up else tuple(port for port in PORTS if not is_port_free(port)),
         tools_missing=tuple(tools_missing),
         kubectl_missing=_kubectl_missing(engine_info),
         images_made=images_made,
@@ -146,7 +146,7 @@ def require_free_ports(ports: Sequence[int], wanted: str) -> None:
     Raises:
         Refused: a port is in use; `wanted` says what it is needed for.
     """
-    if taken := [port for port in ports if not is_free(port)]:
+    if taken := [port for port in ports if not is_port_free(port)]:
         raise Refused(wanted, *_describe_busy_ports(taken))
 
 
@@ -240,7 +240,7 @@ def _answers(host: Host) -> bool:
 
 
 def _check_tools(host: Host) -> Finding:
-    unneeded = {*(packages.BUILD_TOOLS if host.images_made else ()), *(packages.ENGINE_PARTS if _answers(host) else ())}
+    unneeded = {*(packages.BUILD_TOOLS if host.images_made else ()), *(packages.DAEMON_ONLY_TOOLS if _answers(host) else ())}
     needed = [name for name in host.tools_missing if name not in unneeded]
     if not needed:
         return Finding("tools", "ok", "all installed")

@@ -16,7 +16,7 @@ from lab.adapters import packages, shell
 from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
-from lab.adapters.engine_address import DEFAULT, SOCKET, address, ping
+from lab.adapters.engine_address import DEFAULT_HOST, SOCKET, address, ping
 from lab.clusters.kind import firewall
 from lab.clusters.kind.obstacles import obstacle
 from lab.core.clock import Clock
@@ -55,7 +55,7 @@ class Engine:
 def find() -> Engine | None:
     """Return the engine that the user has chosen, if it answers."""
     host = address().host
-    return Engine(host, ours=host == DEFAULT and our_pid() is not None) if ping(address().plain) == "answers" else None
+    return Engine(host, ours=host == DEFAULT_HOST and our_pid() is not None) if ping(address().unencrypted_host) == "answers" else None
 
 
 def ensure(progress: Progress, clock: Clock | None = None) -> Engine:
@@ -69,9 +69,9 @@ def ensure(progress: Progress, clock: Clock | None = None) -> Engine:
     if problem := obstacle(info(running), ours=running is not None and running.ours):
         raise Refused(f"use the container engine at {address().description}", problem.why, problem.fix)
     if running:
-        packages.ensure([name for name in packages.ENGINE_TOOLS if name not in packages.ENGINE_PARTS], progress)
+        packages.install_missing([name for name in packages.ENGINE_TOOLS if name not in packages.DAEMON_ONLY_TOOLS], progress)
         return running
-    packages.ensure(packages.ENGINE_TOOLS, progress)
+    packages.install_missing(packages.ENGINE_TOOLS, progress)
     running = find()  # With systemd, the installation starts the engine.
     return running or _start(progress, clock or SystemClock())
 
@@ -146,8 +146,8 @@ def _start(progress: Progress, clock: Clock) -> Engine:
         pid = shell.spawn(_command(), log=log)
         end_s = clock.now_s() + READY_S_MAX
         while clock.now_s() < end_s:
-            if ping(DEFAULT) == "answers":
-                return Engine(DEFAULT, ours=True)
+            if ping(DEFAULT_HOST) == "answers":
+                return Engine(DEFAULT_HOST, ours=True)
             if not Path(f"/proc/{pid}/exe").exists():
                 break
             clock.sleep(0.2)

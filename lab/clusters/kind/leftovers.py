@@ -54,7 +54,7 @@ def _all_running(nodes: Sequence[NodeContainer]) -> bool:
 
 def processes() -> list[str]:
     """Return the lab's background processes, of all users, as `process PID COMMAND`."""
-    return [f"process {pid} {' '.join(argv)[:100]}" for pid, argv in local_processes.matching(_is_ours).items()]
+    return [f"process {pid} {' '.join(argv)[:100]}" for pid, argv in local_processes.find_by_command_line(_is_ours).items()]
 
 
 def _is_ours(argv: Sequence[str]) -> bool:

@@ -74,7 +74,7 @@ def is_remote(info: Mapping[str, Any]) -> bool:
 
 def _why_unreachable(chosen: Address) -> Obstacle | None:
     """Return why the engine does not answer, or None if Docker's default socket is unused, so that the lab may start an engine."""
-    how, host, described = ping(chosen.plain), chosen.host, chosen.description
+    how, host, described = ping(chosen.unencrypted_host), chosen.host, chosen.description
     group = "sudo usermod -aG docker $USER, then log out and in again"
     return _first(
         (not host, Obstacle(f"there is no {chosen.chosen_by}", f"docker context ls, or {LOCAL}")),

@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
-from lab.core.paths import add_packages
+from lab.core.paths import package_install_command
 from lab.report.events import describe
 from lab.report.exports.stored import Files, StoredRun
 
@@ -69,7 +69,9 @@ def parquet(run: StoredRun) -> Files:
     try:
         pa = import_module("pyarrow")
     except ImportError as error:
-        raise Refused("write Parquet", "the package pyarrow is not installed", add_packages("--extra export", "pyarrow")) from error
+        raise Refused(
+            "write Parquet", "the package pyarrow is not installed", package_install_command("--extra export", "pyarrow")
+        ) from error
     metadata = {"experiment": json.dumps(run.experiment), "run": run.name, "world": run.world, "started_utc": run.started.isoformat()}
     return {
         "series.parquet": _parquet(pa, SERIES, metadata, series_rows(run)),

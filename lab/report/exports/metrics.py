@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-from lab.core.series import HELP, REQUESTS
+from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
 
 PREFIX = "cascade_lab_"
 
@@ -30,7 +30,7 @@ class Metric:
 
 def metric_of(series: str) -> Metric:
     """Return the metric of a series; series without a help text are exported too."""
-    meaning = {**HELP, **REQUESTS}.get(series, f"The series {series} of the lab.")
+    meaning = {**SERIES_HELP, **REQUEST_SERIES_HELP}.get(series, f"The series {series} of the lab.")
     if series.endswith("_total"):
         return Metric(PREFIX + series.removesuffix("_total"), 1.0, counter=True, unit="", help=meaning)
     ending, suffix, factor = next(((e, w, f) for e, w, f in _UNIT_SUFFIXES if series.endswith(e)), ("", "", 1.0))

@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError
-from lab.core.stored import folders_with
+from lab.core.stored import subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
 from lab.report.chain_figures import FIGURES, formatted
 from lab.report.folder import read
@@ -47,7 +47,7 @@ def control_of(folder: Path, history: History) -> Control | None:
     if not history.header["experiment"]["faults"]:
         return None
     apart_s: dict[Path, float] = {}
-    for other in folders_with(HISTORY_FILE, folder.resolve().parent):
+    for other in subfolders_with_file(HISTORY_FILE, folder.resolve().parent):
         with suppress(LabError):
             if _is_control(header := read_header(other), history.header.fields) and (other / "verdict.json").is_file():
                 apart_s[other] = _time_apart_s(header, history.header.fields)

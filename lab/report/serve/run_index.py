@@ -12,7 +12,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.requests import REQUESTS_FILES
-from lab.core.stored import find_stored, folders_with, open_stored
+from lab.core.stored import find_stored, open_stored, subfolders_with_file
 from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, parse_event
 from lab.history.tail import HistoryTail
@@ -124,7 +124,7 @@ class RunIndex:
         return live_metrics
 
     def _runs(self) -> list[Path]:
-        return list(folders_with(HISTORY_FILE, self._folder))
+        return list(subfolders_with_file(HISTORY_FILE, self._folder))
 
     def _current(self) -> str | None:
         """Return the name of the active run. Unreadable runs are skipped."""

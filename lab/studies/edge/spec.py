@@ -4,7 +4,7 @@ import math
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.durations import seconds
+from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, load_experiment, location
@@ -109,5 +109,5 @@ def _positive_number(text: str, field: str) -> float | None:
     try:
         number: float | None = float(text)
     except ValueError:
-        number = seconds(text) if field.endswith("_s") and not field.endswith("_per_s") else None
+        number = parse_duration_s(text) if field.endswith("_s") and not field.endswith("_per_s") else None
     return float(f"{number:g}") if number is not None and 0 < number < math.inf else None

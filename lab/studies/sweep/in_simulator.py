@@ -104,7 +104,7 @@ def _as_finished(
     calls = {run: partial(simulate_for_sweep, job, run.variant.settings) for run, job in jobs(experiments).items()}
     if scheduler is None:
         return parallel.as_finished(calls, TIMEOUT_S, "run the same command again to continue")
-    return dask_cluster.as_finished(calls, scheduler, TIMEOUT_S)
+    return dask_cluster.run_jobs_on_dask(calls, scheduler, TIMEOUT_S)
 
 
 def _store(folder: Path, run: PlannedRun, result: SimulatedRun) -> None:

@@ -29,15 +29,15 @@ def test_backends_have_their_catalog_names_and_health(server, balancer):
 
 def test_the_render_count_is_parsed(server, balancer):
     server.routes["GET /renders"] = (200, b"17\n")
-    assert balancer.renders() == 17
+    assert balancer.render_count() == 17
 
 
 @pytest.mark.parametrize(
     ("path", "answer", "call", "cause"),
     [
         ("/stats;csv", b"# pxname,name\napp,a\n", Balancer.backends, "no column 'svname'"),
-        ("/renders", b"", Balancer.renders, "it answered ''"),
-        ("/healthz", (503, b"no server is available"), Balancer.page, "status 503"),
+        ("/renders", b"", Balancer.render_count, "it answered ''"),
+        ("/healthz", (503, b"no server is available"), Balancer.request_page, "status 503"),
     ],
 )
 def test_a_wrong_answer_is_a_failure(server, balancer, path, answer, call, cause):
@@ -52,9 +52,9 @@ def test_a_wrong_answer_is_a_failure(server, balancer, path, answer, call, cause
 )
 def test_a_canary_is_served_only_if_the_response_names_it(server, balancer, answer, served):
     server.routes["GET /canary/canary-7"] = answer
-    assert balancer.serves("canary-7") is served
+    assert balancer.serves_canary("canary-7") is served
 
 
 def test_the_canary_address_matches_its_service_manifest():
     spec = YAML(typ="safe").load((project() / "manifests/core/canary-service.yaml").read_text())["spec"]
-    assert (spec["clusterIP"], spec["ports"][0]["port"]) == adapter.CANARY
+    assert (spec["clusterIP"], spec["ports"][0]["port"]) == adapter.CANARY_ADDRESS

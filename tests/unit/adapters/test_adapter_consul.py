@@ -90,14 +90,14 @@ def test_a_pool_view_uses_a_single_connection(server, client):
         "GET /v1/agent/self": (200, {"Config": {"NodeName": "a"}, "Stats": {"serf_lan": {"health_score": "3"}}}),
         "GET /v1/agent/members": (200, MEMBERS),
     }
-    assert client.view() == PoolView("a", 3, {"a": "alive", "b": "leaving", "c": "left", "d": "failed", "e": "none"})
+    assert client.gossip_pool_view() == PoolView("a", 3, {"a": "alive", "b": "leaving", "c": "left", "d": "failed", "e": "none"})
     assert server.connections == 1
 
 
 def test_healthy_instances_are_named_by_node_and_id(server, client):
     entries = [{"Node": {"Node": name}, "Service": {"ID": "app"}} for name in ("app-1", "app-2")]
     server.routes["GET /v1/health/service/app"] = (200, entries)
-    assert client.passing("app") == {"app-1:app", "app-2:app"}
+    assert client.healthy_instances("app") == {"app-1:app", "app-2:app"}
     assert "passing" in server.asked[0][2]
 
 

@@ -9,7 +9,7 @@ from adapter_fakes import web
 from docker.utils.socket import frames_iter
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.docker import AGENT, AGENT_IMAGE, AGENT_VOLUME, Docker
+from lab.adapters.docker import AGENT_CONTAINER, AGENT_IMAGE, AGENT_VOLUME, Docker
 from lab.agent import nodes, undo
 from lab.core.errors import Refused, Unavailable
 
@@ -58,7 +58,7 @@ def test_a_cluster_of_the_same_name_on_another_network_is_not_the_labs(engine, d
     engine.routes[f"GET {API}/containers/json"] = (200, [container("n1"), container("n2", network="kind")])
     assert [node.name for node in docker.nodes()] == ["n1"]
     assert [node.name for node in docker.foreign_nodes()] == ["n2"]
-    assert docker.addresses() == {"n1": "198.18.1.2"}
+    assert docker.node_addresses() == {"n1": "198.18.1.2"}
 
 
 @pytest.mark.parametrize(("cores", "quota"), [(0.25, 25_000), (2, 200_000), (0, -1)])
@@ -151,7 +151,7 @@ START = ["/volumes/create", "/containers/create", "/containers/made/start"]
 )
 def test_an_outdated_node_agent_is_replaced_unless_it_is_in_use(engine, docker, agent_of, there, sessions, changed):
     agent_of(*there, sessions=sessions)
-    assert docker.ensure_agent() == AGENT
+    assert docker.ensure_agent() == AGENT_CONTAINER
     assert changes(engine) == changed
 
 

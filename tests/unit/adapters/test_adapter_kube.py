@@ -61,7 +61,7 @@ def test_collections_are_listed_as_plain_objects(server, kube):
 
 
 def test_a_watch_starts_at_the_resource_version_of_the_list(server, kube):
-    source = kube.pods_source()
+    source = kube.pods_collection()
     server.routes[f"GET {PODS}"] = (200, listed("a"))
     objects, version = source.list()
     server.routes[f"GET {PODS}"] = streaming(event("ADDED", "b"), event("DELETED", "a"))
@@ -73,14 +73,14 @@ def test_a_watch_starts_at_the_resource_version_of_the_list(server, kube):
 
 def test_existing_events_are_skipped(server, kube):
     server.routes[f"GET {EVENTS}"] = (200, listed("old"))
-    assert kube.events_source().list() == ([], "10")
+    assert kube.events_collection().list() == ([], "10")
     assert server.asked[-1][2] == {"limit": "1"}
 
 
 def test_closing_a_watch_from_another_thread_ends_it(server, kube):
     hold = threading.Event()
     server.routes[f"GET {NODES}"] = streaming(event("ADDED", "a"), hold=hold)
-    stream = kube.nodes_source().watch("1")
+    stream = kube.nodes_collection().watch("1")
     for _, item in stream:
         assert item["metadata"]["name"] == "a"
         threading.Thread(target=stream.close).start()
@@ -91,10 +91,10 @@ def test_closing_a_watch_from_another_thread_ends_it(server, kube):
 def test_status_410_raises_version_too_old(server, kube):
     server.routes[f"GET {NODES}"] = (410, {"message": "too old"})
     with pytest.raises(VersionTooOld):
-        kube.nodes_source().watch("1")
+        kube.nodes_collection().watch("1")
     server.routes[f"GET {NODES}"] = streaming({"type": "ERROR", "object": {"code": 410, "message": "too old"}})
     with pytest.raises(VersionTooOld, match="too old"):
-        list(kube.nodes_source().watch("1"))
+        list(kube.nodes_collection().watch("1"))
 
 
 def test_a_watch_cut_in_the_middle_is_unavailable(server, kube):
@@ -107,7 +107,7 @@ def test_a_watch_cut_in_the_middle_is_unavailable(server, kube):
 
     server.routes[f"GET {NODES}"] = cut
     with pytest.raises(Unavailable, match="watch /api/v1/nodes"):
-        list(kube.nodes_source().watch("1"))
+        list(kube.nodes_collection().watch("1"))
 
 
 def test_statefulsets_with_pods_or_an_unobserved_generation_are_listed(server, kube):

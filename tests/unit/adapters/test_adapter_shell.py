@@ -46,7 +46,7 @@ def test_end_all_kills_the_programs_of_other_threads_with_their_children(tmp_pat
         running = pool.submit(shell.attempt, ["sh", "-c", f"(sleep 60; echo survived) >{fifo} & wait"], timeout_s=120)
         with fifo.open() as grandchild:
             while not running.done():
-                shell.end_all()
+                shell.terminate_all()
             assert (running.result().code, grandchild.read()) == (-signal.SIGTERM, "")
 
 

@@ -6,12 +6,12 @@ import pytest
 from adapter_fakes import silent
 from pydantic import SecretStr
 
-from lab.adapters.secrets import Deployer
+from lab.adapters.secrets import AppRoleCredentials
 from lab.adapters.vault import Vault
 from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
-DEPLOYER = Deployer(role_id=SecretStr("the-role"), secret_id=SecretStr("the-secret"))
+DEPLOYER = AppRoleCredentials(role_id=SecretStr("the-role"), secret_id=SecretStr("the-secret"))
 ROOT = SecretStr("the-root")
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from lab.adapters import dask_cluster
-from lab.adapters.dask_cluster import as_finished
+from lab.adapters.dask_cluster import run_jobs_on_dask
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from tests.dask_local import local_cluster
 
@@ -36,14 +36,14 @@ def refuses() -> None:
 
 
 def test_each_job_is_done_once_by_the_workers_and_comes_back_with_its_key(scheduler: str) -> None:
-    pids = dict(as_finished(dict.fromkeys(range(20), os.getpid), scheduler, 60.0))
+    pids = dict(run_jobs_on_dask(dict.fromkeys(range(20), os.getpid), scheduler, 60.0))
     assert sorted(pids) == list(range(20))
     assert os.getpid() not in pids.values()
 
 
 def test_a_job_whose_worker_is_lost_is_done_by_another(scheduler: str, tmp_path: Path) -> None:
     jobs = {"killed": partial(ends_its_worker_once, tmp_path / "mark"), "other": partial(operator.add, "do", "ne")}
-    assert dict(as_finished(jobs, scheduler, 120.0)) == {"killed": "done", "other": "done"}
+    assert dict(run_jobs_on_dask(jobs, scheduler, 120.0)) == {"killed": "done", "other": "done"}
     assert (tmp_path / "mark").exists()
 
 
@@ -53,12 +53,12 @@ def test_a_job_whose_worker_is_lost_is_done_by_another(scheduler: str, tmp_path:
 )
 def test_the_error_of_a_job_is_raised_in_the_caller(scheduler: str, job: Callable[[], Any], raised: type[LabError], said: str) -> None:
     with pytest.raises(raised, match=said):
-        list(as_finished({1: job}, scheduler, 60.0))
+        list(run_jobs_on_dask({1: job}, scheduler, 60.0))
 
 
 def test_unfinished_jobs_time_out(scheduler: str) -> None:
     with pytest.raises(Aborted, match="0 of 1 finished within 0 s"):
-        list(as_finished({1: partial(operator.add, 1, 1)}, scheduler, 0.0))
+        list(run_jobs_on_dask({1: partial(operator.add, 1, 1)}, scheduler, 0.0))
 
 
 @pytest.mark.parametrize(
@@ -71,23 +71,23 @@ def test_unfinished_jobs_time_out(scheduler: str) -> None:
 )
 def test_an_address_without_a_scheduler_fails_at_once(closed_port, address, raised, said):
     with pytest.raises(raised, match=said):
-        list(as_finished({1: dict}, address.format(f"127.0.0.1:{closed_port}"), 60.0))
+        list(run_jobs_on_dask({1: dict}, address.format(f"127.0.0.1:{closed_port}"), 60.0))
 
 
 def test_another_program_on_the_port_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dask_cluster, "CONNECT_TIMEOUT_S", 0.1)
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(Unavailable, match="dashboard has another port"):
-        list(as_finished({1: dict}, f"tcp://127.0.0.1:{silent.getsockname()[1]}", 60.0))
+        list(run_jobs_on_dask({1: dict}, f"tcp://127.0.0.1:{silent.getsockname()[1]}", 60.0))
 
 
 def test_a_scheduler_without_workers_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dask_cluster, "WORKER_TIMEOUT_S", 0.2)
     with local_cluster(workers=0) as cluster, pytest.raises(Unavailable, match="no worker connected within 0 s"):
-        list(as_finished({1: dict}, cluster.scheduler_address, 60.0))
+        list(run_jobs_on_dask({1: dict}, cluster.scheduler_address, 60.0))
 
 
 def test_without_dask_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "distributed", None)
     with pytest.raises(Refused) as refused:
-        list(as_finished({1: dict}, "tcp://", 60.0))
+        list(run_jobs_on_dask({1: dict}, "tcp://", 60.0))
     assert refused.value.next_step.endswith("tools/bin/uv sync --frozen --inexact --extra distributed")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.adapters.docker import AGENT, AGENT_VOLUME, NETWORK, Docker
+from lab.adapters.docker import AGENT_CONTAINER, AGENT_VOLUME, NETWORK, Docker
 from lab.core.errors import Refused
 from tests.mock_engine import OURS, MockEngine, served
 
@@ -28,7 +28,7 @@ def docker(engine, tmp_path):
 
 def test_foreign_network_container_and_cluster_are_kept_and_listed(engine, docker):
     engine.add("networks", NETWORK)
-    engine.add("containers", AGENT)
+    engine.add("containers", AGENT_CONTAINER)
     engine.add("volumes", AGENT_VOLUME)
     node(engine, "cascade-lab-worker", NETWORK)
     assert (docker.nodes(), docker.has_agent(), docker.leftovers()) == ([], False, [])
@@ -37,20 +37,25 @@ def test_foreign_network_container_and_cluster_are_kept_and_listed(engine, docke
     docker.remove_network()
     docker.remove_agent()
     assert engine.names("networks") == [NETWORK]
-    assert engine.names("containers") == [AGENT, "cascade-lab-worker"]
+    assert engine.names("containers") == [AGENT_CONTAINER, "cascade-lab-worker"]
     assert engine.names("volumes") == [AGENT_VOLUME]
-    assert docker.name_conflicts() == [f"container {AGENT}", "container cascade-lab-worker", f"network {NETWORK}", f"volume {AGENT_VOLUME}"]
+    assert docker.name_conflicts() == [
+        f"container {AGENT_CONTAINER}",
+        "container cascade-lab-worker",
+        f"network {NETWORK}",
+        f"volume {AGENT_VOLUME}",
+    ]
 
 
 @pytest.mark.parametrize("name", [NETWORK, "lab"])  # an earlier version's
 def test_the_labs_objects_are_recognised_by_their_label(engine, docker, name):
     engine.add("networks", name, OURS)
     engine.add("networks", "kind")
-    engine.add("containers", AGENT, OURS)
+    engine.add("containers", AGENT_CONTAINER, OURS)
     engine.add("volumes", AGENT_VOLUME, OURS)
     node(engine, "cascade-lab-worker", name)
     assert docker.ensure_network("198.18.1.0/24") == name
-    assert docker.addresses() == {"cascade-lab-worker": "198.18.1.2"}
+    assert docker.node_addresses() == {"cascade-lab-worker": "198.18.1.2"}
     assert docker.name_conflicts() == []
     docker.remove_network()
     docker.remove_agent()

@@ -65,7 +65,7 @@ class MockCluster:
             "contexts": [{"name": "staging", "context": {"cluster": "c", "user": "u"}}],
         }
         (self.folder / "config").write_text(json.dumps(config))
-        return kubeconfig.resolve("staging", self.folder / "config")
+        return kubeconfig.resolve_context("staging", self.folder / "config")
 
     def open(self, user, server=None):
         return closing(ScopedKube(self.context(user, server)))
@@ -177,7 +177,7 @@ def test_watch_events_arrive_at_once_and_a_killed_proxy_is_replaced(cluster):
 
     cluster.server.routes[f"GET {NODES}"] = stream
     with cluster.open({"token": "secret-1"}) as kube:
-        watch = kube.nodes_source().watch("1")
+        watch = kube.nodes_collection().watch("1")
         assert [(change, watch.close()) for change, _ in watch] == [("ADDED", None)]
         (proxy,) = proxies()
         supervisor = proxy.parent()

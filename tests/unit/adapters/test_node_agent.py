@@ -11,7 +11,7 @@ import time
 import pytest
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.node_agent import COMMAND, NodeAgent, program
+from lab.adapters.node_agent import SESSION_COMMAND, NodeAgent, packed_agent_code
 from lab.core.errors import Unavailable
 
 
@@ -114,5 +114,7 @@ def test_a_session_brings_its_own_program(tmp_path):
     for _ in range(2):
         request = b'{"id": 1, "order": "claim", "who": "a test"}\n'
         env = {"LAB_AGENT_FOLDER": "/dev/null/none", "TMPDIR": str(tmp_path), "PATH": os.environ["PATH"]}
-        ran = subprocess.run([sys.executable, *COMMAND[1:]], input=program() + request, env=env, capture_output=True, check=True)
+        ran = subprocess.run(
+            [sys.executable, *SESSION_COMMAND[1:]], input=packed_agent_code() + request, env=env, capture_output=True, check=True
+        )
         assert "NotADirectoryError" in json.loads(ran.stdout)["failed"][1]

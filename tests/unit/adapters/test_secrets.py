@@ -5,13 +5,13 @@ import stat
 import pytest
 from pydantic import SecretStr
 
-from lab.adapters.secrets import Deployer, VaultKeys
+from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.core.errors import Refused
 
 KEYS = VaultKeys(
     unseal_key=SecretStr("the-key"),
     root_token=SecretStr("the-root"),
-    deployer=Deployer(role_id=SecretStr("the-role"), secret_id=SecretStr("the-secret")),
+    deployer=AppRoleCredentials(role_id=SecretStr("the-role"), secret_id=SecretStr("the-secret")),
 )
 
 

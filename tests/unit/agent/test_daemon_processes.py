@@ -70,14 +70,14 @@ def all_connected(nodes):
 def test_commands_are_executed_or_denied_and_faults_are_undone_when_either_side_exits(installed, terminated):
     nodes, processes, folder = installed
     assert 0 < nodes.machine_cpu().idle_s < nodes.machine_cpu().all_s
-    assert [argv.split()[-1] for argv, _ in nodes.agent_family().values()] == ["agent.daemon"]
-    nodes.claim()
+    assert [argv.split()[-1] for argv, _ in nodes.agent_process_tree().values()] == ["agent.daemon"]
+    nodes.acquire_client_lock()
     with pytest.raises(Unavailable, match="not allowed"):
         nodes.send(Handlers.load_text, "machine")
 
     name, undo = f"lab-test-daemon-{os.getpid()}", []
     with subprocess.Popen(["sh", "-c", "read -r _", name], stdin=subprocess.PIPE, start_new_session=True) as script:
-        nodes.recording(undo).end(name)
+        nodes.recording_copy(undo).end(name)
         nodes.register_undo("run/0", undo, 3600)
         assert len(list(folder.glob("*/*.json"))) == len(NODES)
         assert eventually(lambda: nodes.runs(name))

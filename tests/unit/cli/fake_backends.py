@@ -46,7 +46,7 @@ class FakeBackends:
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
             "lab.backends.existing.runner.run": lambda _, *arguments: self._run(*arguments, sizing=None),
             "lab.backends.existing.remote.deployed": self._deployed,
-            "lab.adapters.kubeconfig.resolve": lambda *_: STAGING,
+            "lab.adapters.kubeconfig.resolve_context": lambda *_: STAGING,
             "lab.backends.simulator.ensure_compiled": lambda _: None,
             "lab.backends.provenance.git_state": dict,
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,

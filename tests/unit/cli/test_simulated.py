@@ -14,7 +14,7 @@ from lab.api import open_run
 from lab.backends.parallel import as_finished
 from lab.backends.sidecar_limit import sidecar_cores
 from lab.backends.simulator import digest, execute_job, jobs
-from lab.core.series import HELP, NOT_SIMULATED
+from lab.core.series import NOT_SIMULATED, SERIES_HELP
 from lab.experiments.load import load_experiment
 from lab.history.history import History
 from tests.command_line import SET_SHORT, SHORT
@@ -48,7 +48,9 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
     assert "SIMULATED" in ran.stderr
     verdict = json.loads(ran.stdout)["verdict"]
     assert verdict["fidelity"][0].startswith("SIMULATED")
-    assert set(HELP) - NOT_SIMULATED == {event["series"] for event in History.read(tmp_path / "run" / "history.jsonl").events_of("sample")}
+    assert set(SERIES_HELP) - NOT_SIMULATED == {
+        event["series"] for event in History.read(tmp_path / "run" / "history.jsonl").events_of("sample")
+    }
     page = (tmp_path / "run" / "report.html").read_text()
     assert "simulated: figures from a model" in page[: page.index("Hypothesis")]
     assert digest(tmp_path / "run") == digest(made(tmp_path / "here")) == digest(made(tmp_path / "again"))

@@ -27,5 +27,5 @@ def docker_socket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path / "docker"))
     monkeypatch.setattr(engine_address, "SOCKET", place)
-    monkeypatch.setattr(engine_address, "DEFAULT", f"unix://{place}")
+    monkeypatch.setattr(engine_address, "DEFAULT_HOST", f"unix://{place}")
     return place

@@ -44,7 +44,7 @@ def test_each_cluster_has_routes_to_the_pods_and_services_of_the_others(docker):
     main, small, second = clusters(docker, agent)
     assert small.connect([main])
     assert second.connect([main, small])
-    far, near, last = (docker.addresses(name) for name in (MAIN, SMALL, SECOND))
+    far, near, last = (docker.node_addresses(name) for name in (MAIN, SMALL, SECOND))
     for node in far:
         assert f"ip route replace 198.19.129.0/24 via {near[f'{SMALL}-worker']}" in agent.ran[f"id-{node}"]
     for node in (*near, *last):
@@ -56,7 +56,7 @@ def test_each_cluster_has_routes_to_the_pods_and_services_of_the_others(docker):
 
 def test_a_cluster_whose_nodes_have_no_address_yet_is_not_connected(docker):
     main = clusters(docker)[0]
-    docker.addresses = lambda _: {"cascade-lab-control-plane": "198.18.1.2"}
+    docker.node_addresses = lambda _: {"cascade-lab-control-plane": "198.18.1.2"}
     assert not main.connect()
 
 
@@ -116,7 +116,7 @@ def test_an_orphaned_kind_create_is_killed_but_a_similar_process_is_not(docker, 
 
         def start(program):
             process = until_ended.enter_context(subprocess.Popen([program, *create], executable="/bin/sh", cwd=tmp_path))
-            until_ended.callback(local_processes.kill, process.pid)
+            until_ended.callback(local_processes.kill_process_tree, process.pid)
             return process
 
         lab_s, user_s = start(tmp_path / "bin" / "kind"), start("kubectl")
@@ -129,11 +129,11 @@ def test_ids_are_looked_up_again_after_a_cluster_was_removed(docker):
     agent = FakeAgent(pods=[])
     main = clusters(docker, agent)[0]
     here = dict(docker.clusters)
-    main.nodes.pods(main.app_nodes[:1])
+    main.nodes.running_pod_uids(main.app_nodes[:1])
     main.remove()
     docker.clusters = here
     docker.nodes = lambda _: [SimpleNamespace(name=name, id=f"new-{name}") for name in main.roles]
-    main.nodes.pods(main.app_nodes[:1])
+    main.nodes.running_pod_uids(main.app_nodes[:1])
     assert agent.asked[-1] == ("pods", {"nodes": [f"new-{main.app_nodes[0]}"]})
 
 
@@ -149,7 +149,7 @@ def test_ids_are_looked_up_again_after_a_cluster_was_removed(docker):
 def test_a_neighbour_without_a_run_is_left_over(monkeypatch, tmp_path, here, alive, running, left):
     monkeypatch.setattr(paths, "STATE", tmp_path / "none")
     monkeypatch.setattr(paths, "LEDGER", tmp_path / "ledger.jsonl")
-    monkeypatch.setattr(local_processes, "matching", lambda _: {})  # a run of this machine's lab may be active
+    monkeypatch.setattr(local_processes, "find_by_command_line", lambda _: {})  # a run of this machine's lab may be active
     found = leftovers.status(clusters(FakeDocker(*here)), alive)
     assert (list(found.clusters), list(found.leftovers)) == (running, left)
 
@@ -163,7 +163,9 @@ def test_background_processes_are_left_over_without_a_run(monkeypatch, tmp_path)
         9: ["python", "-f", load],
         10: ["python", "/me/loadtests/steady.py"],
     }
-    monkeypatch.setattr(local_processes, "matching", lambda wanted: {pid: words for pid, words in there.items() if wanted(words)})
+    monkeypatch.setattr(
+        local_processes, "find_by_command_line", lambda wanted: {pid: words for pid, words in there.items() if wanted(words)}
+    )
     found = leftovers.status(clusters(FakeDocker(MAIN)), run_is_alive=False)
     assert found.leftovers == ["process 7 python -m lab.runner.watchdog", f"process 9 python -f {load}"]
     assert leftovers.status(clusters(FakeDocker(MAIN)), run_is_alive=True).leftovers == []

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.adapters.packages import ARCH, DEBIAN_12, DEBIAN_13, FEDORA, UNKNOWN
+from lab.adapters.packages import ARCH, DEBIAN_12, DEBIAN_13, FEDORA, UNKNOWN_DISTRIBUTION
 from lab.clusters.kind import doctor, memory
 from lab.clusters.kind.doctor import GIB, Host, check_host, require_free_ports
 from lab.clusters.kind.obstacles import Obstacle
@@ -105,7 +105,7 @@ def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: 
         (FEDORA, "sudo dnf install docker-cli moby-engine && sudo systemctl start docker", "sudo dnf install iproute maven"),
         (ARCH, "sudo pacman -S --needed docker && sudo systemctl start docker", "sudo pacman -S --needed iproute2 maven"),
         (
-            UNKNOWN,
+            UNKNOWN_DISTRIBUTION,
             "install these programs with your distribution's package manager: docker dockerd; then: sudo systemctl start docker",
             "install these programs with your distribution's package manager: ip mvn",
         ),

@@ -61,7 +61,7 @@ def test_a_user_without_root_is_shown_the_install_command(monkeypatch):
         packages, "host_distribution", lambda: packages.Distribution("apt-get install", {"no-such-program": "no-such-package"})
     )
     with pytest.raises(Refused, match="sudo apt-get install no-such-package"):
-        packages.ensure(["no-such-program"], FakeProgress())
+        packages.install_missing(["no-such-program"], FakeProgress())
 
 
 def test_only_new_veths_without_a_bridge_are_orphaned(tmp_path, monkeypatch):
@@ -83,7 +83,7 @@ blackhole 10.0.0.0/8
 
 
 def test_only_routes_into_the_range_count(monkeypatch):
-    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, attempt=lambda *_, **__: shell.Exited(0, ROUTES, "")))
+    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, attempt=lambda *_, **__: shell.ExitResult(0, ROUTES, "")))
     assert [line.split(" dev ")[1].split()[0] for line in firewall.routes(host.RANGE)] == ["fakeip", "tun0"]
 
 

@@ -20,7 +20,7 @@ def _bare(monkeypatch, tmp_path):
     monkeypatch.setattr(obstacles.shell, "which", lambda _: None)
     monkeypatch.setattr(obstacles, "DOCKERD_PID", tmp_path / "docker.pid")
     monkeypatch.setattr(engine, "ENGINE_RUN_FOLDER", tmp_path / "run")
-    monkeypatch.setattr(engine.packages, "ensure", lambda *_: [])
+    monkeypatch.setattr(engine.packages, "install_missing", lambda *_: [])
     monkeypatch.setattr(engine, "_start", lambda *_: pytest.fail("a second engine"))
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from lab import api
 from lab.checkers.judge import judge
 from lab.core.errors import Refused
-from lab.core.requests import LoadRequest, parse, read_requests
+from lab.core.requests import LoadRequest, parse_requests, read_requests
 from lab.history.history import History
 from lab.report.folder import read
 
@@ -37,13 +37,13 @@ def saved(rows: list[list[str]], separator: str = ",", *, comma: bool = False, *
 
 
 def test_a_line_is_a_request_and_a_torn_line_is_dropped() -> None:
-    assert parse(LINES.splitlines()) == REQUESTS
+    assert parse_requests(LINES.splitlines()) == REQUESTS
 
 
 def test_columns_may_come_in_any_order_and_the_header_alone_is_nothing() -> None:
-    assert parse(["status,at_s,latency_ms", "200,1.5,2"]) == [LoadRequest(1.5, "steady", "", 2.0, failed=False)]
-    assert parse(["at_s,profile,name,latency_ms,status,error"]) == []
-    assert parse([]) == parse(["", " "]) == []
+    assert parse_requests(["status,at_s,latency_ms", "200,1.5,2"]) == [LoadRequest(1.5, "steady", "", 2.0, failed=False)]
+    assert parse_requests(["at_s,profile,name,latency_ms,status,error"]) == []
+    assert parse_requests([]) == parse_requests(["", " "]) == []
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_columns_may_come_in_any_order_and_the_header_alone_is_nothing() -> None
     ],
 )
 def test_a_table_that_a_spreadsheet_saved_is_the_same(lines: list[str]) -> None:
-    assert parse(lines) == REQUESTS
+    assert parse_requests(lines) == REQUESTS
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_a_table_that_a_spreadsheet_saved_is_the_same(lines: list[str]) -> None:
 )
 def test_an_ambiguous_value_is_refused_with_its_row_number(lines: list[str], cause: str) -> None:
     with pytest.raises(ValueError, match=cause):
-        parse(lines)
+        parse_requests(lines)
 
 
 CELLS = st.text(max_size=6) | st.floats().map(str) | st.sampled_from(["1,5", "1.234,5", '"', "at_s", "latency_ms", "status"])
@@ -97,8 +97,8 @@ CELLS = st.text(max_size=6) | st.floats().map(str) | st.sampled_from(["1,5", "1.
 @example(["status;at_s;latency_ms", "1e999;1;2"])
 def test_the_parser_never_crashes_on_random_input(lines: list[str]) -> None:
     try:
-        parse(["at_s;latency_ms;status", *lines])
-        parse(lines)
+        parse_requests(["at_s;latency_ms;status", *lines])
+        parse_requests(lines)
     except ValueError as error:
         assert str(error)  # noqa: PT017  # Both parsing and refusing are correct.
 

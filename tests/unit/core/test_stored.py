@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.core.stored import find_stored, folders_with, open_stored
+from lab.core.stored import find_stored, open_stored, subfolders_with_file
 
 
 def test_a_compressed_file_stands_for_a_plain_one_that_is_not_there(tmp_path: Path) -> None:
@@ -26,5 +26,5 @@ def test_folders_are_found_by_either_form_in_order_of_their_names(tmp_path: Path
         (tmp_path / name).mkdir()
         (tmp_path / name / file).touch()
     (tmp_path / "file").touch()
-    assert [place.name for place in folders_with("history.jsonl", tmp_path)] == ["a", "b"]
-    assert list(folders_with("history.jsonl", tmp_path / "none")) == []
+    assert [place.name for place in subfolders_with_file("history.jsonl", tmp_path)] == ["a", "b"]
+    assert list(subfolders_with_file("history.jsonl", tmp_path / "none")) == []

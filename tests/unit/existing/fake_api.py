@@ -7,10 +7,10 @@ from urllib.parse import parse_qsl, urlsplit
 
 import urllib3
 
-from lab.adapters.scoped_kube import KINDS
+from lab.adapters.scoped_kube import PATH_BY_KIND
 
 NAMESPACE = "/api/v1/namespaces/lab"
-PODS = KINDS["Pod"]
+PODS = PATH_BY_KIND["Pod"]
 NODES = {"core-1": "core", "app-1": "app", "app-2": "app"}
 
 
@@ -76,7 +76,7 @@ class FakeApi:
     def _get(self, path, query, _):
         if path in self.objects:
             return 200, self.objects[path]
-        if path in (*KINDS.values(), "/api/v1/nodes", "/api/v1/pods", f"{NAMESPACE}/events"):
+        if path in (*PATH_BY_KIND.values(), "/api/v1/nodes", "/api/v1/pods", f"{NAMESPACE}/events"):
             return 200, {"items": list(self.select(path, query.get("labelSelector", "")).values())}
         return 404, {"message": "not found"}
 

@@ -26,9 +26,9 @@ def nodes_answering(answers, sent):
     [
         (lambda nodes: nodes.signal(["one", "two"], "consul", SIGCONT), {"one": 2, "two": 3}, 5),
         (lambda nodes: nodes.stopped(["core"], "java"), {"core": ["T"]}, True),
-        (lambda nodes: nodes.counters(), {"core": {}, "one": {"a": "eA=="}, "two": {"b": ""}}, {"a": b"x", "b": b""}),
+        (lambda nodes: nodes.read_counter_files(), {"core": {}, "one": {"a": "eA=="}, "two": {"b": ""}}, {"a": b"x", "b": b""}),
         (lambda nodes: nodes.used_s("lab-x"), {node: {"running": 1, "used_s": 0.5} for node in NODES}, 1.5),
-        (lambda nodes: nodes.claim(), {"core": ""}, None),
+        (lambda nodes: nodes.acquire_client_lock(), {"core": ""}, None),
         (lambda nodes: nodes.dropped_messages("two"), {"two": 7}, 7),
     ],
 )
@@ -41,8 +41,8 @@ def test_replies_are_merged(call, answers, merged):
 def test_each_agent_stores_only_its_own_part_of_an_undo():
     sent, undo = {}, []
     nodes = nodes_answering({}, sent)
-    nodes.recording(undo).end("lab-flap")
-    nodes.recording(undo).signal(["core"], "java", SIGCONT)
+    nodes.recording_copy(undo).end("lab-flap")
+    nodes.recording_copy(undo).signal(["core"], "java", SIGCONT)
     nodes.register_undo("run/0", undo, 60)
     assert {node: [step["order"] for step in request["commands"]] for node, request in sent.items()} == {
         "core": ["end_loop", "send_signal"],

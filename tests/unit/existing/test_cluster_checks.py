@@ -158,7 +158,7 @@ def two_files(tmp_path, monkeypatch):
 
 
 def test_a_context_is_found_as_kubectl_finds_it(two_files):
-    context = kubeconfig.resolve("a", None)
+    context = kubeconfig.resolve_context("a", None)
     assert (context.server, context.options) == ("https://127.0.0.1:1", "--context a")
 
 
@@ -167,4 +167,4 @@ def test_a_context_is_found_as_kubectl_finds_it(two_files):
 )
 def test_a_context_that_cannot_be_used_is_refused(two_files, name, why):
     with pytest.raises(Refused, match=why):
-        kubeconfig.resolve(name, None)
+        kubeconfig.resolve_context(name, None)

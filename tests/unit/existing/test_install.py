@@ -10,7 +10,7 @@ import pytest
 
 from lab.adapters import kubeconfig
 from lab.adapters.kubeconfig import Context
-from lab.adapters.scoped_kube import KINDS
+from lab.adapters.scoped_kube import PATH_BY_KIND
 from lab.backends.existing import plan, remote, runner
 from lab.clusters.existing import install
 from lab.clusters.existing.objects import RUN_LABEL
@@ -60,7 +60,7 @@ def api(replies, tmp_path, monkeypatch):
     monkeypatch.setattr("lab.adapters.scoped_kube.KubectlProxy.shared", lambda _: api)
     monkeypatch.setattr("lab.clusters.existing.cluster.Agents", lambda *_: send)
     monkeypatch.setattr(remote.ExistingCluster, "forward_ports", lambda _: contextlib.nullcontext())
-    monkeypatch.setattr(remote.forwarder, "is_free", lambda _: True)
+    monkeypatch.setattr(remote.forwarder, "is_port_free", lambda _: True)
     monkeypatch.setattr(remote.reset, "reset_platform", lambda *_: None)
     monkeypatch.setattr(plan.engine, "find", lambda: None)
     monkeypatch.setattr(install, "CLOCK", FakeClock())
@@ -79,9 +79,9 @@ def test_a_run_creates_labelled_objects_in_its_namespace_and_leaves_nothing(api,
         created = {path: item for path, item in api.objects.items() if path not in before and "/serviceaccounts/" not in path}
         assert all("/namespaces/lab" in path and RUN_LABEL in item["metadata"]["labels"] for path, item in created.items())
         expected = {"DaemonSet": "node-agent", "Deployment": "app", "StatefulSet": "kafka", "NetworkPolicy": "inside", "Secret": "pull"}
-        assert created.keys() >= {f"{KINDS[kind]}/{name}" for kind, name in expected.items()}
-        assert "ours" in json.dumps(created[f"{KINDS['Secret']}/pull"])
-        assert "theirs" not in json.dumps(created[f"{KINDS['Secret']}/pull"])
+        assert created.keys() >= {f"{PATH_BY_KIND[kind]}/{name}" for kind, name in expected.items()}
+        assert "ours" in json.dumps(created[f"{PATH_BY_KIND['Secret']}/pull"])
+        assert "theirs" not in json.dumps(created[f"{PATH_BY_KIND['Secret']}/pull"])
     assert api.objects == before
     assert not TARGET.context.state.exists()
 
@@ -89,7 +89,7 @@ def test_a_run_creates_labelled_objects_in_its_namespace_and_leaves_nothing(api,
 @pytest.mark.parametrize("pods_terminate", [True, False])
 def test_other_objects_in_an_administrators_namespace_survive_even_a_forced_deletion(api, console, pods_terminate):
     api.add(NAMESPACE, LAB_LABELS)
-    for path in KINDS.values():
+    for path in PATH_BY_KIND.values():
         api.add(f"{path}/theirs", {"app.kubernetes.io/name": "theirs", **LAB_LABELS})
     before, api.pods_terminate = copy.deepcopy(api.objects), pods_terminate
     install_and_exit(console)
@@ -118,7 +118,7 @@ def test_nothing_changes_without_consent(api, console):
 
 
 def test_the_advice_for_a_taken_port_does_not_point_at_the_existing_cluster(console, monkeypatch):
-    monkeypatch.setattr(remote.forwarder, "is_free", lambda _: False)
+    monkeypatch.setattr(remote.forwarder, "is_port_free", lambda _: False)
     with pytest.raises(Refused, match=r"kind cluster: lab down \(without --context\)$"):
         install_and_exit(console)
 
@@ -170,7 +170,7 @@ def test_every_pod_tolerates_a_taint_that_the_user_has_allowed(api, console):
     node["spec"]["taints"].append({"key": "spot", "effect": "NoSchedule"})
     node["metadata"]["annotations"] = {"cascade-lab/tolerate": "spot"}
     with remote.deployed(TARGET, [CASCADE], console):
-        for path in (f"{KINDS['DaemonSet']}/node-agent", f"{KINDS['Deployment']}/app"):
+        for path in (f"{PATH_BY_KIND['DaemonSet']}/node-agent", f"{PATH_BY_KIND['Deployment']}/app"):
             assert {"key": "spot", "operator": "Exists"} in api.objects[path]["spec"]["template"]["spec"]["tolerations"]
 
 
@@ -188,7 +188,9 @@ def test_images_that_the_released_version_pushed_are_pulled_by_their_digest(api,
     record = {"cascade-lab/workload:1": {"image": "sha256:local", "digest": "sha256:abc", "architecture": "amd64"}}
     (tmp_path / "pushed.json").write_text(json.dumps({"registry.example/team": record}))
     with remote.deployed(replace(TARGET, registry=""), [CASCADE], console):
-        assert "registry.example/team/cascade-lab/workload:1@sha256:abc" in components.images([api.objects[f"{KINDS['Deployment']}/app"]])
+        assert "registry.example/team/cascade-lab/workload:1@sha256:abc" in components.images(
+            [api.objects[f"{PATH_BY_KIND['Deployment']}/app"]]
+        )
 
 
 def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_started(api, console, monkeypatch):
@@ -205,4 +207,4 @@ def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_star
         assert (len(workload), len(api.select(PODS, "app.kubernetes.io/name=load"))) == (4, 3)
         world.close()
         assert api.select(PODS).keys() == pods - workload
-        assert api.objects[f"{KINDS['Deployment']}/app"]["spec"]["replicas"] == 0
+        assert api.objects[f"{PATH_BY_KIND['Deployment']}/app"]["spec"]["replicas"] == 0

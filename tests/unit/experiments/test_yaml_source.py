@@ -13,7 +13,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
-from lab.core.durations import seconds
+from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
@@ -140,7 +140,7 @@ def test_a_folder_and_a_near_name_say_which_file_may_be_meant(tmp_path: Path) ->
     ],
 )  # fmt: skip
 def test_durations_accept_units(text: str, found: float | None) -> None:
-    assert seconds(text) == found
+    assert parse_duration_s(text) == found
 
 
 SCALARS = st.one_of(

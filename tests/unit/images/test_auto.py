@@ -87,7 +87,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
     monkeypatch.setattr(auto.target, "is_native_platform", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
-        monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(plain=host))
+        monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(unencrypted_host=host))
         assert auto.ensure(FakeProgress()) == way
 
 
@@ -160,7 +160,7 @@ class Engine:
         *_, last = argv
         if argv[2] == "rm":
             self.tags = {tag: image for tag, image in self.tags.items() if last not in {tag, image}}
-        return shell.Exited(0, str(sum(tag != last == image for tag, image in self.tags.items())), "")
+        return shell.ExitResult(0, str(sum(tag != last == image for tag, image in self.tags.items())), "")
 
 
 @pytest.mark.parametrize(
@@ -200,5 +200,5 @@ def test_the_stamp_gives_the_origin_of_an_image(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(("said", "minor"), [("go1.26.3", 26), ("go1.9", 9), ("devel +abc", 0)])
 def test_the_go_version_is_parsed(monkeypatch, said, minor):
-    monkeypatch.setattr(shell, "attempt", lambda argv, **_: shell.Exited(0, said, ""))
+    monkeypatch.setattr(shell, "attempt", lambda argv, **_: shell.ExitResult(0, said, ""))
     assert golang._minor("go") == minor

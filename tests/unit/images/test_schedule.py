@@ -94,7 +94,7 @@ def test_two_parts_are_made_at_the_same_time():
 
 def test_tools_are_installed_only_for_what_has_to_be_made(factory, monkeypatch):
     asked = []
-    monkeypatch.setattr(schedule.packages, "ensure", lambda programs, progress: asked.append(programs))
+    monkeypatch.setattr(schedule.packages, "install_missing", lambda programs, progress: asked.append(programs))
     parts = [factory.part("jars", tools=("mvn",)), factory.part("image", "jars")]
     make(parts)
     factory.gone = {"image"}

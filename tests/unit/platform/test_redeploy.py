@@ -74,7 +74,7 @@ def test_a_rollout_lasts_until_all_pods_are_new_or_it_is_stopped_and_can_be_undo
     kube.merge(APP, {"status": {"observedGeneration": 2, "replicas": 20, "updatedReplicas": new, "availableReplicas": 20}})
     marked = {"annotations": {REDEPLOYED_ANNOTATION: "1"}}
     kube.sets["app"] += [{"annotations": {REDEPLOYED_ANNOTATION: "0"}}, {**marked, "deletionTimestamp": "soon"}, *[marked] * new]
-    assert (REDEPLOY.is_active(cluster), cluster.redeployment().replaced()) == (active, new)
+    assert (REDEPLOY.is_active(cluster), cluster.redeployment().count_replaced_pods()) == (active, new)
     REDEPLOY.heal(cluster)
     assert (REDEPLOY.is_active(cluster), kube.get(APP)["spec"]["paused"]) == (False, active)
     reset_platform(cluster, kube, FakeProgress(), 1, overlays.Overlay())

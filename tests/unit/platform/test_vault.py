@@ -6,7 +6,7 @@ from uuid import uuid4
 import pytest
 from pydantic import SecretStr
 
-from lab.adapters.secrets import Deployer, VaultKeys
+from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.adapters.vault import Health
 from lab.core.errors import Aborted, Refused, Unavailable
 from lab.platform import vault as operator
@@ -41,7 +41,7 @@ class FakeVault:
 
     def make_deployer(self, root):
         assert (root.get_secret_value(), self.leads) == ("root", True)
-        return Deployer(role_id=SecretStr("role"), secret_id=SecretStr(uuid4().hex))
+        return AppRoleCredentials(role_id=SecretStr("role"), secret_id=SecretStr(uuid4().hex))
 
 
 @pytest.fixture

@@ -31,7 +31,7 @@ class Platform:
     def deregister(self, instance):
         self.instances.pop(instance, None)
 
-    def serves(self, canary):
+    def serves_canary(self, canary):
         return self.clock.now - self.instances[canary] >= self.lag_s
 
 

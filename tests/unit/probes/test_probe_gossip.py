@@ -58,7 +58,7 @@ def test_health_and_queue_come_from_the_agents_and_a_silent_one_does_not_hide_th
 @pytest.mark.parametrize("score", [0, 4, None])
 def test_only_the_view_of_a_healthy_agent_counts_for_both_measures(score):
     view = SimpleNamespace(name="app-1", health_score=score, members={"a": "alive", "b": "failed", "c": "failed", "d": "left"})
-    probe = agent_views(SimpleNamespace(view=answers(view, silent)), lambda: {"a", "b", "d"})
+    probe = agent_views(SimpleNamespace(gossip_pool_view=answers(view, silent)), lambda: {"a", "b", "d"})
     minus = 1 if score == 0 else f"not asked of a healthy member: app-1 has the score {score}"
     assert sampled(probe) == {"gossip_fp agents": 1, "gossip_fp_minus agents": minus}
     assert list(sampled(probe).values()) == ["timed out"] * 2

@@ -43,8 +43,10 @@ def test_leader_changes_count_other_leaders_and_times_without_one(clock):
 
 def test_the_configuration_ages_from_the_last_time_that_it_matched_the_catalog(clock):
     loaded = {"a": True, "b": False}
-    balancer = SimpleNamespace(backends=answers(*[loaded] * 4, silent, loaded), renders=lambda: 3)
-    probe = lb.balancer_config(balancer, SimpleNamespace(passing=answers(set(), {"a", "b"}, {"b", "c"}, silent, {"a", "b"})), clock)
+    balancer = SimpleNamespace(backends=answers(*[loaded] * 4, silent, loaded), render_count=lambda: 3)
+    probe = lb.balancer_config(
+        balancer, SimpleNamespace(healthy_instances=answers(set(), {"a", "b"}, {"b", "c"}, silent, {"a", "b"})), clock
+    )
     series = [f"lb_{name} balancer" for name in ("config_age_s", "config_differs", "backends_live", "rerenders")]
     never, gap = "has not matched the catalog yet", "timed out"
     for expected in [(never, 2, 1, 3), (0, 0, 1, 3), (2, 2, 1, 3), (4, gap, 1, 3), (6, gap, gap, gap), (0, 0, 1, 3)]:

@@ -14,7 +14,7 @@ from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeClock, FakeCluster, silent
 
-KUBE = SimpleNamespace(pods_source=ignore, nodes_source=ignore, leases_sources=lambda: [None], events_source=ignore)
+KUBE = SimpleNamespace(pods_collection=ignore, nodes_collection=ignore, lease_collections=lambda: [None], events_collection=ignore)
 
 
 @pytest.fixture

@@ -11,10 +11,11 @@ from datetime import UTC, datetime
 import pytest
 
 from lab.core.errors import Refused
+from lab.core.series import SERIES_HELP
 from lab.report.exports.chaostoolkit import chaostoolkit
 from lab.report.exports.columns import SERIES, csv_files
 from lab.report.exports.junit import junit
-from lab.report.exports.metrics import HELP, metric_of
+from lab.report.exports.metrics import metric_of
 from lab.report.exports.openmetrics import openmetrics
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
@@ -75,7 +76,7 @@ def test_metrics_have_base_units(series: str, name: str, factor: float) -> None:
 
 
 def test_every_series_of_a_run_is_explained() -> None:
-    assert {event["series"] for name in ("cascade", "platform") for event in stored(name).samples()} <= set(HELP)
+    assert {event["series"] for name in ("cascade", "platform") for event in stored(name).samples()} <= set(SERIES_HELP)
 
 
 def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from lab.core.agents import Member, member
+from lab.core.agents import GossipMember, parse_member_name
 from lab.core.paths import project
 from tests.fakes import eventually
 
@@ -69,13 +69,13 @@ def last(call: list[str], flag: str) -> str:
     return [word.partition("=")[2] for word in call if word.startswith(f"-{flag}=")][-1]
 
 
-def names(calls: list[list[str]]) -> set[Member]:
-    return {member(last(call, "node")) for call in calls}
+def names(calls: list[list[str]]) -> set[GossipMember]:
+    return {parse_member_name(last(call, "node")) for call in calls}
 
 
 def test_each_agent_has_its_own_name_folder_and_ports(pod: Pod) -> None:
     calls = pod.calls(3)
-    assert names(calls) == {Member("app-x2vqz", slot, 0) for slot in (1, 2, 3)}
+    assert names(calls) == {GossipMember("app-x2vqz", slot, 0) for slot in (1, 2, 3)}
     assert {last(call, "serf-lan-port") for call in calls} == {"10000", "11000", "12000"}
     assert {last(call, "data-dir") for call in calls} == {str(pod.folder / "data" / str(slot)) for slot in (1, 2, 3)}
     ports = {" ".join(call).rpartition("-hcl=")[2] for call in calls}
@@ -84,7 +84,9 @@ def test_each_agent_has_its_own_name_folder_and_ports(pod: Pod) -> None:
 
 
 def test_only_the_first_agent_registers_the_app_service(pod: Pod) -> None:
-    service = {member(last(call, "node")).slot: " ".join(call).partition("-hcl=service ")[2].partition("}")[0] for call in pod.calls(3)}
+    service = {
+        parse_member_name(last(call, "node")).slot: " ".join(call).partition("-hcl=service ")[2].partition("}")[0] for call in pod.calls(3)
+    }
     assert service == {1: '{ name = "app" ', 2: '{ name = "more" ', 3: '{ name = "more" '}
 
 
@@ -92,7 +94,7 @@ def test_dead_agent_is_replaced_with_a_new_name_and_address(pod: Pod) -> None:
     first = next(call for call in pod.calls(3) if last(call, "node").endswith("-a2-0"))
     os.kill(int(first[0]), signal.SIGKILL)
     second = pod.calls(4)[-1]
-    assert member(last(second, "node")) == Member("app-x2vqz", 2, 1)
+    assert parse_member_name(last(second, "node")) == GossipMember("app-x2vqz", 2, 1)
     assert last(second, "serf-lan-port") == "11001"
     assert last(second, "data-dir") == last(first, "data-dir")
 
