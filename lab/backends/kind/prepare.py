@@ -89,7 +89,8 @@ def reset_cluster(
             with progress.step(f"Setting up the network of {neighbour.name}"):
                 neighbour.connect([cluster, *neighbours[:number]])
     with contextlib.closing(cluster.kube()) as kube:
-        if images := images_to_load(overlay):
+        images = images_to_load(overlay)
+        if not all(cluster.has_image(tag, roles, _image_id(tag)) for tag, roles in images.items()):
             reset.remove_workload(cluster, kube, progress)  # A busy gossip pool leaves the nodes no CPU to load images.
         for tag, roles in images.items():
             for target in (cluster, *neighbours):

@@ -189,6 +189,10 @@ class KindCluster(ManagedCluster):
     def freeze(self, nodes: Sequence[str]) -> None:
         in_parallel(nodes, self.docker.pause)
 
+    def has_image(self, tag: str, roles: Sequence[str], image_id: str) -> bool:
+        """Return whether all nodes with these roles have this build of the image."""
+        return all(node_images.has_image(self.nodes, node, node_images.EngineImage(tag, image_id)) for node in self.with_role(*roles))
+
     def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
         runtimes = {name: self.runtime if role == "app" else CONTAINERD for name, role in self.roles.items() if role in roles}
         node_images.load(progress, self.nodes, runtimes, node_images.EngineImage(tag, image()))

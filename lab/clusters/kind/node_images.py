@@ -48,7 +48,7 @@ def load(progress: Progress, nodes: Nodes, runtimes: Mapping[str, NodeRuntime], 
     Raises:
         LabError: the engine does not have the image, or a node cannot import it.
     """
-    missing_on = [node for node in runtimes if not _has_image(nodes, node, image)]
+    missing_on = [node for node in runtimes if not has_image(nodes, node, image)]
     if not missing_on:
         return []
     paths.STATE.mkdir(parents=True, exist_ok=True)
@@ -66,7 +66,8 @@ def load(progress: Progress, nodes: Nodes, runtimes: Mapping[str, NodeRuntime], 
     return missing_on
 
 
-def _has_image(nodes: Nodes, node: str, image: EngineImage) -> bool:
+def has_image(nodes: Nodes, node: str, image: EngineImage) -> bool:
+    """Return whether this build of the image has been loaded into the node."""
     return nodes.run(node, ["cat", _mark(image)], timeout_s=EXEC_TIMEOUT_S).output.strip() == image.id
 
 
