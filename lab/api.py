@@ -22,7 +22,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import load_experiment, read
+from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
 from lab.live.console import terminal
 
@@ -108,7 +108,7 @@ class Run:
 
     def summary(self) -> str:
         """Return the summary that `lab judge` prints."""
-        return "\n".join(judging.lines(self._history, self.verdict))
+        return "\n".join(judging.result_lines(self._history, self.verdict))
 
 
 def open_run(folder: str | Path) -> Run:
@@ -204,7 +204,7 @@ def check(
     if components:
         wanted["components"] = [str(folder) for folder in ([components] if isinstance(components, str | Path) else components)]
     changes = [f"{field}={value if isinstance(value, str) else json.dumps(value, default=str)}" for field, value in wanted.items()]
-    source = read(str(experiment))
+    source = read_source(str(experiment))
     chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
     dispatch.refuse_unsupported(chosen, world, existing_cluster=target is not None)
     command = shlex.join(["lab", "run", str(experiment), *(word for change in changes for word in ("--set", change))])
@@ -216,7 +216,7 @@ def start(request: RunRequest, out: str | Path | None = None) -> Run:
     folder = None if out is None else expand_user(out)
     console = terminal(on_stderr=True)
     try:
-        judged = dispatch.run(request.experiment, request.world, folder, request.command, console, request.target)
+        judged = dispatch.run_experiment(request.experiment, request.world, folder, request.command, console, request.target)
     except LabError as error:
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error

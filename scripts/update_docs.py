@@ -18,7 +18,7 @@ from lab.cli.example_command import RECORDED
 from lab.cli.main import app
 from lab.core.paths import project
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
-from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields
+from lab.experiments.fields import FieldDoc, all_fields, fault_fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS
 from lab.faults.table import FAULTS, REMEDIES
@@ -56,7 +56,7 @@ def command_pages() -> str:
 
 def field_tables() -> str:
     """Return the tables of all fields, then of each fault, each remedy and limits."""
-    parts = [_table(fields())]
+    parts = [_table(all_fields())]
     for fault, spec in FAULTS.items():
         described = [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
         parts.append(f"## `fault: {fault}`\n\n{spec.__doc__}\n\n{_table(described)}")

@@ -5,11 +5,11 @@ from typing import TYPE_CHECKING
 
 from lab.adapters.clock import SystemClock
 from lab.backends.judging import Judged
-from lab.backends.sidecar_limit import find_kustomization, sidecar_cores
+from lab.backends.sidecar_limit import find_kustomization, sidecar_limit_cores
 from lab.core.errors import Refused
 from lab.core.series import NOT_SIMULATED, split_statistic
 from lab.experiments.experiment import Experiment
-from lab.experiments.traits import settings
+from lab.experiments.traits import iter_settings
 from lab.live.console import LabConsole
 from lab.runner.folder import choose_folder
 from lab.sim.chain.plan import Scenario
@@ -21,7 +21,7 @@ PODS_MAX = 110
 """One node must hold all pods when the others are lost, and this is the kubelet's default for maxPods."""
 
 
-def run(
+def run_experiment(
     experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole, target: "RemoteTarget | None" = None
 ) -> Judged:
     """Run the experiment in a world that supports it, judge it and write the report.
@@ -41,7 +41,7 @@ def run(
     if world == "sim":
         from lab.backends import simulator  # noqa: PLC0415
 
-        return simulator.run(experiment, out, console)
+        return simulator.simulate_and_report(experiment, out, console)
     from lab.backends.existing import runner as existing_runner  # noqa: PLC0415
     from lab.backends.existing.remote import deployed  # noqa: PLC0415
     from lab.backends.kind import runner  # noqa: PLC0415
@@ -97,8 +97,8 @@ def _refuse_to_simulate(experiment: Experiment) -> None:
     Raises:
         Refused: some need containers.
     """
-    unsupported = [setting.path for setting in settings(experiment) if not (setting.traits.simulated or setting.is_default)]
-    if any(sidecar_cores(component) is None for component in experiment.components):
+    unsupported = [setting.path for setting in iter_settings(experiment) if not (setting.traits.simulated or setting.is_default)]
+    if any(sidecar_limit_cores(component) is None for component in experiment.components):
         unsupported.append("components")
     if unsupported:
         why = "the simulator supports only the defaults of these fields, and no components but a CPU limit on the logging sidecars"
@@ -115,7 +115,7 @@ def _refuse_on_existing_cluster(experiment: Experiment) -> None:
         Refused: it needs nodes that the lab may change.
     """
     needs: dict[str, str | None] = {action.name: action.only_on_kind for action in experiment.actions}
-    needs |= {setting.path: setting.traits.needs_kind for setting in settings(experiment) if not setting.is_default}
+    needs |= {setting.path: setting.traits.needs_kind for setting in iter_settings(experiment) if not setting.is_default}
     if reasons := [f"{name}: {why}" for name, why in needs.items() if why]:
         raise Refused(f"run {experiment.name} on an existing cluster", "; ".join(reasons), "run it without --context")
 

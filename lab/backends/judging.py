@@ -42,7 +42,7 @@ def write_verdict(run: Judged) -> None:
     Raises:
         Refused: it cannot be written; its note has the summary.
     """
-    _write(run.folder / "verdict.json", run.verdict.to_json(), run)
+    _write_run_file(run.folder / "verdict.json", run.verdict.to_json(), run)
 
 
 @gc_disabled()
@@ -54,25 +54,25 @@ def judge_and_report(folder: Path) -> Judged:
     """
     run = judge(folder)
     write_verdict(run)
-    _write(folder / "report.html", render(run.history, run.verdict, control_of(folder, run.history)), run)
+    _write_run_file(folder / "report.html", render(run.history, run.verdict, control_of(folder, run.history)), run)
     return run
 
 
 def print_summary(run: Judged, console: LabConsole) -> None:
     """Print the summary of a run on the terminal."""
-    for line in summary(run):
+    for line in summary_lines(run):
         console.line(line)
 
 
-def summary(run: Judged) -> Iterator[str]:
+def summary_lines(run: Judged) -> Iterator[str]:
     """Yield the terminal's summary of a run: the result with all links, and where to read more."""
-    yield from lines(run.history, run.verdict)
+    yield from result_lines(run.history, run.verdict)
     page = run.folder / "report.html"
     yield f"report: {page}" if page.is_file() else f"report: lab report {quote(str(run.folder))}"
     yield f"causes: lab why {quote(str(run.folder))}; all runs in the browser: lab serve"
 
 
-def lines(history: History, verdict: Verdict) -> Iterator[str]:
+def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the result of a run, without the pointers to other commands."""
     yield summarize_run(history, verdict)
     yield from extra_sentences(verdict)
@@ -95,12 +95,12 @@ def link_lines(verdict: Verdict, origin_s: float) -> Iterator[str]:
         yield f"  link {link.link:<3}{link.title:<34}{when}"
 
 
-def _write(path: Path, text: str, run: Judged) -> None:
+def _write_run_file(path: Path, text: str, run: Judged) -> None:
     """Write one of the run's files."""
     try:
         write_atomically(path, text)
     except OSError as error:
         next_step = f"free disk space, or copy the run to a folder that you can write to: cp -r {quote(str(run.folder))} /tmp"
         refused = Refused(f"write {path}", error.strerror or str(error), next_step)
-        refused.add_note("\n".join(summary(run)))
+        refused.add_note("\n".join(summary_lines(run)))
         raise refused from error

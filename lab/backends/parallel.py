@@ -14,7 +14,7 @@ Result = TypeVar("Result")
 Jobs = Mapping[Key, Callable[[], Result]]
 
 
-def on_all_cores(jobs: Jobs[Key, Result], progress: Progress, title: str, allowed_s: float, next_step: str) -> dict[Key, Result]:
+def run_on_all_cores(jobs: Jobs[Key, Result], progress: Progress, title: str, allowed_s: float, next_step: str) -> dict[Key, Result]:
     """Run the jobs and return their results in the order of `jobs`.
 
     Args:
@@ -29,13 +29,13 @@ def on_all_cores(jobs: Jobs[Key, Result], progress: Progress, title: str, allowe
     """
     results: dict[Key, Result] = {}
     with progress.step(title, allowed_s) as step:
-        for key, result in as_finished(jobs, allowed_s, next_step):
+        for key, result in results_as_completed(jobs, allowed_s, next_step):
             results[key] = result
             step.say(f"{len(results)} of {len(jobs)}")
     return {key: results[key] for key in jobs}
 
 
-def as_finished(jobs: Jobs[Key, Result], allowed_s: float, next_step: str) -> Iterator[tuple[Key, Result]]:
+def results_as_completed(jobs: Jobs[Key, Result], allowed_s: float, next_step: str) -> Iterator[tuple[Key, Result]]:
     """Yield the key and result of each job as it ends. Leaving the loop early starts no more jobs.
 
     Raises:

@@ -9,11 +9,11 @@ from ruamel.yaml.error import YAMLError
 from lab.core.errors import Refused
 from lab.core.paths import resolve_in_project
 
-KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """Kustomize accepts these file names."""
 
 
-def sidecar_cores(component: str) -> float | None:
+def sidecar_limit_cores(component: str) -> float | None:
     """Return the CPU limit that a component sets on the logging sidecars, in cores, or None if it changes anything else.
 
     Raises:
@@ -25,13 +25,13 @@ def sidecar_cores(component: str) -> float | None:
 
     file = find_kustomization(component)
     if not components.can_render():
-        return _cores(_limit_in_plain_patch(file))
+        return _parse_cpu_quantity(_limit_in_plain_patch(file))
     overlay = Overlay(components=(str(file.parent.resolve()),))
     components.validate(overlay)
     objects = components.render(overlay)
     loggers = (container for container in components.all_containers(objects) if container.get("name") == "logger")
     limits = [logger.get("resources", {}).get("limits", {}).pop("cpu", None) for logger in loggers]
-    return _cores(limits[0]) if components.are_equivalent(objects, components.render(Overlay())) else None
+    return _parse_cpu_quantity(limits[0]) if components.are_equivalent(objects, components.render(Overlay())) else None
 
 
 def find_kustomization(component: str) -> Path:
@@ -41,11 +41,11 @@ def find_kustomization(component: str) -> Path:
         Refused: its folder has none.
     """
     folder = resolve_in_project(component)
-    if file := next((folder / name for name in KUSTOMIZATIONS if (folder / name).is_file()), None):
+    if file := next((folder / name for name in KUSTOMIZATION_FILES if (folder / name).is_file()), None):
         return file
     raise Refused(
         f"use the component {component}",
-        f"there is no {folder.resolve() / KUSTOMIZATIONS[0]}",
+        f"there is no {folder.resolve() / KUSTOMIZATION_FILES[0]}",
         "choose a folder with a kustomization of kind Component, such as manifests/mitigations/sidecar-limit",
     )
 
@@ -53,9 +53,9 @@ def find_kustomization(component: str) -> Path:
 def _limit_in_plain_patch(file: Path) -> object:
     """Read the limit without kubectl. Only a component in the exact form of manifests/mitigations/sidecar-limit is recognised."""
     try:
-        kustomization = _load(file)
+        kustomization = _load_yaml(file)
         [entry] = kustomization["patches"]
-        patch = _load(entry.get("patch") or file.parent / entry["path"])
+        patch = _load_yaml(entry.get("patch") or file.parent / entry["path"])
         cpu = patch["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["cpu"]
     except (OSError, ValueError, LookupError, TypeError, AttributeError, YAMLError):
         return None
@@ -65,7 +65,7 @@ def _limit_in_plain_patch(file: Path) -> object:
     return cpu if is_plain and patch == expected else None
 
 
-def _cores(quantity: object) -> float | None:
+def _parse_cpu_quantity(quantity: object) -> float | None:
     text = str(quantity)
     try:
         return float(text[:-1]) / 1000 if text.endswith("m") else float(text)
@@ -73,5 +73,5 @@ def _cores(quantity: object) -> float | None:
         return None
 
 
-def _load(source: Path | str) -> Any:
+def _load_yaml(source: Path | str) -> Any:
     return YAML(typ="safe", pure=True).load(source)

@@ -19,8 +19,8 @@ from lab.adapters.clock import SystemClock
 from lab.backends import provenance
 from lab.backends.gc_control import gc_disabled
 from lab.backends.judging import Judged, judge, judge_and_report
-from lab.backends.parallel import Key, on_all_cores
-from lab.backends.sidecar_limit import sidecar_cores
+from lab.backends.parallel import Key, run_on_all_cores
+from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.checkers.verdict import Verdict
 from lab.core import paths
 from lab.core.clock import Clock
@@ -36,23 +36,23 @@ from lab.live.console import LabConsole
 from lab.report.sweep.repeats import summary
 from lab.report.sweep.tables import SimulatedRun
 from lab.runner.folder import make_folder, run_folder, write_experiment
-from lab.sim import COMPILING_TAKES, compiled
+from lab.sim import COMPILE_TIME_TEXT, compiled
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import ProgressCallback, simulate
 from lab.sim.constants import Rules
-from lab.sim.fit.store import newest
-from lab.sim.gossip.pool import GossipPool, Size
+from lab.sim.fit.store import current_calibration
+from lab.sim.gossip.pool import GossipPool, PoolSize
 
-COMPILE_ALLOWED_S = 600.0
+COMPILE_TIMEOUT_S = 600.0
 """Compiling may take this long, which is several times as long as on an idle machine."""
-RUN_ALLOWED_S = 1800.0
+RUN_TIMEOUT_S = 1800.0
 """A run may take this long; the largest one should take about a minute."""
 FEWER_AGENTS_HINT = "fewer agents: --set agents=1000"
-SIMULATED = "SIMULATED: all figures are from a model, no containers ran."
+SIMULATED_NOTICE = "SIMULATED: all figures are from a model, no containers ran."
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
+class SimulationJob:
     """Holds the complete input of a simulated run.
 
     Args:
@@ -67,7 +67,7 @@ class Job:
     code: str
 
 
-def run(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged:
+def simulate_and_report(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged:
     """Simulate the experiment, judge it and write the report.
 
     Raises:
@@ -77,10 +77,10 @@ def run(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged
     clock = SystemClock()
     with run_folder(f"{experiment.name}-sim", out, Path("runs"), clock) as folder:
         ensure_compiled(console)
-        job = jobs({experiment.seed: experiment})[experiment.seed]
-        with console.step(f"Simulating {experiment.name}", RUN_ALLOWED_S) as step:
-            judged = execute_job(job, folder, _reporter(step, clock))
-        console.line(SIMULATED)
+        job = create_jobs({experiment.seed: experiment})[experiment.seed]
+        with console.step(f"Simulating {experiment.name}", RUN_TIMEOUT_S) as step:
+            judged = execute_job(job, folder, _progress_callback(step, clock))
+        console.line(SIMULATED_NOTICE)
         return judged
 
 
@@ -88,20 +88,20 @@ def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, rep
     """Simulate consecutive seeds on all cores, and return the verdict of each run by its folder.
 
     Raises:
-        Refused, Aborted: as for `run`.
+        Refused, Aborted: as for `simulate_and_report`.
     """
     with run_folder(f"{experiment.name}-sim", out, Path("runs"), SystemClock()) as folder:
         ensure_compiled(console)
         seeds = range(experiment.seed, experiment.seed + repeat)
         runs = {folder / f"seed-{seed}": experiment.model_copy(update={"seed": seed}) for seed in seeds}
-        calls = {place: partial(_verdict, job, place) for place, job in jobs(runs).items()}
-        verdicts = on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_ALLOWED_S, FEWER_AGENTS_HINT)
-        for line in (SIMULATED, *summary(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
+        calls = {place: partial(_verdict_of_job, job, place) for place, job in create_jobs(runs).items()}
+        verdicts = run_on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_TIMEOUT_S, FEWER_AGENTS_HINT)
+        for line in (SIMULATED_NOTICE, *summary(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
             console.line(line)
         return verdicts
 
 
-def _verdict(job: Job, folder: Path) -> Verdict:
+def _verdict_of_job(job: SimulationJob, folder: Path) -> Verdict:
     """Run the job and return only its verdict, because the history is too large to send back from another process."""
     return execute_job(job, folder).verdict
 
@@ -110,33 +110,33 @@ def ensure_compiled(console: LabConsole) -> None:
     """Compile the gossip pool, which every simulation needs, and say if the next run has to do it again."""
     if problem := compiled.cache_problem():
         console.line(f"The gossip pool is compiled for this run only: {problem}")
-    with console.step(f"Getting the compiled gossip pool (compiled once per version, {COMPILING_TAKES})", COMPILE_ALLOWED_S):
+    with console.step(f"Getting the compiled gossip pool (compiled once per version, {COMPILE_TIME_TEXT})", COMPILE_TIMEOUT_S):
         load_or_compile()
 
 
-def _reporter(step: Step, clock: Clock) -> ProgressCallback:
+def _progress_callback(step: Step, clock: Clock) -> ProgressCallback:
     """Return a callback that shows the progress of the simulation and stops it if it takes too long."""
     started_s = clock.now_s()
 
     def on_progress(at_s: int, end_s: int) -> None:
         step.say(f"{at_s} of {end_s} simulated seconds")
-        if clock.now_s() - started_s > RUN_ALLOWED_S:
-            saw = f"{at_s} of {end_s} simulated seconds finished within {RUN_ALLOWED_S:.0f} s"
+        if clock.now_s() - started_s > RUN_TIMEOUT_S:
+            saw = f"{at_s} of {end_s} simulated seconds finished within {RUN_TIMEOUT_S:.0f} s"
             raise Aborted("simulate the experiment", saw, FEWER_AGENTS_HINT)
 
     return on_progress
 
 
-def jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, Job]:
+def create_jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, SimulationJob]:
     """Create a job for each experiment, with the user's own calibration if there is one, otherwise the lab's."""
-    calibration, place = newest(paths.cache())
+    calibration, place = current_calibration(paths.cache())
     fitted = {"file": place.name, "runs": [run.name for run in calibration.runs], **calibration.made_with}
     header = {"git": provenance.git_state(), "calibration": fitted}
-    return {key: _job(experiment, calibration.costs(), header) for key, experiment in experiments.items()}
+    return {key: _create_job(experiment, calibration.costs(), header) for key, experiment in experiments.items()}
 
 
 @gc_disabled()
-def execute_job(job: Job, folder: Path, on_progress: ProgressCallback | None = None) -> Judged:
+def execute_job(job: SimulationJob, folder: Path, on_progress: ProgressCallback | None = None) -> Judged:
     """Simulate the run, judge it and write its files into `folder`.
 
     Raises:
@@ -146,7 +146,7 @@ def execute_job(job: Job, folder: Path, on_progress: ProgressCallback | None = N
     return judge_and_report(folder)
 
 
-def simulate_for_sweep(job: Job, settings: tuple[str, ...]) -> SimulatedRun | LabError:
+def simulate_for_sweep(job: SimulationJob, settings: tuple[str, ...]) -> SimulatedRun | LabError:
     """Simulate one run of a sweep without keeping its files. An error is returned, not raised, because a retry on another machine would
     fail too.
 
@@ -162,12 +162,14 @@ def simulate_for_sweep(job: Job, settings: tuple[str, ...]) -> SimulatedRun | La
     with TemporaryDirectory(prefix="cascade-lab-") as place:
         try:
             _simulate_into(folder := Path(place), job)
-            return SimulatedRun(settings=settings, seed=job.experiment.seed, history_sha256=digest(folder), verdict=judge(folder).verdict)
+            return SimulatedRun(
+                settings=settings, seed=job.experiment.seed, history_sha256=history_sha256(folder), verdict=judge(folder).verdict
+            )
         except LabError as error:
             return error
 
 
-def digest(folder: Path) -> str:
+def history_sha256(folder: Path) -> str:
     """Return the SHA-256 of a run's history, compressed or not.
 
     Raises:
@@ -180,16 +182,16 @@ def digest(folder: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> Job:
+def _create_job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> SimulationJob:
     """Create a job with the command that repeats the run, and with the CPU limit that its components set on the logging sidecars."""
     command = f"lab run {experiment.name} --world sim --seed {experiment.seed}"
-    limits = [cores for component in experiment.components if (cores := sidecar_cores(component)) is not None]
-    return Job(
+    limits = [cores for component in experiment.components if (cores := sidecar_limit_cores(component)) is not None]
+    return SimulationJob(
         experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code_digest()
     )
 
 
-def _simulate_into(folder: Path, job: Job, on_progress: ProgressCallback | None = None) -> None:
+def _simulate_into(folder: Path, job: SimulationJob, on_progress: ProgressCallback | None = None) -> None:
     outcome = simulate(job.experiment, job.costs, job.header, on_progress)  # An error here leaves no folder.
     make_folder(folder)
     write_experiment(folder, job.experiment)
@@ -208,7 +210,7 @@ def load_or_compile() -> None:
 
     If several processes need it, one compiles and the others wait. The system releases the lock when a process ends.
     """
-    with (compiled.folder() / "lock").open("w", encoding="utf-8") as lock:
+    with (compiled.cache_folder() / "lock").open("w", encoding="utf-8") as lock:
         with suppress(OSError):  # Some network file systems have no locks; processes then compile side by side.
             fcntl.flock(lock, fcntl.LOCK_EX)
-        GossipPool(Size(3, 3), Rules(), np.random.default_rng(0)).run(0.1)
+        GossipPool(PoolSize(3, 3), Rules(), np.random.default_rng(0)).run(0.1)

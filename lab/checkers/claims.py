@@ -3,14 +3,14 @@
 from pydantic import Field
 
 from lab.checkers.links.consul_slow import read_ms_p99
-from lab.checkers.links.gossip_churn import gone_members, gone_share, steady_pool
+from lab.checkers.links.gossip_churn import gone_members, gone_share, steady_pool_size
 from lab.checkers.links.nodes_not_ready import lost_since
 from lab.checkers.links.pods_evicted import evicted_share
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.history.history import History
 
-NODES_MIN, EVICTED_MIN, READ_RATIO_MIN, MEMBERS_MIN = 2, 0.25, 10.0, 0.25
+LOST_NODES_MIN, EVICTED_SHARE_MIN, READ_SLOWDOWN_MIN, GONE_MEMBERS_SHARE_MIN = 2, 0.25, 10.0, 0.25
 """A run must reach these values to count as a reproduction of the incident."""
 
 
@@ -29,7 +29,7 @@ class Claims(VerdictPart):
     met: bool
 
 
-def claims(history: History, times: RunTimes) -> Claims:
+def compute_claims(history: History, times: RunTimes) -> Claims:
     """Compute the four figures. Nodes and reads count from the heal of the last fault, pods and members from the end of the steady
     phase.
     """
@@ -39,7 +39,7 @@ def claims(history: History, times: RunTimes) -> Claims:
     shares = [(point.at_s, point.value) for point in gone_share(history, times) if point.value is not None]
     before = max((share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s), default=0.0)
     at_once = max((share - before for at_s, share in shares if times.is_judged(at_s)), default=None)
-    pool = steady_pool(history, times)
+    pool = steady_pool_size(history, times)
     gone = len(gone_members(history, times)) / pool if pool else None
     nodes = len(lost_since(history, times, times.from_release_s))
     evicted = evicted_share(history, times)
@@ -51,5 +51,8 @@ def claims(history: History, times: RunTimes) -> Claims:
         agent_read_p99_ratio=ratio,
         members_gone_share=gone,
         members_gone_share_at_once=at_once,
-        met=nodes >= NODES_MIN and evicted >= EVICTED_MIN and (ratio or 0) >= READ_RATIO_MIN and (gone or 0) >= MEMBERS_MIN,
+        met=nodes >= LOST_NODES_MIN
+        and evicted >= EVICTED_SHARE_MIN
+        and (ratio or 0) >= READ_SLOWDOWN_MIN
+        and (gone or 0) >= GONE_MEMBERS_SHARE_MIN,
     )

@@ -70,6 +70,6 @@ def consecutive_failures(points: Series) -> list[Sample]:
     return counted
 
 
-def unanswered(sample: Event, _: LinkResult) -> bool:
+def is_unanswered(sample: Event, _: LinkResult) -> bool:
     """Return whether the sample is a request that got no answer. The signature fits `Link.shown_if`."""
     return sample["value"] is None and not (sample.get("reason") or "").startswith("not asked")

@@ -13,7 +13,7 @@ from lab.history.history import Event, History
 GONE_STATES = ("failed", "left")
 
 
-def waves(history: History, times: RunTimes) -> dict[str, object]:
+def count_gossip_errors(history: History, times: RunTimes) -> dict[str, object]:
     """Return the counts after the steady phase. A count is None if the run did not record it.
 
     `returns` counts how often members came back after they were gone, and `waves` is the most returns of one member. `phantoms` counts

@@ -4,13 +4,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from lab.checkers import limits, trust
-from lab.checkers.claims import claims
+from lab.checkers.claims import compute_claims
 from lab.checkers.links import metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
-from lab.checkers.order import monotonic, out_of_order, with_lags
-from lab.checkers.pool import measure
-from lab.checkers.requests import summary
+from lab.checkers.order import fired_in_number_order, out_of_order_reasons, with_causes_and_lags
+from lab.checkers.pool import measure_pool_recovery
+from lab.checkers.requests import summarize_requests
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.series import latest_time_s
@@ -39,7 +39,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     limited = limits.check_limits(history, times, requests)
     doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited)]
     broken = limits.broken_reasons(limited)
-    wrong_order = out_of_order(links)
+    wrong_order = out_of_order_reasons(links)
     answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts, conclusive=not trust.why_inconclusive(history))
     cost = trust.lab_cost(history)
     status, _ = trust.end(history)
@@ -64,14 +64,14 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "metastable": _metastable_verdict(links),
             "logs": trust.logs(history),
             "shippers": shipper_results(history, times),
-            "requests": None if requests is None else summary(requests, history, times),
+            "requests": None if requests is None else summarize_requests(requests, history, times),
             "fidelity": header.get("fidelity"),
             "lab": cost,
             "evidence": Evidence(
-                claims=claims(history, times) if times and has_consul(history) else None,
-                strict_order=monotonic(links),
+                claims=compute_claims(history, times) if times and has_consul(history) else None,
+                strict_order=fired_in_number_order(links),
                 out_of_order=wrong_order,
-                pool=measure(history, times) if times else None,
+                pool=measure_pool_recovery(history, times) if times else None,
                 neighbour=neighbour,
             ),
         }
@@ -90,7 +90,7 @@ def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult
         if link.check
     ]
     results.append(metastable.check(history, times, results))
-    return with_lags(sorted(results, key=lambda result: result.link))
+    return with_causes_and_lags(sorted(results, key=lambda result: result.link))
 
 
 def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any]) -> list[LinkResult]:
@@ -114,7 +114,7 @@ def as_expected(answer: Answer, links: Sequence[LinkResult], expected: ExpectedV
     """Return whether the verdict is as expected and every expected link fired in order of cause."""
     fired = {result.link for result in links if result.status == "fired"}
     chain = [result for result in links if result.link in expected.links]
-    return answer == expected.verdict and set(expected.links) <= fired and not out_of_order(chain)
+    return answer == expected.verdict and set(expected.links) <= fired and not out_of_order_reasons(chain)
 
 
 def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
@@ -146,7 +146,7 @@ def _missed_link_reasons(history: History, links: Sequence[LinkResult], expected
 
 
 def _metastable_verdict(links: Sequence[LinkResult]) -> Metastable:
-    last = next(result for result in links if result.link == metastable.NUMBER)
+    last = next(result for result in links if result.link == metastable.LINK_NUMBER)
     out = [result for result in links if result.link in metastable.LINKS_THAT_MUST_RECOVER and result.status == "fired"]
     return Metastable(
         verdict=None if last.status == "unknown" else last.status == "fired",

@@ -8,7 +8,7 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers import shippers
-from lab.checkers.requests import samples, span
+from lab.checkers.requests import phase_period_s, requests_as_samples
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import attempted_samples, has_enough_samples, latencies_ms, percentile, present_values, samples_between
@@ -38,7 +38,10 @@ class LimitResult(VerdictPart):
 
 def check_limits(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[LimitResult]:
     """Check every limit of the experiment, in its order."""
-    return [_check(Limit.model_validate(limit), history, times, requests or ()) for limit in history.header["experiment"].get("limits", ())]
+    return [
+        _check_limit(Limit.model_validate(limit), history, times, requests or ())
+        for limit in history.header["experiment"].get("limits", ())
+    ]
 
 
 def unknown_reasons(results: Sequence[LimitResult]) -> list[str]:
@@ -51,23 +54,23 @@ def broken_reasons(results: Sequence[LimitResult]) -> list[str]:
     return [f"the limit {result.name} was broken: {result.reason}" for result in results if result.status == "broken"]
 
 
-def _check(limit: Limit, history: History, times: RunTimes | None, requests: Sequence[LoadRequest]) -> LimitResult:
+def _check_limit(limit: Limit, history: History, times: RunTimes | None, requests: Sequence[LoadRequest]) -> LimitResult:
     def result(status: Literal["kept", "broken", "unknown"], value: float | None, reason: str) -> LimitResult:
         return LimitResult(name=limit.name, status=status, series=limit.series, value=value, max=limit.max, min=limit.min, reason=reason)
 
-    when = _span(limit, history, times)
+    when = _checked_period_s(limit, history, times)
     if when is None:
         return result("unknown", None, f"the {limit.during or 'steady'} phase never {'began' if limit.during else 'ended'}")
     if limit.series in SHIPPER_TOTALS_HELP and times:
         return result(*_judge_total(limit, shippers.total(limit.series, history, times)))
     series, statistic = split_statistic(limit.series)
-    points = samples_between(_points(series, history, requests), *when)
+    points = samples_between(_samples_to_check(series, history, requests), *when)
     numbers = present_values(points)
     if not numbers:
         return result("unknown", None, f"there is no value of {series} {_describe_period(limit)}")
     if series == "requests_failed_ratio":
         statistic = "mean"
-    value = _worst_sample(limit, numbers) if statistic is None else _statistic(numbers, statistic)
+    value = _worst_sample(limit, numbers) if statistic is None else _compute_statistic(numbers, statistic)
     unanswered = " (no answer)" if value >= TIMED_OUT_MS.get(series, math.inf) else ""
     sentence = f"{limit.series} was {value:g}{unanswered} {_describe_period(limit)}; allowed is {_describe_bounds(limit)}"
     if _breaks_limit(limit, value):
@@ -90,24 +93,24 @@ def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Litera
     return ("kept", value, sentence) if is_final else ("unknown", value, f"{sentence}, but a shipper had not caught up")
 
 
-def _span(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:
+def _checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:
     """Return the period to check, on the run clock."""
     if times is None:
         return None
     if limit.during is not None:
-        return span(history, times, limit.during)
+        return phase_period_s(history, times, limit.during)
     begin_s = times.steady_end_s + (limit.from_s or 0.0)
     return begin_s, times.end_s if limit.to_s is None else min(times.steady_end_s + limit.to_s, times.end_s)
 
 
-def _points(series: str, history: History, requests: Sequence[LoadRequest]) -> list[Sample]:
+def _samples_to_check(series: str, history: History, requests: Sequence[LoadRequest]) -> list[Sample]:
     """Return the samples of all targets in order of time, without skipped requests."""
     if series in REQUEST_SERIES_HELP:
-        return [Sample(event.at_s, event["value"]) for event in samples(requests) if event["series"] == series]
+        return [Sample(event.at_s, event["value"]) for event in requests_as_samples(requests) if event["series"] == series]
     return latencies_ms(history, series) if series in TIMED_OUT_MS else attempted_samples(history, series)
 
 
-def _statistic(numbers: Sequence[float], statistic: str) -> float:
+def _compute_statistic(numbers: Sequence[float], statistic: str) -> float:
     share = STATISTICS[statistic]
     return fmean(numbers) if share is None else percentile(numbers, share)
 

@@ -12,13 +12,13 @@ from typing import Any, Literal
 from pydantic import Field
 
 from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_not_ready
-from lab.checkers.pool import Pool, measure
+from lab.checkers.pool import Pool, measure_pool_recovery
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.experiments.neighbour import PREFIX, Found, is_neighbour, series_prefix
+from lab.experiments.neighbour import NAME_PREFIX, ObservedState, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
-_CONDITIONS_WORST_FIRST: Sequence[Found] = ("poisoned", "unknown", "calm")
+_CONDITIONS_WORST_FIRST: Sequence[ObservedState] = ("poisoned", "unknown", "calm")
 FIRST_CLUSTER_EVENTS = ("node", "pod", "member_change", "kube_event", "locust", "accounting")
 """These kinds of events concern only the first cluster."""
 
@@ -27,7 +27,7 @@ class NeighbourVerdict(VerdictPart):
     """Holds the verdict on the neighbour. A field is null if it was not measured."""
 
     pool: Literal["shared", "own"]
-    condition: Found
+    condition: ObservedState
     reason: str
     links: list[LinkResult] = Field(description="links 2, 3, 5 and 6 for the neighbour")
     held_for_failed: int = Field(description="how often a running agent of the neighbour was marked as failed, in either cluster")
@@ -39,21 +39,21 @@ def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | Non
     config: Mapping[str, Any] = history.header["experiment"].get("neighbour") or {}
     if not config.get("pods"):
         return None
-    verdicts = [_judge(history, times, config["pool"], number + 1) for number in range(config.get("clusters", 1))]
+    verdicts = [_judge_one_neighbour(history, times, config["pool"], number + 1) for number in range(config.get("clusters", 1))]
     return min(verdicts, key=lambda verdict: _CONDITIONS_WORST_FIRST.index(verdict.condition))
 
 
-def _judge(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:
+def _judge_one_neighbour(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:
     own_history = neighbour_history(history, number)
     links = [check(own_history, times) for check in (node_starved.check, nodes_not_ready.check, gossip_churn.check, consul_slow.check)]
-    condition, reason = _condition(links)
+    condition, reason = _state_and_reason(links)
     return NeighbourVerdict(
         pool=pool,
         condition=condition,
         reason=reason,
         links=links,
-        held_for_failed=_false_positives(history, times) + _false_positives(own_history, times),
-        after_the_kills=measure(own_history, times),
+        held_for_failed=_count_false_positives(history, times) + _count_false_positives(own_history, times),
+        after_the_kills=measure_pool_recovery(own_history, times),
     )
 
 
@@ -68,26 +68,26 @@ def _neighbour_event(event: Event, prefix: str) -> Event | None:
         return replace(event, fields={**event.fields, "series": series.removeprefix(prefix)}) if series.startswith(prefix) else None
     if event.kind.startswith(prefix):
         return replace(event, kind=event.kind.removeprefix(prefix))
-    return None if event.kind in FIRST_CLUSTER_EVENTS or event.kind.startswith(PREFIX) else event
+    return None if event.kind in FIRST_CLUSTER_EVENTS or event.kind.startswith(NAME_PREFIX) else event
 
 
-def _condition(links: Sequence[LinkResult]) -> tuple[Found, str]:
+def _state_and_reason(links: Sequence[LinkResult]) -> tuple[ObservedState, str]:
     """Return the neighbour's state and the reason. Failures of its own nodes come first, then effects of the pool, then missing data."""
     by_link = {result.link: result for result in links}
     if own := [by_link[link] for link in (2, 3) if by_link[link].status == "fired"]:
-        return "unknown", f"its own nodes had trouble: {_describe(own)}"
+        return "unknown", f"its own nodes had trouble: {_describe_links(own)}"
     if affected := [by_link[link] for link in (5, 6) if by_link[link].status == "fired"]:
-        return "poisoned", f"it had no fault and its nodes stayed Ready, but {_describe(affected)}"
+        return "poisoned", f"it had no fault and its nodes stayed Ready, but {_describe_links(affected)}"
     if unseen := [result for result in links if result.status == "unknown"]:
-        return "unknown", _describe(unseen)
+        return "unknown", _describe_links(unseen)
     return "calm", "its nodes stayed Ready, its agents saw no churn and answered as before"
 
 
-def _describe(results: Sequence[LinkResult]) -> str:
+def _describe_links(results: Sequence[LinkResult]) -> str:
     return "; ".join(f"link {result.link} ({result.title}): {result.reason}" for result in results)
 
 
-def _false_positives(history: History, times: RunTimes) -> int:
+def _count_false_positives(history: History, times: RunTimes) -> int:
     """Count how often a running agent of the neighbour was marked as failed."""
     return sum(
         event["state"] == "failed" and bool(event.get("living")) and is_neighbour(str(event["member"]))

@@ -14,7 +14,7 @@ TOLERANCE_S = 5.0
 """An effect may be measured this many seconds before its cause, which allows for two sampling intervals and a probe's time-out."""
 
 
-def with_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
+def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
     """Add to each fired link its latest cause and the seconds between them.
 
     Logs that wait for Kafka harm nothing until it is back, so the seconds since then count (`flood_at_s`).
@@ -22,11 +22,12 @@ def with_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
     fired = {result.link: result.fired_at_s for result in results if result.fired_at_s is not None}
     floods = {result.link: result.evidence["flood_at_s"] for result in results if "flood_at_s" in result.evidence}
     return [
-        _with_lag(result, fired | {link: at_s for link, at_s in floods.items() if at_s <= (result.fired_at_s or 0)}) for result in results
+        _with_cause_and_lag(result, fired | {link: at_s for link, at_s in floods.items() if at_s <= (result.fired_at_s or 0)})
+        for result in results
     ]
 
 
-def out_of_order(results: Sequence[LinkResult]) -> list[str]:
+def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
     """Return one sentence for each link that fired before all of its fired causes (`TOLERANCE_S`).
 
     A link without any fired cause is not reported: something else caused it, such as a flood without an outage. Nor is a link whose
@@ -45,13 +46,13 @@ def out_of_order(results: Sequence[LinkResult]) -> list[str]:
     return wrong
 
 
-def monotonic(results: Sequence[LinkResult]) -> bool:
+def fired_in_number_order(results: Sequence[LinkResult]) -> bool:
     """Return whether the links also fired in the order of their numbers, which is stricter than the order of cause."""
     times = [result.fired_at_s for result in sorted(results, key=lambda result: result.link) if result.fired_at_s is not None]
     return all(later >= earlier - TOLERANCE_S for earlier, later in itertools.pairwise(times))
 
 
-def _with_lag(result: LinkResult, fired: dict[int, float]) -> LinkResult:
+def _with_cause_and_lag(result: LinkResult, fired: dict[int, float]) -> LinkResult:
     if result.fired_at_s is None:
         return result
     at_s = result.fired_at_s

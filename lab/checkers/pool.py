@@ -8,7 +8,7 @@ from statistics import fmean
 
 from pydantic import Field
 
-from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, WRONGLY_FAILED, members_changed, steady_pool
+from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, FALSE_POSITIVES_ALLOWED, members_changed, steady_pool_size
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import attempted_samples, by_target, latencies_ms, percentile, present_values, read_series, samples_between
@@ -20,15 +20,15 @@ EXTRA_CHANGES_MAX = 1
 a little."""
 PRESENT_SHARE_MIN = 0.9
 """A calm pool must have this share of its steady members, because an almost empty pool has no changes either."""
-CALM_S = 30.0
+CALM_DURATION_S = 30.0
 """The pool must stay calm for this many seconds, which is longer than the pause between two waves."""
-AT_SERVER, AT_ANY, AT_HEALTHY = "gossip_false_positives", "gossip_fp", "gossip_fp_minus"
+SERVER_FP_SERIES, ANY_AGENT_FP_SERIES, HEALTHY_AGENT_FP_SERIES = "gossip_false_positives", "gossip_fp", "gossip_fp_minus"
 """These series count running members that are marked as failed, as seen by one server, by random agents, and by healthy agents."""
 MISSING_MEMBERS_SERIES = "gossip_missing"
-LAST_S = 60.0
+FINAL_WINDOW_S = 60.0
 """The figures for the end of a run cover this many seconds, which gives at least twelve samples."""
 DROPPED_MESSAGES_SERIES = "gossip_handoff_dropped"
-GAP_S_MAX = 15.0
+SAMPLE_GAP_S_MAX = 15.0
 """A sample counts for at most this many seconds, which is the interval plus the time-out of the slowest probe."""
 
 
@@ -89,7 +89,7 @@ class Pool(VerdictPart):
     throttled_at_end: float | None = Field(None, description="the same in the last 60 s of the run; null if not measured")
 
 
-def measure(history: History, times: RunTimes) -> Pool | None:
+def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     """Compute the figures, or return None if no agents were killed or the fault was never healed."""
     ends = [event.at_s for event in history.events_of("fault") if event["fault"] in AGENT_LOSS_FAULTS and event["change"] == "healed"]
     if not ends or max(ends) >= times.end_s:
@@ -102,24 +102,24 @@ def measure(history: History, times: RunTimes) -> Pool | None:
     return Pool(
         last_kill_at_s=killed_s,
         watched_s=watched_s,
-        calm_after_s=None if unstable_s is None or unstable_s > watched_s - CALM_S else unstable_s,
+        calm_after_s=None if unstable_s is None or unstable_s > watched_s - CALM_DURATION_S else unstable_s,
         restless_until_s=unstable_s,
         phantoms=returned.total(),
         phantom_members=len(returned),
         waves=max(returned.values(), default=0),
         refuted=len(refuted),
-        false_positives=_member_time(history, AT_SERVER, killed_s, times.end_s),
-        false_positives_at_any=_member_time(history, AT_ANY, killed_s, times.end_s),
-        false_positives_at_healthy=_member_time(history, AT_HEALTHY, killed_s, times.end_s),
-        missing=_member_time(history, MISSING_MEMBERS_SERIES, killed_s, times.end_s),
+        false_positives=_sum_member_seconds(history, SERVER_FP_SERIES, killed_s, times.end_s),
+        false_positives_at_any=_sum_member_seconds(history, ANY_AGENT_FP_SERIES, killed_s, times.end_s),
+        false_positives_at_healthy=_sum_member_seconds(history, HEALTHY_AGENT_FP_SERIES, killed_s, times.end_s),
+        missing=_sum_member_seconds(history, MISSING_MEMBERS_SERIES, killed_s, times.end_s),
         handoff_dropped=_dropped_messages(history, times),
-        agent_reads_steady=_latency(history, "agent_read_ms", times.settled_s, times.steady_end_s),
-        agent_reads_after=_latency(history, "agent_read_ms", killed_s, times.end_s),
-        agent_reads_at_end=_latency(history, "agent_read_ms", max(killed_s, times.end_s - LAST_S), times.end_s),
-        server_reads_steady=_latency(history, "consul_read_ms", times.settled_s, times.steady_end_s),
-        server_reads_after=_latency(history, "consul_read_ms", killed_s, times.end_s),
+        agent_reads_steady=_summarize_latency(history, "agent_read_ms", times.settled_s, times.steady_end_s),
+        agent_reads_after=_summarize_latency(history, "agent_read_ms", killed_s, times.end_s),
+        agent_reads_at_end=_summarize_latency(history, "agent_read_ms", max(killed_s, times.end_s - FINAL_WINDOW_S), times.end_s),
+        server_reads_steady=_summarize_latency(history, "consul_read_ms", times.settled_s, times.steady_end_s),
+        server_reads_after=_summarize_latency(history, "consul_read_ms", killed_s, times.end_s),
         throttled_steady=_mean_throttled_ratio(history, times.settled_s, times.steady_end_s),
-        throttled_at_end=_mean_throttled_ratio(history, max(killed_s, times.end_s - LAST_S), times.end_s),
+        throttled_at_end=_mean_throttled_ratio(history, max(killed_s, times.end_s - FINAL_WINDOW_S), times.end_s),
     )
 
 
@@ -157,15 +157,15 @@ def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> flo
     """Return the seconds from the last kill to the last sign of instability, or None if no members were recorded."""
     changes = [(event.at_s, str(event["member"])) for event in history.events_of("member_change") if event.at_s <= times.end_s]
     seen = samples_between(read_series(history, "members_alive"), killed_s, times.end_s)
-    size = steady_pool(history, times)
+    size = steady_pool_size(history, times)
     if not seen or not size:
         return None
     usual = max((members_changed(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
     unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and members_changed(changes, at_s) > usual + EXTRA_CHANGES_MAX]
-    false_positives = read_series(history, AT_SERVER)
+    false_positives = read_series(history, SERVER_FP_SERIES)
     slack = (
         max((point.value or 0 for point in samples_between(false_positives, times.settled_s, times.steady_end_s)), default=0)
-        + WRONGLY_FAILED
+        + FALSE_POSITIVES_ALLOWED
     )
     unstable_at_s += [
         point.at_s for point in samples_between(false_positives, killed_s, times.end_s) if point.value is not None and point.value > slack
@@ -175,14 +175,16 @@ def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> flo
     return round(max(unstable_at_s, default=killed_s) - killed_s, 3)
 
 
-def _member_time(history: History, series: str, begin_s: float, end_s: float) -> MemberTime | None:
+def _sum_member_seconds(history: History, series: str, begin_s: float, end_s: float) -> MemberTime | None:
     counts = [
         (point.at_s, point.value) for point in samples_between(read_series(history, series), begin_s, end_s) if point.value is not None
     ]
     if not counts:
         return None
-    last = [value for at_s, value in counts if at_s >= end_s - LAST_S]
-    lasts = [min(later - at_s, GAP_S_MAX) for (at_s, _), later in zip(counts, [*(at_s for at_s, _ in counts[1:]), end_s], strict=True)]
+    last = [value for at_s, value in counts if at_s >= end_s - FINAL_WINDOW_S]
+    lasts = [
+        min(later - at_s, SAMPLE_GAP_S_MAX) for (at_s, _), later in zip(counts, [*(at_s for at_s, _ in counts[1:]), end_s], strict=True)
+    ]
     total = sum(value * last_s for (_, value), last_s in zip(counts, lasts, strict=True))
     return MemberTime(peak=max(value for _, value in counts), member_s=round(total, 1), at_end=round(fmean(last), 1) if last else None)
 
@@ -206,7 +208,7 @@ def _mean_throttled_ratio(history: History, begin_s: float, end_s: float) -> flo
     return round(fmean(shares), 3) if shares else None
 
 
-def _latency(history: History, series: str, begin_s: float, end_s: float) -> Latency | None:
+def _summarize_latency(history: History, series: str, begin_s: float, end_s: float) -> Latency | None:
     numbers = present_values(samples_between(latencies_ms(history, series), begin_s, end_s))
     if not numbers:
         return None

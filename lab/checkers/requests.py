@@ -46,23 +46,23 @@ class RequestSummary(VerdictPart):
     )
 
 
-def summary(requests: Sequence[LoadRequest], history: History, times: RunTimes | None) -> RequestSummary:
+def summarize_requests(requests: Sequence[LoadRequest], history: History, times: RunTimes | None) -> RequestSummary:
     """Return counts and percentiles by profile, and of the users' requests by phase."""
     profiles = sorted({request.profile for request in requests})
     by_phase = {
         name: [request for request in requests if request.by_user and period[0] <= request.at_s < period[1]]
         for name in PHASES
-        if times is not None and (period := span(history, times, name)) is not None
+        if times is not None and (period := phase_period_s(history, times, name)) is not None
     }
     return RequestSummary(
         n=len(requests),
         failed=sum(request.failed for request in requests),
-        profiles={name: _summary([request for request in requests if request.profile == name]) for name in profiles},
-        users={name: _summary(rows) for name, rows in by_phase.items() if rows},
+        profiles={name: _summarize_subset([request for request in requests if request.profile == name]) for name in profiles},
+        users={name: _summarize_subset(rows) for name, rows in by_phase.items() if rows},
     )
 
 
-def samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
+def requests_as_samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
     """Yield the users' requests as samples of the two series in `lab.core.series.REQUEST_SERIES_HELP`."""
     for request in requests:
         if request.by_user:
@@ -71,7 +71,7 @@ def samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
             yield Event(-1, request.at_s, "sample", None, {"series": "requests_failed_ratio", "value": float(request.failed), **common})
 
 
-def span(history: History, times: RunTimes, phase: str) -> tuple[float, float] | None:
+def phase_period_s(history: History, times: RunTimes, phase: str) -> tuple[float, float] | None:
     """Return the start and end of one of `PHASES` on the run clock, or None if it never began. The steady phase starts when the load has
     settled.
     """
@@ -79,7 +79,7 @@ def span(history: History, times: RunTimes, phase: str) -> tuple[float, float] |
     return own.get(phase) or history.phase_span_s(phase)
 
 
-def _summary(rows: Sequence[LoadRequest]) -> ProfileSummary:
+def _summarize_subset(rows: Sequence[LoadRequest]) -> ProfileSummary:
     waited_ms = [row.waited_ms for row in rows]
     return ProfileSummary(
         n=len(rows),

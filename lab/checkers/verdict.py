@@ -14,7 +14,7 @@ from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.shippers import ShipperResult
 from lab.checkers.trust import LabCost, Logs
-from lab.experiments.neighbour import Wanted
+from lab.experiments.neighbour import ExpectedState
 
 Answer = Literal["held", "deviated", "unknown"]
 RunStatus = Literal["completed", "aborted", "interrupted"]
@@ -25,7 +25,7 @@ class ExpectedVerdict(VerdictPart):
 
     verdict: Literal["held", "deviated"]
     links: list[int]
-    neighbour: Wanted = "unasked"
+    neighbour: ExpectedState = "unasked"
 
 
 class Metastable(VerdictPart):

@@ -8,8 +8,8 @@ from typing import Annotated
 
 import typer
 
-from lab.backends.parallel import on_all_cores
-from lab.backends.simulator import digest, ensure_compiled
+from lab.backends.parallel import run_on_all_cores
+from lab.backends.simulator import ensure_compiled, history_sha256
 from lab.checkers.judge import judge
 from lab.cli.help import ABORT_EXIT_CODES, command
 from lab.cli.output import path_option, write_output
@@ -26,10 +26,10 @@ from lab.report.simulator.worlds_page import render_page
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit.by_simulation import fit_dynamics, measure
-from lab.sim.fit.equations import Estimate, fit
-from lab.sim.fit.observed import observe
-from lab.sim.fit.store import USER_CALIBRATION_FILE, Fit, FittedRun, newest
+from lab.sim.fit.by_simulation import fit_dynamics, sum_run_measures
+from lab.sim.fit.equations import Estimate, fit_costs
+from lab.sim.fit.observed import read_observations
+from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun, current_calibration
 
 READ_ALLOWED_S, SOLVE_ALLOWED_S, SIMULATE_ALLOWED_S = 300.0, 120.0, 3600.0
 """These time limits are several times the duration on two cores."""
@@ -101,13 +101,13 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
     console = terminal()
     with console.step("Reading the runs", READ_ALLOWED_S):
         folders = list(_conclusive_runs(console, folders))
-        sources = [FittedRun(folder.resolve().name, digest(folder)) for folder in folders]
-        seen = [observe(folder) for folder in folders]
+        sources = [FittedRun(folder.resolve().name, history_sha256(folder)) for folder in folders]
+        seen = [read_observations(folder) for folder in folders]
     with console.step("Solving the equations of CPU, renewals and latencies", SOLVE_ALLOWED_S):
-        estimates = fit(seen)
+        estimates = fit_costs(seen)
     estimates |= _fit_dynamics(console, folders, estimates, seeds)
     made = {name: version(name) for name in ("cascade-lab", "scipy", "numpy", "numba")}
-    write_output(out, Fit(estimates, sources, made).to_json())
+    write_output(out, Calibration(estimates, sources, made).to_json())
     console.line("parameter | value | 95 % interval | based on")
     for name, estimate in sorted(estimates.items()):
         how = f"{estimate.n:,} observations" if estimate.seen else "mostly its default: these runs have little evidence"
@@ -124,9 +124,9 @@ def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str,
         return {}
     first = with_faults[0][1]
     alike = [folder for folder, experiment in with_faults if experiment == first]
-    costs = Fit(estimates, [], {}).costs()
+    costs = Calibration(estimates, [], {}).costs()
     with console.step(f"Simulating {first.name} until it matches {len(alike)} runs", SIMULATE_ALLOWED_S) as step:
-        real = [measure(History.read(folder / HISTORY_FILE)) for folder in alike]
+        real = [sum_run_measures(History.read(folder / HISTORY_FILE)) for folder in alike]
         return fit_dynamics(real, first, costs, range(seeds), step.say)
 
 
@@ -144,7 +144,7 @@ def compare_worlds(
     calibration; others are reported.
     """
     console = terminal()
-    calibration, place = newest(paths.cache())
+    calibration, place = current_calibration(paths.cache())
     with console.step("Reading the runs", READ_ALLOWED_S):
         experiment = experiment_of(runs[0])
         if other := next((folder for folder in runs if experiment_of(folder) != experiment), None):
@@ -153,7 +153,7 @@ def compare_worlds(
         runs, lab = list(conclusive), list(conclusive.values())
     ensure_compiled(console)
     jobs = {seed: partial(_simulated, experiment.model_copy(update={"seed": seed}), calibration.costs()) for seed in range(seeds)}
-    sim = on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_ALLOWED_S, "fewer seeds: --seeds 5")
+    sim = run_on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_ALLOWED_S, "fewer seeds: --seeds 5")
     comparison = worlds.compare(lab, list(sim.values()))
     facts = _facts(runs, calibration, place, seeds)
     for line in (*facts, *worlds.lines(comparison)):
@@ -193,8 +193,8 @@ def _simulated(experiment: Experiment, costs: Costs) -> worlds.ComparedRun:
     return worlds.ComparedRun(f"seed {experiment.seed}", history, judge(history, parse_requests(outcome.requests)))
 
 
-def _facts(runs: list[Path], calibration: Fit, place: Path, seeds: int) -> list[str]:
-    seen = [folder.resolve().name for folder in runs if calibration.used(digest(folder))]
+def _facts(runs: list[Path], calibration: Calibration, place: Path, seeds: int) -> list[str]:
+    seen = [folder.resolve().name for folder in runs if calibration.used(history_sha256(folder))]
     fitted = f"NOT an independent test: the simulator was fitted to {', '.join(seen)}."
     return [
         (

@@ -7,7 +7,7 @@ import typer
 from lab.core.errors import LabError
 from lab.core.stored import subfolders_with_file
 from lab.experiments.experiment import Experiment
-from lab.experiments.fields import FieldDoc, fields
+from lab.experiments.fields import FieldDoc, all_fields
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.history.history import HISTORY_FILE
 
@@ -28,7 +28,9 @@ def settings(context: typer.Context, incomplete: str) -> list[Completion]:
     """
     experiment = _try_load(context.params.get("experiment") or context.params.get("base") or "cascade")
     name, equals, prefix = incomplete.partition("=")
-    matching = [field for field in fields([spec.fault for spec in experiment.faults] if experiment else ()) if field.path.startswith(name)]
+    matching = [
+        field for field in all_fields([spec.fault for spec in experiment.faults] if experiment else ()) if field.path.startswith(name)
+    ]
     if equals:
         return [(f"{name}={value}", "") for field in matching if field.path == name for value in field.choices if value.startswith(prefix)]
     return [

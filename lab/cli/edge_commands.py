@@ -16,7 +16,7 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import NOT_EXPECTED, UNKNOWN, Arms, World
 from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_atomically
-from lab.experiments.load import read
+from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
 from lab.studies.edge.estimate import RUNS_MAX
@@ -68,7 +68,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     """
     where = target.context.server if target else world
     plan = Plan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_RANGE]), 0, where, tuple(arms or ()))
-    spec = SearchSpec.parse(plan, read(experiment), at_least)
+    spec = SearchSpec.parse(plan, read_source(experiment), at_least)
     for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
         refuse_unsupported(at_end, world, existing_cluster=target is not None)
     experiments = {arm: spec.experiment(arm) for arm in spec.arms}

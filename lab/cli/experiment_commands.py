@@ -12,9 +12,9 @@ from rich.table import Table
 from lab.cli import completion
 from lab.cli.help import LOADED_COMMANDS, examples
 from lab.core.errors import Refused
-from lab.experiments.dump import copy_with_overrides, resolved, write_new
+from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
-from lab.experiments.fields import FieldDoc, fault_fields, fields, limit_fields, remedy_fields, schema_text
+from lab.experiments.fields import FieldDoc, all_fields, fault_fields, limit_fields, remedy_fields, schema_text
 from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.faults.table import FAULTS, REMEDIES
@@ -103,7 +103,7 @@ def show(experiment: Named, changes: Changes = None, as_json: AsJson = False) ->
     if as_json:
         console.rich.print_json(chosen.model_dump_json())
     else:
-        console.line(resolved(chosen).rstrip("\n"))
+        console.line(yaml_with_defaults(chosen).rstrip("\n"))
 
 
 @group.command(
@@ -130,7 +130,7 @@ def new(
         raise Refused(
             f"write the experiment {file}", "the name does not end in .yaml", f"lab experiments new {shlex.quote(f'{file}.yaml')}"
         )
-    write_new(file, copy_with_overrides(file, base, changes or []))
+    write_new_file(file, copy_with_overrides(file, base, changes or []))
     terminal().line(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
 
 
@@ -195,7 +195,7 @@ def fields_command(as_json: AsJson = False) -> None:
 
 def _sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
     """Yield all fields, then those of each fault, each remedy and a limit, with headings."""
-    yield (), fields()
+    yield (), all_fields()
     for fault, spec in FAULTS.items():
         yield (fault, "", "", spec.__doc__ or ""), [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
     for remedy, model in REMEDIES.items():

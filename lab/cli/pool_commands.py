@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from lab.backends.parallel import on_all_cores
+from lab.backends.parallel import run_on_all_cores
 from lab.backends.simulator import ensure_compiled
 from lab.cli.help import command
 from lab.cli.output import path_option, write_output
@@ -17,8 +17,8 @@ from lab.report.simulator.validation import render_page
 from lab.report.template import fill
 from lab.sim import study
 from lab.sim import validate as validation
-from lab.sim.fit.store import newest
-from lab.sim.validate import CONFIGURATIONS, GRID, Row, Tally
+from lab.sim.fit.store import current_calibration
+from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Comparison, Tally
 
 ALLOWED_S = 1800.0
 """`lab pool` may take this long, which is several times its duration on two cores."""
@@ -46,13 +46,13 @@ def pool(
     Compares old and new Consul, with and without encryption, one agent per pod or per node, one pool or ten.
     """
     console = terminal()
-    costs = newest(paths.cache())[0].costs()
+    costs = current_calibration(paths.cache())[0].costs()
     ensure_compiled(console)
-    jobs = {arm.name: partial(study.study, agents, arm, seed, costs) for arm in study.ARMS}
+    jobs = {arm.name: partial(study.simulate_arm, agents, arm, seed, costs) for arm in study.ARMS}
     findings = list(
-        on_all_cores(jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", ALLOWED_S, FEWER_AGENTS_HINT).values()
+        run_on_all_cores(jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", ALLOWED_S, FEWER_AGENTS_HINT).values()
     )
-    opening, limits = study.scenario(agents), study.limits(agents)
+    opening, limits = study.describe_scenario(agents), study.caveats_for(agents)
     heads, rows = list(findings[0]), [list(finding.values()) for finding in findings]
     for line in (opening, *map(" | ".join, [heads, *rows]), *limits):
         console.line(line)
@@ -80,8 +80,8 @@ def validate(
     """
     console = terminal()
     ensure_compiled(console)
-    rows: list[Row] = []
-    for title, part in validation.SHORT_PARTS.items():
+    rows: list[Comparison] = []
+    for title, part in validation.QUICK_COMPARISONS.items():
         with console.step(title, SHORT_ALLOWED_S) as step:
             for row in part(range(QUICK_SEEDS if quick else SHORT_SEEDS)):
                 rows.append(row)
@@ -89,7 +89,7 @@ def validate(
     if not quick:
         rows += validation.lifeguard_rows(_grid(console, seeds))
     console.line("SIMULATED, compared with published results:")
-    console.line(validation.render(rows))
+    console.line(validation.render_table(rows))
     for target in (row.target for row in rows if not row.passes):
         console.line(f"{target}: {validation.KNOWN_DEVIATIONS.get(target, 'NOT EXPLAINED')}")
     if quick:
@@ -97,15 +97,15 @@ def validate(
     if out is not None:
         write_output(out, render_page(rows))
         console.line(f"page: {out}")
-    if validation.unexplained(rows):
+    if validation.unexplained_failures(rows):
         raise typer.Exit(1)
 
 
 def _grid(console: LabConsole, seeds: int) -> dict[str, list[Tally]]:
     """Run the interval experiment on all cores."""
-    size = len(GRID)
+    size = len(ANOMALY_GRID)
     parts = [range(begin, min(begin + CELLS_PER_JOB, size)) for begin in range(0, size, CELLS_PER_JOB)]
-    jobs = {job: partial(validation.interval_experiment, *job) for job in product(CONFIGURATIONS, range(seeds), parts)}
+    jobs = {job: partial(validation.simulate_anomalies, *job) for job in product(LIFEGUARD_VARIANTS, range(seeds), parts)}
     title = f"Lifeguard's interval experiment: {size} anomalies, {len(jobs) // len(parts)} times"
-    tallies = on_all_cores(jobs, console, title, GRID_ALLOWED_S, "lab validate --quick")
-    return {name: [sum((tallies[name, seed, part] for part in parts), Tally()) for seed in range(seeds)] for name in CONFIGURATIONS}
+    tallies = run_on_all_cores(jobs, console, title, GRID_ALLOWED_S, "lab validate --quick")
+    return {name: [sum((tallies[name, seed, part] for part in parts), Tally()) for seed in range(seeds)] for name in LIFEGUARD_VARIANTS}

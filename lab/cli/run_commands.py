@@ -20,10 +20,10 @@ from lab.cli.experiment_commands import Changes, Named
 from lab.cli.help import VERDICT_EXIT_CODES, command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
-from lab.experiments.load import load_experiment, read
+from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import live_page
-from lab.sim import COMPILING_TAKES
+from lab.sim import COMPILE_TIME_TEXT
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -43,7 +43,9 @@ Arms = Annotated[
 Open = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
 World = Annotated[
     Literal["kind", "sim"],
-    typer.Option(help=f"kind: containers on this machine; sim: the simulator, which takes seconds, the first time {COMPILING_TAKES} more"),
+    typer.Option(
+        help=f"kind: containers on this machine; sim: the simulator, which takes seconds, the first time {COMPILE_TIME_TEXT} more"
+    ),
 ]
 
 
@@ -91,7 +93,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     leaves again, unless `lab up` has put it there.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
-    source = read(experiment)
+    source = read_source(experiment)
     chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
     _refuse_options(world, repeat, dry_run=dry_run)
     refuse_unsupported(chosen, world, existing_cluster=target is not None)
@@ -105,7 +107,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
         with _announced_page(console, open_page=open_page) if world == "kind" else nullcontext():
-            done = dispatch.run(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
+            done = dispatch.run_experiment(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
             judging.print_summary(done, console)
         verdicts = {done.folder: done.verdict}
     if open_page and world == "sim":

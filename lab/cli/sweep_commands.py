@@ -15,7 +15,7 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import UNKNOWN, Arms, World
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
-from lab.experiments.load import ExperimentSource, load_experiment, location, read
+from lab.experiments.load import ExperimentSource, load_experiment, parse_location, read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.study import Study
 from lab.studies.sweep.plan import ATTEMPTS_MAX, Plan, parse_variants
@@ -68,14 +68,14 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     heals all faults, then stops. `--world sim` uses all cores, or a Dask cluster.
     """
     plan = Plan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, tuple(arms or ()))
-    source, variants = read(experiment), parse_variants(plan.varied, plan.arms)
+    source, variants = read_source(experiment), parse_variants(plan.varied, plan.arms)
     common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
     study = Study("sweep", out, plan, {variant: load_experiment(source, [*common, *variant.settings]) for variant in variants})
     if world == "kind" and scheduler is not None:
         raise Refused(
             f"run on containers at {scheduler}", "--scheduler only works with --world sim", "add --world sim, or remove --scheduler"
         )
-    fields = {location(setting.partition("=")[0]) for variant in variants for setting in (*plan.changes, *variant.settings)}
+    fields = {parse_location(setting.partition("=")[0]) for variant in variants for setting in (*plan.changes, *variant.settings)}
     if world == "sim" and ("seed",) in fields:
         instead = f"lab sweep {shlex.quote(experiment)} --world sim --seed 1"
         raise Refused("set the seed of simulated runs with --set or --vary", "each round has its own", instead)

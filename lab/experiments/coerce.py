@@ -9,46 +9,46 @@ from collections.abc import Mapping
 from typing import Any
 
 from lab.core.durations import parse_duration_s
-from lab.experiments.fields import Schema, experiment_schema, fault_schema, resolved
+from lab.experiments.fields import Schema, experiment_schema, fault_schema, resolve_ref
 
 _BOOLEAN_WORDS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
-_DURATION = ["number", "string"]
+_DURATION_SCHEMA_TYPE = ["number", "string"]
 
 
-def coerce(tree: Mapping[str, Any]) -> dict[str, Any]:
+def coerce_to_field_types(tree: Mapping[str, Any]) -> dict[str, Any]:
     """Convert an experiment in which all scalars are text.
 
     An empty group or list counts as missing, because people comment out everything below `faults:`.
     """
-    return dict(_value(tree, experiment_schema()))
+    return dict(_coerce_value(tree, experiment_schema()))
 
 
-def _value(value: Any, part: Schema) -> Any:
-    schema = resolved(next((entry for entry in part["anyOf"] if entry.get("type") != "null"), part) if "anyOf" in part else part)
+def _coerce_value(value: Any, part: Schema) -> Any:
+    schema = resolve_ref(next((entry for entry in part["anyOf"] if entry.get("type") != "null"), part) if "anyOf" in part else part)
     if isinstance(value, Mapping):
         parts = schema.get("properties", {})
-        groups = {name for name in parts if resolved(parts[name]).get("type") in ("object", "array")}
-        return {name: _value(below, parts.get(name, {})) for name, below in value.items() if below is not None or name not in groups}
+        groups = {name for name in parts if resolve_ref(parts[name]).get("type") in ("object", "array")}
+        return {name: _coerce_value(below, parts.get(name, {})) for name, below in value.items() if below is not None or name not in groups}
     if isinstance(value, list):
-        items = resolved(schema.get("items", {}))
-        return [_value(entry, fault_schema(_kind(entry)) if "oneOf" in items else items) for entry in value]
-    return _scalar(value, schema) if isinstance(value, str) else value
+        items = resolve_ref(schema.get("items", {}))
+        return [_coerce_value(entry, fault_schema(_fault_kind(entry)) if "oneOf" in items else items) for entry in value]
+    return _coerce_scalar(value, schema) if isinstance(value, str) else value
 
 
-def _scalar(text: str, schema: Schema) -> Any:
+def _coerce_scalar(text: str, schema: Schema) -> Any:
     if "enum" in schema or "const" in schema:
-        return _choice(text, schema.get("enum", [schema.get("const")]))
-    kind, number = schema.get("type"), _number(text)
+        return _match_choice(text, schema.get("enum", [schema.get("const")]))
+    kind, number = schema.get("type"), _parse_finite_number(text)
     if kind == "boolean":
         return _BOOLEAN_WORDS.get(text.strip().casefold(), text)
     if kind == "integer" and number is not None and number.is_integer():
         return int(text) if text.strip().isdecimal() else int(number)  # A float would keep only 15 digits.
-    if kind == _DURATION and number is None:
+    if kind == _DURATION_SCHEMA_TYPE and number is None:
         number = parse_duration_s(text)
-    return number if kind in ("number", _DURATION) and number is not None else text
+    return number if kind in ("number", _DURATION_SCHEMA_TYPE) and number is not None else text
 
 
-def _choice(text: str, choices: list[Any]) -> Any:
+def _match_choice(text: str, choices: list[Any]) -> Any:
     """Return the choice that `text` names, ignoring letter case. `true` means `on`, because YAML 1.1 programs write it that way."""
     word = text.strip().casefold()
     if "on" in choices:
@@ -56,7 +56,7 @@ def _choice(text: str, choices: list[Any]) -> Any:
     return next((choice for choice in choices if str(choice).casefold() == word), text)
 
 
-def _number(text: str) -> float | None:
+def _parse_finite_number(text: str) -> float | None:
     try:
         number = float(text)
     except ValueError:
@@ -64,5 +64,5 @@ def _number(text: str) -> float | None:
     return number if math.isfinite(number) else None
 
 
-def _kind(fault: Any) -> str:
+def _fault_kind(fault: Any) -> str:
     return str(fault.get("fault")).strip().casefold() if isinstance(fault, Mapping) else ""

@@ -11,7 +11,7 @@ ConsulVersion = Literal["1.2.2", "1.2.2-newgossip", "1.2.3", "1.22.3"]
 """1.2.2 is a version from before Target's upgrade to 1.2.3, 1.22.3 a current one; 1.2.2-newgossip is 1.2.2 with only the gossip libraries
 of 1.2.3."""
 
-LIMITS_CONNECTIONS: frozenset[ConsulVersion] = frozenset({"1.22.3"})
+CONNECTION_LIMIT_VERSIONS: frozenset[ConsulVersion] = frozenset({"1.22.3"})
 """Consul limits a client address to 200 connections by default from version 1.6.3 on."""
 
 Encryption = Literal["off", "on", "on-without-verify", "same-key-everywhere"]

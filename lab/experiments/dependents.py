@@ -11,12 +11,12 @@ from lab.experiments.experiment import Experiment, Workload
 from lab.experiments.fields import Location
 from lab.faults.fault import Action
 
-PHASES = ("outage_s", "flood_s", "recovery_s")
-_HEAL_AT_S = Action.model_fields["heal_at_s"].default
-_TIMES: tuple[tuple[str, str, float | None], ...] = (
-    ("faults", "heal_at_s", _HEAL_AT_S),
+PHASE_LENGTH_FIELDS = ("outage_s", "flood_s", "recovery_s")
+_DEFAULT_HEAL_AT_S = Action.model_fields["heal_at_s"].default
+_DEPENDENT_TIME_FIELDS: tuple[tuple[str, str, float | None], ...] = (
+    ("faults", "heal_at_s", _DEFAULT_HEAL_AT_S),
     ("remedies", "inject_at_s", None),
-    ("remedies", "heal_at_s", _HEAL_AT_S),
+    ("remedies", "heal_at_s", _DEFAULT_HEAL_AT_S),
     ("limits", "from_s", None),
     ("limits", "to_s", None),
 )
@@ -31,29 +31,29 @@ def dependent_changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> di
     moved: dict[Location, float] = {}
     old_ends, new_ends = _phase_ends_s(before), _phase_ends_s(after)
     if old_ends and new_ends:
-        for group, name, default in _TIMES:
-            for index, entry in _entries(after, group):
+        for group, name, default in _DEPENDENT_TIME_FIELDS:
+            for index, entry in _numbered_list_entries(after, group):
                 at_s = entry.get(name, default)
                 if at_s and at_s in old_ends and (new_s := new_ends[old_ends.index(at_s)]) != at_s:
                     moved[group, index, name] = new_s
-    if (pods := _pods(after)) != _pods(before) and isinstance(pods, int):
-        moved |= {("faults", index, "pods_high"): pods for index, fault in _entries(after, "faults") if "pods_high" in fault}
+    if (pods := _workload_pod_count(after)) != _workload_pod_count(before) and isinstance(pods, int):
+        moved |= {("faults", index, "pods_high"): pods for index, fault in _numbered_list_entries(after, "faults") if "pods_high" in fault}
     return moved
 
 
 def _phase_ends_s(fields: Mapping[str, Any]) -> list[float] | None:
-    lengths_s = [fields.get(name, Experiment.model_fields[name].default) for name in PHASES]
+    lengths_s = [fields.get(name, Experiment.model_fields[name].default) for name in PHASE_LENGTH_FIELDS]
     if not all(isinstance(length_s, int | float) for length_s in lengths_s):
         return None
     return [round(end_s, 9) for end_s in accumulate(lengths_s)]
 
 
-def _pods(fields: Mapping[str, Any]) -> object:
+def _workload_pod_count(fields: Mapping[str, Any]) -> object:
     workload = fields.get("workload", {})
     return workload.get("pods", Workload().pods) if isinstance(workload, Mapping) else None
 
 
-def _entries(fields: Mapping[str, Any], group: str) -> Iterator[tuple[int, Mapping[str, Any]]]:
+def _numbered_list_entries(fields: Mapping[str, Any], group: str) -> Iterator[tuple[int, Mapping[str, Any]]]:
     entries = fields.get(group)
     if isinstance(entries, list):
         yield from ((index, entry) for index, entry in enumerate(entries) if isinstance(entry, Mapping))

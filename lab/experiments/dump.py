@@ -15,12 +15,12 @@ from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.experiments.experiment import NAME_PATTERN, Experiment
 from lab.experiments.fields import Location
-from lab.experiments.load import SCHEMA, apply_overrides, read, validate
-from lab.experiments.yaml_source import text_parser
+from lab.experiments.load import SCHEMA_PATH, apply_overrides, read_source, validate_experiment
+from lab.experiments.yaml_source import scalars_as_text_parser
 
 SCHEMA_COMMENT = "# yaml-language-server: $schema="
 """This first line tells an editor's YAML language server which schema to use."""
-WIDTH = 120
+YAML_LINE_WIDTH = 120
 
 
 def copy_with_overrides(target: Path, base: str, overrides: Sequence[str]) -> str:
@@ -28,26 +28,26 @@ def copy_with_overrides(target: Path, base: str, overrides: Sequence[str]) -> st
     comment, which explains the old value.
 
     Args:
-        target: path of the new file; the experiment is named after it (`name_of`).
+        target: path of the new file; the experiment is named after it (`experiment_name_for`).
         base: name or path of an existing experiment.
         overrides: `a.b=value`, as for a run.
 
     Raises:
         Refused: `base` does not exist, or the result is not a valid experiment.
     """
-    source = read(base)
+    source = read_source(base)
     tree = source.tree()
-    tree["name"] = name_of(target)
+    tree["name"] = experiment_name_for(target)
     changed = apply_overrides(tree, overrides)
-    validate(tree, changed, source.name)
+    validate_experiment(tree, changed, source.name)
     for location in changed:
-        _uncomment(tree, location)
-    text = _to_yaml(tree, text_parser())
+        _remove_line_comment(tree, location)
+    text = _to_yaml(tree, scalars_as_text_parser())
     body = text.split("\n", 1)[1] if text.startswith(SCHEMA_COMMENT) else text
-    return f"{SCHEMA_COMMENT}{schema_for(target)}\n{body}"
+    return f"{SCHEMA_COMMENT}{schema_path_for(target)}\n{body}"
 
 
-def _uncomment(tree: Any, location: Location) -> None:
+def _remove_line_comment(tree: Any, location: Location) -> None:
     """Remove the comment at the end of this line; the parser keeps it in one piece with the comments on the lines below."""
     *parents, key = location
     for parent in parents:
@@ -56,7 +56,7 @@ def _uncomment(tree: Any, location: Location) -> None:
         comment.value = "\n" + comment.value.partition("\n")[2]
 
 
-def name_of(target: Path) -> str:
+def experiment_name_for(target: Path) -> str:
     """Return the experiment's name: its file's name, with hyphens for characters that a name cannot have.
 
     Raises:
@@ -69,7 +69,7 @@ def name_of(target: Path) -> str:
     raise Refused(f"write the experiment {target}", what, f"lab experiments new {shlex.quote(str(target.with_name('mine.yaml')))}")
 
 
-def write_new(target: Path, text: str) -> None:
+def write_new_file(target: Path, text: str) -> None:
     """Write a new file. An existing file is never overwritten.
 
     Raises:
@@ -86,20 +86,20 @@ def write_new(target: Path, text: str) -> None:
         raise Refused(f"write the experiment {target}", error.strerror or str(error), "choose a folder that you can write to") from error
 
 
-def resolved(experiment: Experiment) -> str:
+def yaml_with_defaults(experiment: Experiment) -> str:
     """Return the experiment with every default filled in, as YAML that can be run again from any folder of this machine."""
-    return f"{SCHEMA_COMMENT}{SCHEMA}\n{_to_yaml(experiment.model_dump(mode='json'), YAML())}"
+    return f"{SCHEMA_COMMENT}{SCHEMA_PATH}\n{_to_yaml(experiment.model_dump(mode='json'), YAML())}"
 
 
-def schema_for(target: Path) -> str:
+def schema_path_for(target: Path) -> str:
     """Return the path from `target` to the schema, for editors: relative within the checkout, which may be moved; otherwise absolute."""
     if target.resolve().is_relative_to(project()):
-        return os.path.relpath(SCHEMA, target.resolve().parent)
-    return str(SCHEMA)
+        return os.path.relpath(SCHEMA_PATH, target.resolve().parent)
+    return str(SCHEMA_PATH)
 
 
 def _to_yaml(tree: object, yaml: YAML) -> str:
-    yaml.width = WIDTH
+    yaml.width = YAML_LINE_WIDTH
     yaml.indent(mapping=2, sequence=4, offset=2)
     out = io.StringIO()
     yaml.dump(tree, out)

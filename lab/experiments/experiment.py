@@ -13,9 +13,9 @@ from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, RUNTIME_SERIES, SHIPP
 from lab.core.strict import Strict
 from lab.experiments.consul import Consul
 from lab.experiments.limits import Limit
-from lab.experiments.neighbour import Neighbour, Wanted
+from lab.experiments.neighbour import ExpectedState, Neighbour
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
-from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, select
+from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, select_shippers
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
@@ -110,7 +110,7 @@ class Workload(Strict):
     @property
     def shippers(self) -> tuple[shipper_table.Shipper, ...]:
         """Return all shippers of a run. The first one writes to the topic `logs`."""
-        return select(self.shipper, self.shipper_config, self.shipper_image, self.shipper_command, self.compared_shippers)
+        return select_shippers(self.shipper, self.shipper_config, self.shipper_image, self.shipper_command, self.compared_shippers)
 
 
 class Shape(Strict):
@@ -168,7 +168,7 @@ class Expected(Strict):
 
     verdict: Annotated[Literal["held", "deviated"], SIMULATED]
     links: Annotated[list[Link], SIMULATED] = Field(default_factory=list, description="links that must fire, in this order")
-    neighbour: Annotated[Wanted, SIMULATED] = Field(
+    neighbour: Annotated[ExpectedState, SIMULATED] = Field(
         "unasked",
         description="state of the neighbour: calm, poisoned (it stays Ready, but link 5 or 6 fires there), or unasked (any)",
     )

@@ -8,11 +8,11 @@ from typing import Any
 from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap
 
-from lab.experiments.fields import Location, allowed_at, fields, schema_at
+from lab.experiments.fields import Location, all_fields, allowed_values_at, schema_at
 from lab.faults.table import FAULTS
 
 
-def explain(error: ValidationError, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> list[str]:
+def explain_errors(error: ValidationError, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> list[str]:
     """Return one sentence for each error.
 
     Args:
@@ -35,19 +35,19 @@ def _describe_error(detail: Any, written: Mapping[str, Any], tree: CommentedMap,
     field = ".".join(str(key) for key in location)
     if detail["type"] == "extra_forbidden":
         names = sorted(schema_at(location[:-1], kind).get("properties", {}))
-        message = f"unknown field{_suggestion(str(location[-1]), names)}; allowed: {', '.join(names)}"
+        message = f"unknown field{_suggest_field(str(location[-1]), names)}; allowed: {', '.join(names)}"
     elif detail["type"] in {"missing", "union_tag_not_found"}:
-        message = f"the field is missing{_allowed(location, kind)}"
+        message = f"the field is missing{_allowed_values_hint(location, kind)}"
     elif detail["type"] != "value_error":
         given = _value_as_written(written, location)
-        return f"{where}: {field} is {given}{_in_seconds(detail, given)}{_allowed(location, kind)}"
+        return f"{where}: {field} is {given}{_seconds_hint(detail, given)}{_allowed_values_hint(location, kind)}"
     return f"{where}: {message}" if message.startswith(field) else f"{where}: {field}: {message}"
 
 
-def _suggestion(name: str, names: list[str]) -> str:
+def _suggest_field(name: str, names: list[str]) -> str:
     """Suggest the closest field that is allowed there, or else a field of that name elsewhere."""
     near = next(iter(difflib.get_close_matches(name.casefold(), names, 1)), "")
-    near = near or next((field.path for field in fields() if field.path.rpartition(".")[2] == name.casefold()), "")
+    near = near or next((field.path for field in all_fields() if field.path.rpartition(".")[2] == name.casefold()), "")
     return f", did you mean {near}?" if near else ""
 
 
@@ -64,7 +64,7 @@ def _value_as_written(written: Any, location: Location) -> str:
     return "empty" if written is None else "a group of fields" if isinstance(written, Mapping) else "a list"
 
 
-def _in_seconds(detail: Any, given: str) -> str:
+def _seconds_hint(detail: Any, given: str) -> str:
     """Explain a time with a unit that is out of bounds, because `1h30m` does not show that it is more than 3600."""
     wrong = {"less_than_equal": "too long", "greater_than_equal": "too short"}.get(detail["type"])
     return f" ({detail['input']:g} seconds, {wrong})" if wrong and given[-1:].isalpha() else ""
@@ -90,8 +90,8 @@ def _file_location(location: Location, wrong: str) -> tuple[Location, str]:
     return ((*place, "fault") if wrong.startswith("union_tag") else place), kind
 
 
-def _allowed(location: Location, fault: str = "") -> str:
-    words = ", ".join(FAULTS) if location[-1:] == ("fault",) else allowed_at(location, fault)
+def _allowed_values_hint(location: Location, fault: str = "") -> str:
+    words = ", ".join(FAULTS) if location[-1:] == ("fault",) else allowed_values_at(location, fault)
     description = schema_at(location).get("description")
     explained = f" ({description})" if words.startswith("text that matches") and description else ""
     return f"; allowed: {words}{explained}" if words else ""

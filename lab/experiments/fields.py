@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.experiments.experiment import Experiment
-from lab.experiments.links import FILES
+from lab.experiments.links import LINK_MODULES
 
 Location = tuple[int | str, ...]
 """A location is the path of a field, such as `("faults", 0, "heal_at_s")`."""
@@ -36,7 +36,7 @@ class FieldDoc:
     description: str
 
 
-def fields(faults: Sequence[str] = ()) -> list[FieldDoc]:
+def all_fields(faults: Sequence[str] = ()) -> list[FieldDoc]:
     """Return every field in the order of the schema, with those of each fault in `faults` under its number."""
     return list(_fields_under((), experiment_schema(), faults))
 
@@ -56,7 +56,7 @@ def limit_fields() -> list[FieldDoc]:
     return list(_fields_under(("limits", "N"), schema_at(("limits", 0)), ()))
 
 
-def allowed_at(location: Location, fault: str = "") -> str:
+def allowed_values_at(location: Location, fault: str = "") -> str:
     """Return the allowed values in words, or "" if there is no such field.
 
     Args:
@@ -66,9 +66,9 @@ def allowed_at(location: Location, fault: str = "") -> str:
     return describe_allowed(node) if (node := schema_at(location, fault)) else ""
 
 
-def is_text(location: Location) -> bool:
+def is_text_field(location: Location) -> bool:
     """Return whether the field accepts any text."""
-    return allowed_at(location).startswith("text")
+    return allowed_values_at(location).startswith("text")
 
 
 def describe_allowed(schema: Schema) -> str:
@@ -76,18 +76,18 @@ def describe_allowed(schema: Schema) -> str:
     if "enum" in schema or "const" in schema:
         return _join_with_or([_as_yaml(value) for value in schema.get("enum", [schema.get("const")])])
     if "anyOf" in schema:
-        return ", or ".join(describe_allowed(resolved(part)) for part in schema["anyOf"])
+        return ", or ".join(describe_allowed(resolve_ref(part)) for part in schema["anyOf"])
     kind = schema.get("type")
     if kind == "array":
-        items = resolved(schema["items"])
+        items = resolve_ref(schema["items"])
         if "oneOf" in items:
             return "a list of faults, each after a dash: - fault: pause-broker"
         return f"a list{', each with' if 'properties' in items else ' of'} {describe_allowed(items)}"
     plain = {
-        "integer": f"a whole number{_bounds(schema)}",
-        "number": f"a number{_bounds(schema)}",
+        "integer": f"a whole number{_describe_bounds(schema)}",
+        "number": f"a number{_describe_bounds(schema)}",
         "boolean": "true or false",
-        "['number', 'string']": f"a number of seconds{_bounds(schema)}, or a time such as {_example_times(schema)}",
+        "['number', 'string']": f"a number of seconds{_describe_bounds(schema)}, or a time such as {_example_durations(schema)}",
         "null": "null",
         "string": f"text that matches {schema['pattern']}" if "pattern" in schema else "text",
     }
@@ -96,28 +96,28 @@ def describe_allowed(schema: Schema) -> str:
 
 def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldDoc]:
     for name, raw in node.get("properties", {}).items():
-        part = resolved(raw)
+        part = resolve_ref(raw)
         if "properties" in part:
             yield from _fields_under((*location, name), part, faults)
             continue
-        yield _describe(".".join(map(str, (*location, name))), name, node)
+        yield _describe_field(".".join(map(str, (*location, name))), name, node)
         if name == "faults":
             for number, kind in enumerate(faults):
                 yield from _fields_under((*location, name, number), fault_schema(kind), ())
 
 
-def _describe(path: str, name: str, owner: Schema) -> FieldDoc:
-    part = resolved(owner["properties"][name])
+def _describe_field(path: str, name: str, owner: Schema) -> FieldDoc:
+    part = resolve_ref(owner["properties"][name])
     default = "" if name in owner.get("required", ()) else _as_yaml(part.get("default", []))
     choices = [_as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
     return FieldDoc(path, describe_allowed(part), default, tuple(choices), part.get("description", ""))
 
 
 def schema_at(location: Location, fault: str = "") -> Schema:
-    """Return the schema of a field, which is empty if there is no such field. The arguments are those of `allowed_at`."""
+    """Return the schema of a field, which is empty if there is no such field. The arguments are those of `allowed_values_at`."""
     node = experiment_schema()
     for key in location:
-        node = resolved(node.get("items", {}) if isinstance(key, int) else node.get("properties", {}).get(key, {}))
+        node = resolve_ref(node.get("items", {}) if isinstance(key, int) else node.get("properties", {}).get(key, {}))
         node = fault_schema(fault) if "oneOf" in node else node
     return node
 
@@ -127,7 +127,7 @@ def experiment_schema() -> Schema:
     """Return the schema of an experiment, with the numbers of the links."""
     schema = Experiment.model_json_schema()
     for owner, name in ((schema, "hypothesis_links"), (schema["$defs"]["Expected"], "links")):
-        owner["properties"][name]["items"] = {"enum": list(FILES), "type": "integer"}
+        owner["properties"][name]["items"] = {"enum": list(LINK_MODULES), "type": "integer"}
     return schema
 
 
@@ -139,10 +139,10 @@ def schema_text() -> str:
 def fault_schema(kind: str) -> Schema:
     """Return the schema of this kind of fault; without fields if it is unknown."""
     reference = experiment_schema()["properties"]["faults"]["items"]["discriminator"]["mapping"].get(kind)
-    return {"properties": {}} if reference is None else resolved({"$ref": reference})
+    return {"properties": {}} if reference is None else resolve_ref({"$ref": reference})
 
 
-def resolved(part: Schema) -> Schema:
+def resolve_ref(part: Schema) -> Schema:
     """Return `part` with its `$ref` resolved; keys next to the reference take precedence."""
     if "$ref" not in part:
         return part
@@ -150,14 +150,14 @@ def resolved(part: Schema) -> Schema:
     return {**named, **{key: value for key, value in part.items() if key != "$ref"}}
 
 
-def _example_times(schema: Schema) -> str:
+def _example_durations(schema: Schema) -> str:
     """Return up to two times with units that are within the bounds of the field."""
     times_s = {"90s": 90, "5m": 300, "30s": 30, "5s": 5, "500ms": 0.5}
     fitting = [text for text, time_s in times_s.items() if schema.get("minimum", 0) <= time_s <= schema.get("maximum", time_s)]
     return _join_with_or(fitting[:2])
 
 
-def _bounds(schema: Schema) -> str:
+def _describe_bounds(schema: Schema) -> str:
     least, most = schema.get("minimum"), schema.get("maximum")
     if least is not None and most is not None:
         return f", {least:g} to {most:g}"

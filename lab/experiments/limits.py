@@ -12,10 +12,10 @@ from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP, SHIPPER_TOTALS_HEL
 from lab.core.strict import Strict
 
 Phase = Literal["steady", "outage", "flood", "recovery"]
-Moment = Annotated[Duration, Field(ge=0, le=14_400)]
+SecondsAfterSteady = Annotated[Duration, Field(ge=0, le=14_400)]
 
 
-def _in_unit(value: Any, info: ValidationInfo) -> Any:
+def _convert_to_series_unit(value: Any, info: ValidationInfo) -> Any:
     """Return the number in the unit of the series: `2 s` is 2000 for `consul_read_ms`."""
     if not isinstance(value, str):
         return value
@@ -31,7 +31,7 @@ def _in_unit(value: Any, info: ValidationInfo) -> Any:
 
 Bound = Annotated[
     float | None,
-    BeforeValidator(_in_unit),
+    BeforeValidator(_convert_to_series_unit),
     WithJsonSchema({"anyOf": [{"type": "number"}, {"type": "string"}, {"type": "null"}], "default": None}),
 ]
 
@@ -50,8 +50,12 @@ class Limit(Strict):
     )
     min: Bound = Field(None, description="the smallest value allowed")
     during: Phase | None = Field(None, description="the phase to check; null: everything after the steady phase")
-    from_s: Moment | None = Field(None, description="start of the time to check, in seconds after the steady phase; instead of during")
-    to_s: Moment | None = Field(None, description="end of the time to check, in seconds after the steady phase; instead of during")
+    from_s: SecondsAfterSteady | None = Field(
+        None, description="start of the time to check, in seconds after the steady phase; instead of during"
+    )
+    to_s: SecondsAfterSteady | None = Field(
+        None, description="end of the time to check, in seconds after the steady phase; instead of during"
+    )
 
     @field_validator("series")
     @classmethod

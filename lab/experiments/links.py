@@ -2,7 +2,7 @@
 here.
 """
 
-FILES = {
+LINK_MODULES = {
     0: "broker_away",
     1: "log_flood",
     2: "node_starved",

@@ -15,24 +15,24 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
 from lab.core.errors import Refused
 from lab.core.paths import expand_user
-from lab.experiments.coerce import coerce
+from lab.experiments.coerce import coerce_to_field_types
 from lab.experiments.dependents import dependent_changes
 from lab.experiments.experiment import Experiment
-from lab.experiments.explain import explain
-from lab.experiments.fields import Location, allowed_at, is_text
-from lab.experiments.links import FILES
-from lab.experiments.yaml_source import PARSER_ERRORS, decode, parse, text_parser, to_plain_data
+from lab.experiments.explain import explain_errors
+from lab.experiments.fields import Location, allowed_values_at, is_text_field
+from lab.experiments.links import LINK_MODULES
+from lab.experiments.yaml_source import PARSER_ERRORS, decode_text, parse_fields, scalars_as_text_parser, to_plain_data
 
-FOLDER = Path(__file__).resolve().parent
-EXPERIMENTS = {path.stem: path for path in sorted((FOLDER / "builtin").glob("*.yaml"))}
+PACKAGE_FOLDER = Path(__file__).resolve().parent
+EXPERIMENTS = {path.stem: path for path in sorted((PACKAGE_FOLDER / "builtin").glob("*.yaml"))}
 """These experiments come with the lab."""
 ALIASES = {"ordered-flood": "log-burst"}
 """These former names still work. An experiment keeps the name by which it was loaded, so its folders and stored sweeps still match."""
 
-SCHEMA = FOLDER / "experiment.schema.json"
+SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"
 """This file is the published schema (`lab.experiments.fields.schema_text`)."""
 
-EXTENSIONS = (".yaml", ".yml", ".json")
+FILE_EXTENSIONS = (".yaml", ".yml", ".json")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class ExperimentSource:
         Raises:
             Refused: it is not YAML with fields.
         """
-        return parse(self.text, f"read the experiment {self.name}")
+        return parse_fields(self.text, f"read the experiment {self.name}")
 
 
 def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = ()) -> Experiment:
@@ -62,14 +62,14 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
     Raises:
         Refused: it does not exist, cannot be read or is not a valid experiment; the message lists every error.
     """
-    written = read(source) if isinstance(source, str) else source
+    written = read_source(source) if isinstance(source, str) else source
     tree = written.tree()
     changed = apply_overrides(tree, overrides)
-    experiment = validate(tree, changed, written.name)
-    values = dict(_leaves(experiment.model_dump()))
+    experiment = validate_experiment(tree, changed, written.name)
+    values = dict(_leaf_values(experiment.model_dump()))
     user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
     if not is_builtin(written.name):
-        user_set |= {path for path, value in values.items() if (path, value) not in _cascade_values()}
+        user_set |= {path for path, value in values.items() if (path, value) not in _builtin_cascade_values()}
     return experiment.with_user_set(".".join(map(str, path)) for path in user_set)
 
 
@@ -79,22 +79,22 @@ def is_builtin(name: str) -> bool:
 
 
 @functools.cache
-def _cascade_values() -> list[tuple[Location, object]]:
-    return list(_leaves(load_experiment("cascade").model_dump()))
+def _builtin_cascade_values() -> list[tuple[Location, object]]:
+    return list(_leaf_values(load_experiment("cascade").model_dump()))
 
 
-def _leaves(value: object, path: Location = ()) -> Iterator[tuple[Location, object]]:
+def _leaf_values(value: object, path: Location = ()) -> Iterator[tuple[Location, object]]:
     """Yield each value of a dumped experiment with its location. A list of plain values counts as one value."""
     if isinstance(value, list) and value and isinstance(value[0], dict):
         value = dict(enumerate(value))
     if isinstance(value, dict):
         for key, child in value.items():
-            yield from _leaves(child, (*path, key))
+            yield from _leaf_values(child, (*path, key))
     else:
         yield path, value
 
 
-def validate(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Experiment:
+def validate_experiment(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> Experiment:
     """Validate `tree` and return the experiment.
 
     Args:
@@ -107,9 +107,9 @@ def validate(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> 
     """
     written = to_plain_data(tree)
     try:
-        return Experiment.model_validate(coerce(written), context={"links": FILES})
+        return Experiment.model_validate(coerce_to_field_types(written), context={"links": LINK_MODULES})
     except ValidationError as error:
-        wrong = explain(error, written, tree, changed)
+        wrong = explain_errors(error, written, tree, changed)
         raise Refused(
             f"use the experiment {name}",
             "\n         ".join(wrong),  # This aligns each error with the first, which follows "  cause: ".
@@ -117,7 +117,7 @@ def validate(tree: CommentedMap, changed: Mapping[Location, str], name: str) -> 
         ) from error
 
 
-def read(name_or_path: str) -> ExperimentSource:
+def read_source(name_or_path: str) -> ExperimentSource:
     """Read the text of an experiment, by name, from a file, or from standard input for `-`.
 
     Raises:
@@ -129,15 +129,15 @@ def read(name_or_path: str) -> ExperimentSource:
         return ExperimentSource(name_or_path, text.replace(f"\nname: {name}\n", f"\nname: {name_or_path}\n", 1))
     if name_or_path == "-":
         name, what = "from standard input", "read the experiment from standard input"
-        return ExperimentSource(name, decode(sys.stdin.buffer.read(), what))
+        return ExperimentSource(name, decode_text(sys.stdin.buffer.read(), what))
     if not name_or_path.strip():
         raise Refused("find the experiment", "its name is empty", "lab experiments list")
     path, what = expand_user(name_or_path), f"read the experiment {name_or_path}"
     try:
         if path.is_dir():
             files = [str(path / name) for name in _experiment_files(path)]
-            raise Refused(what, "it is a folder", f"choose a file: {_first_few(files) or 'lab experiments new mine.yaml writes one'}")
-        return ExperimentSource(name_or_path, decode(path.read_bytes(), what))
+            raise Refused(what, "it is a folder", f"choose a file: {_join_first_five(files) or 'lab experiments new mine.yaml writes one'}")
+        return ExperimentSource(name_or_path, decode_text(path.read_bytes(), what))
     except FileNotFoundError as error:
         raise _unknown_name_error(name_or_path, path) from error
     except (OSError, ValueError) as error:
@@ -147,23 +147,23 @@ def read(name_or_path: str) -> ExperimentSource:
 def _unknown_name_error(name: str, path: Path) -> Refused:
     """Return the error for an unknown name, with a suggestion from the built-in names and the files in that folder."""
     choices = f"one of {', '.join(sorted(EXPERIMENTS))}, or the path of a file"
-    near = _most_similar(path.stem, [*EXPERIMENTS, *_experiment_files(path.parent)])
+    near = _most_similar_name(path.stem, [*EXPERIMENTS, *_experiment_files(path.parent)])
     hint = f"did you mean {near if near in EXPERIMENTS else path.parent / near}? " if near else ""
     return Refused(f"find the experiment {name}", "no experiment and no file has this name", f"{hint}{choices}")
 
 
 def _experiment_files(folder: Path) -> list[str]:
     try:
-        return sorted(path.name for path in folder.iterdir() if path.suffix.casefold() in EXTENSIONS)
+        return sorted(path.name for path in folder.iterdir() if path.suffix.casefold() in FILE_EXTENSIONS)
     except OSError:
         return []
 
 
-def _first_few(names: Sequence[str]) -> str:
+def _join_first_five(names: Sequence[str]) -> str:
     return ", ".join([*names[:5], *(["..."] if len(names) > 5 else [])])
 
 
-def _most_similar(stem: str, names: Iterable[str]) -> str:
+def _most_similar_name(stem: str, names: Iterable[str]) -> str:
     """Return the most similar name, ignoring letter case and file extension."""
     stems = {Path(name).stem.casefold(): name for name in names}
     return next((stems[name] for name in difflib.get_close_matches(stem.casefold(), stems, 1)), "")
@@ -180,20 +180,20 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
     """
     changed: dict[Location, str] = {}
     named: set[Location] = set()
-    before = coerce(to_plain_data(tree))
+    before = coerce_to_field_types(to_plain_data(tree))
     for override in overrides:
         keys = _apply_override(tree, override)
-        for (group, index, name), value in dependent_changes(before, coerce(to_plain_data(tree))).items():
+        for (group, index, name), value in dependent_changes(before, coerce_to_field_types(to_plain_data(tree))).items():
             if (group, index, name) not in named or keys in named:
                 tree[group][index][name] = f"{value:.12g}"
                 changed[group, index, name] = override
         named.add(keys)
         changed[keys] = override
-        before = coerce(to_plain_data(tree))
+        before = coerce_to_field_types(to_plain_data(tree))
     return changed
 
 
-def location(field: str) -> Location:
+def parse_location(field: str) -> Location:
     """Return the location of a field; `faults[0].heal_at_s` is `faults.0.heal_at_s`."""
     keys = re.sub(r"\[(\d+)\]", r".\1", field.strip()).split(".")
     return tuple(int(key) if key.isdecimal() else key for key in keys)
@@ -201,36 +201,38 @@ def location(field: str) -> Location:
 
 def _apply_override(tree: CommentedMap, override: str) -> Location:
     field, equals, text = override.partition("=")
-    keys = location(field)
+    keys = parse_location(field)
     if not equals or not field.strip():
-        raise Refused(f"use --set {override}", f"it is not FIELD=VALUE{_allowed(keys)}", "write it as --set workload.pods=40")
+        raise Refused(f"use --set {override}", f"it is not FIELD=VALUE{_allowed_values_hint(keys)}", "write it as --set workload.pods=40")
     value = _parse_value(text, keys, override)
     branch: Any = tree
     for key, below in pairwise(keys):
         if isinstance(branch, CommentedMap) and branch.get(key) is None:
             branch[key] = CommentedSeq() if isinstance(below, int) else CommentedMap()
-        branch = _child(branch, key, override)
+        branch = _require_child(branch, key, override)
     if not isinstance(branch, CommentedMap):
-        _child(branch, keys[-1], override)
+        _require_child(branch, keys[-1], override)
     branch[keys[-1]] = value
     return keys
 
 
 def _parse_value(text: str, keys: Location, override: str) -> Any:
     """Parse the value as YAML. For a text field, an unquoted value is taken literally, with its colons and hashes."""
-    if is_text(keys) and text.strip()[:1] not in ("'", '"'):
+    if is_text_field(keys) and text.strip()[:1] not in ("'", '"'):
         return text.strip()
     wrong = f"{text:.60} is not YAML" if text.strip() else "the value is missing"
     try:
         if text.strip():
-            return text_parser().load(text)
+            return scalars_as_text_parser().load(text)
     except PARSER_ERRORS:
-        if is_text(keys):  # Only the first word of the text is in quotes.
+        if is_text_field(keys):  # Only the first word of the text is in quotes.
             return text.strip()
-    raise Refused(f"use --set {override}", f"{override.partition('=')[0]}: {wrong}{_allowed(keys)}", "write it as --set workload.pods=40")
+    raise Refused(
+        f"use --set {override}", f"{override.partition('=')[0]}: {wrong}{_allowed_values_hint(keys)}", "write it as --set workload.pods=40"
+    )
 
 
-def _child(branch: Any, key: int | str, override: str) -> Any:
+def _require_child(branch: Any, key: int | str, override: str) -> Any:
     if isinstance(branch, CommentedMap) and key in branch:
         return branch[key]
     if isinstance(branch, CommentedSeq) and isinstance(key, int) and key < len(branch):
@@ -239,5 +241,5 @@ def _child(branch: Any, key: int | str, override: str) -> Any:
     raise Refused(f"use --set {override}", f"there is no {key}: {has}", "lab experiments fields lists every field")
 
 
-def _allowed(keys: Location) -> str:
-    return f"; allowed: {words}" if (words := allowed_at(keys)) else ""
+def _allowed_values_hint(keys: Location) -> str:
+    return f"; allowed: {words}" if (words := allowed_values_at(keys)) else ""

@@ -10,11 +10,11 @@ from pydantic import Field
 from lab.core.strict import Strict
 from lab.experiments.traits import SIMULATED, Traits
 
-PREFIX = "neighbour"
+NAME_PREFIX = "neighbour"
 """The names of the neighbour's pods and gossip members start with `neighbour-`, those of its series and events with `neighbour_`."""
-Wanted = Literal["calm", "poisoned", "unasked"]
-Found = Literal["calm", "poisoned", "unknown"]
-"""`Wanted` is the expected state of the neighbour, and `Found` the observed one."""
+ExpectedState = Literal["calm", "poisoned", "unasked"]
+ObservedState = Literal["calm", "poisoned", "unknown"]
+"""`ExpectedState` is the expected state of the neighbour, and `ObservedState` the observed one."""
 
 
 class Neighbour(Strict):
@@ -44,9 +44,9 @@ class Neighbour(Strict):
 
 def is_neighbour(member: str) -> bool:
     """Return whether this gossip member belongs to the neighbour."""
-    return member.startswith(f"{PREFIX}-")
+    return member.startswith(f"{NAME_PREFIX}-")
 
 
 def series_prefix(number: int) -> str:
     """Return the prefix of the series and events of the neighbour with this number, counted from 1."""
-    return f"{PREFIX}{number if number > 1 else ''}_"
+    return f"{NAME_PREFIX}{number if number > 1 else ''}_"

@@ -10,7 +10,7 @@ from lab.core.image_names import with_default_tag
 from lab.shippers import table
 from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
 
-__all__ = ["DEFAULT_SHIPPER", "ComparedShipper", "Shipper", "select"]
+__all__ = ["DEFAULT_SHIPPER", "ComparedShipper", "Shipper", "select_shippers"]
 
 if TYPE_CHECKING:
     Shipper = str
@@ -20,7 +20,7 @@ else:
     ComparedShipper = Literal[tuple(name for name, shipper in SHIPPERS.items() if shipper.image and name != DEFAULT_SHIPPER)]
 
 
-def select(name: str, config: str, image: str, command: Sequence[str], compared: Sequence[str]) -> tuple[table.Shipper, ...]:
+def select_shippers(name: str, config: str, image: str, command: Sequence[str], compared: Sequence[str]) -> tuple[table.Shipper, ...]:
     """Return the named shipper with the user's changes, followed by the compared ones, each with its own topic."""
     first = SHIPPERS[name]
     if config or image or command:

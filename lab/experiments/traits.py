@@ -37,7 +37,7 @@ class Setting:
     traits: Traits
 
 
-def settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
+def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
     """Yield every field of an experiment, or of one of its groups. A list counts as one field.
 
     Raises:
@@ -46,7 +46,7 @@ def settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
     for name, field in type(model).model_fields.items():
         value = getattr(model, name)
         if isinstance(value, BaseModel):
-            yield from settings(value, f"{prefix}{name}.")
+            yield from iter_settings(value, f"{prefix}{name}.")
             continue
         traits = next((item for item in field.metadata if isinstance(item, Traits)), None)
         if traits is None:
@@ -56,7 +56,7 @@ def settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
 
 def calibration_values(model: BaseModel) -> dict[str, Any]:
     """Return the values that affect the calibration, by their path within `model` (an experiment or its workload)."""
-    return {setting.path: setting.value for setting in settings(model) if setting.traits.calibration}
+    return {setting.path: setting.value for setting in iter_settings(model) if setting.traits.calibration}
 
 
 def calibration_key(model: BaseModel) -> str:

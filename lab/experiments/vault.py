@@ -13,10 +13,10 @@ Storage = Literal["consul", "raft"]
 
 DEFAULT_STORAGE: Storage = "consul"
 
-INSTANCES: Final[Mapping[Storage, int]] = {"consul": 2, "raft": 3}
+INSTANCE_COUNTS: Final[Mapping[Storage, int]] = {"consul": 2, "raft": 3}
 """With Consul, Vault has an active instance and a standby. With raft it has three, because a majority must survive the loss of one."""
 
-ACTIVE: Final = 200
+ACTIVE_STATUS: Final = 200
 """`/v1/sys/health` returns this status for the active instance; 429 is a standby, 503 is sealed (Vault http/sys_health.go)."""
 
 

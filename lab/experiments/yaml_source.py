@@ -16,8 +16,8 @@ from ruamel.yaml.resolver import VersionedResolver
 
 from lab.core.errors import Refused
 
-EXAMPLE = "for an example: lab experiments show cascade"
-_TEMPLATE = re.compile(r"(?m)^ *(?:- +)?(?:[\w.-]+: +)?(?P<template>\{\{.*?\}\}|\{%.*?%\}|<%.*?%>)")
+EXAMPLE_HINT = "for an example: lab experiments show cascade"
+_TEMPLATE_PLACEHOLDER = re.compile(r"(?m)^ *(?:- +)?(?:[\w.-]+: +)?(?P<template>\{\{.*?\}\}|\{%.*?%\}|<%.*?%>)")
 PARSER_ERRORS = (YAMLError, ValueError, TypeError, LookupError, AttributeError, RuntimeError)
 """ruamel.yaml raises these for invalid YAML, some of them because of its own bugs."""
 _RESOLVED_TAGS = ("map", "seq", "null", "merge")
@@ -31,7 +31,7 @@ class _TextResolver(VersionedResolver):
         return tag if str(tag).rpartition(":")[2] in _RESOLVED_TAGS else self.DEFAULT_SCALAR_TAG
 
 
-def text_parser() -> YAML:
+def scalars_as_text_parser() -> YAML:
     """Return a YAML parser that keeps scalars as text, and comments for writing."""
     yaml = YAML()
     yaml.Resolver = _TextResolver
@@ -39,7 +39,7 @@ def text_parser() -> YAML:
     return yaml
 
 
-def decode(raw: bytes, what: str) -> str:
+def decode_text(raw: bytes, what: str) -> str:
     """Decode a file in any Unicode encoding, and normalize line ends and spaces.
 
     Args:
@@ -63,7 +63,7 @@ def decode(raw: bytes, what: str) -> str:
     return re.sub(r"(?m)(?<=\S)[ \t]+|^[ \t]+$", lambda blanks: " " * len(blanks[0]), text)
 
 
-def parse(text: str, what: str) -> CommentedMap:
+def parse_fields(text: str, what: str) -> CommentedMap:
     """Parse the fields, with comments and line numbers.
 
     Args:
@@ -73,22 +73,22 @@ def parse(text: str, what: str) -> CommentedMap:
     Raises:
         Refused: it is not YAML, has no fields, or has more than one experiment.
     """
-    if match := _TEMPLATE.search(text):
+    if match := _TEMPLATE_PLACEHOLDER.search(text):
         line = text[: match.start("template")].count("\n") + 1
         cause = f"line {line}: {match['template']} is a template that was not filled in"
         raise Refused(what, cause, "replace it by a value, or pass one: --set workload.pods=40")
     try:
-        trees = [tree for tree in text_parser().load_all(text) if tree is not None]
+        trees = [tree for tree in scalars_as_text_parser().load_all(text) if tree is not None]
     except MarkedYAMLError as error:
-        raise _refusal(error, text, what) from error
+        raise _syntax_error(error, text, what) from error
     except PARSER_ERRORS as error:
-        raise Refused(what, f"it is not YAML: {_one_line(error)}", EXAMPLE) from error
+        raise Refused(what, f"it is not YAML: {_one_line(error)}", EXAMPLE_HINT) from error
     if len(trees) > 1:
         raise Refused(
             what, f"it holds {len(trees)} documents, separated by `---`, and an experiment is one document", "put each in its own file"
         )
     if not trees or not isinstance(trees[0], CommentedMap):
-        raise Refused(what, "line 1: the file must have fields (name: ..., title: ...)", EXAMPLE)
+        raise Refused(what, "line 1: the file must have fields (name: ..., title: ...)", EXAMPLE_HINT)
     return trees[0]
 
 
@@ -103,7 +103,7 @@ def to_plain_data(node: Any) -> Any:
     return None if node is None else str(node).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
-def _refusal(error: MarkedYAMLError, text: str, what: str) -> Refused:
+def _syntax_error(error: MarkedYAMLError, text: str, what: str) -> Refused:
     mark = error.problem_mark or error.context_mark
     if mark is None:
         return Refused(what, _one_line(error), "correct the YAML")

@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 from lab.adapters.kube import NAMESPACE, NAMESPACES, Kube
 from lab.core import paths
-from lab.experiments.consul import DEFAULT_VERSION, LIMITS_CONNECTIONS, Encryption
+from lab.experiments.consul import CONNECTION_LIMIT_VERSIONS, DEFAULT_VERSION, Encryption
 from lab.experiments.experiment import LINES_PER_REQUEST, Experiment, Workload
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.platform.gossip_key import gossip_file, gossip_key
@@ -187,7 +187,7 @@ def kustomization(overlay: Overlay, manifests: Path, folder: Path, pods: int = 0
         "factors/stdout": any(shipper.per_node for shipper in overlay.shippers),
         "factors/stoppable-kafka": overlay.stoppable_broker,
         "mitigations/vault-raft": overlay.vault == "raft",
-        "factors/unlimited-connections": overlay.consul in LIMITS_CONNECTIONS,
+        "factors/unlimited-connections": overlay.consul in CONNECTION_LIMIT_VERSIONS,
         "factors/no-consul": not overlay.consul_and_vault,
     }
     return {

@@ -15,7 +15,7 @@ from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, label_selecto
 from lab.core.agents import parse_member_name, pod_of_member
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.progress import Progress
-from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
+from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
@@ -44,7 +44,7 @@ BALANCED_ALLOWED_S = 240.0
 """The balancer has all pods within 28 s. If it queries a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
 SERVERS = 3
 GONE_STATES = ("failed", "left")
-CORE_PODS = {"vault": INSTANCES[DEFAULT_STORAGE], "balancer": 1, "consul": SERVERS, "kafka": 1}
+CORE_PODS = {"vault": INSTANCE_COUNTS[DEFAULT_STORAGE], "balancer": 1, "consul": SERVERS, "kafka": 1}
 """These services restart before a run, with this many pods, in this order. Vault is deleted before Consul, so that no old instance takes
 the new lock.
 """
@@ -234,7 +234,7 @@ def _await_service(cluster: PlatformCluster, progress: Progress, title: str, che
 
 def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]:
     """Return the number of pods of each service that restarts before a run, in the order of deletion."""
-    core = {**CORE_PODS, "vault": INSTANCES[overlay.vault]} if overlay.consul_and_vault else {"kafka": 1}
+    core = {**CORE_PODS, "vault": INSTANCE_COUNTS[overlay.vault]} if overlay.consul_and_vault else {"kafka": 1}
     if not overlay.logging:
         del core["kafka"]
     return {COLLECTOR: len(cluster.app_nodes), **core} if overlay.collects else core

@@ -13,7 +13,7 @@ from lab.core.clock import Clock
 from lab.core.endpoints import Endpoints
 from lab.core.errors import Refused
 from lab.core.progress import Progress
-from lab.experiments.vault import ACTIVE, INSTANCES, Storage
+from lab.experiments.vault import ACTIVE_STATUS, INSTANCE_COUNTS, Storage
 from lab.platform.wait import wait_until
 
 ALLOWED_S = 300.0
@@ -24,7 +24,7 @@ REQUEST_TIMEOUT_S = 30.0
 
 def instances(storage: Storage, endpoints: Endpoints) -> list[Vault]:
     """Return a client for each Vault instance of this storage, with time-outs that suit an operator's requests."""
-    return [Vault(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCES[storage])]
+    return [Vault(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCE_COUNTS[storage])]
 
 
 def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file: Path) -> None:
@@ -53,7 +53,7 @@ def _next_setup_step(vaults: Sequence[Vault], keys_file: Path) -> str | None:
         if health.sealed:
             vault.unseal(keys.unseal_key)
             sealed.append(vault.name)
-        elif health.status == ACTIVE:
+        elif health.status == ACTIVE_STATUS:
             active = vault
     if sealed:
         return f"{', '.join(sealed)} just unsealed"

@@ -17,7 +17,7 @@ from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
 from lab.core.nodes import Nodes
 from lab.core.protocols import Probe, Watch
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
-from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES, Storage
+from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS, Storage
 from lab.platform.shipped import TopicFollower
 from lab.platform.shipper_pods import SELECTOR
 from lab.probes import consul, runtime
@@ -112,7 +112,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
     servers = Consul(endpoints.consul_servers, timeout_s=10.0, keep=False)
     agents = Consul(endpoints.consul_agents, timeout_s=10.0, keep=False)
     catalog = Consul(endpoints.consul_servers, timeout_s=5.0, keep=False)
-    vaults = [Vault(number, endpoints, timeout_s=5.0) for number in range(INSTANCES[context.storage])]
+    vaults = [Vault(number, endpoints, timeout_s=5.0) for number in range(INSTANCE_COUNTS[context.storage])]
     front = balancer.Balancer(endpoints, timeout_s=5.0)
     return [
         member_counts(context.members, clock),

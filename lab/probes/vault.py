@@ -12,7 +12,7 @@ from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
-from lab.experiments.vault import ACTIVE
+from lab.experiments.vault import ACTIVE_STATUS
 from lab.probes.polling import Poller, missing, reason, timed
 
 NO_CREDENTIALS = "this lab has no credentials for Vault"
@@ -56,7 +56,7 @@ def _state(instance: Vault) -> Sequence[Reading]:
     return [
         Reading("vault_health_code", target, float(health.status)),
         Reading("vault_sealed", target, None if health.sealed is None else float(health.sealed), problem),
-        Reading("vault_leader", target, float(health.status == ACTIVE)),
+        Reading("vault_leader", target, float(health.status == ACTIVE_STATUS)),
     ]
 
 

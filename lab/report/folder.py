@@ -4,7 +4,7 @@ from pathlib import Path
 from shlex import quote
 
 from lab.checkers.judge import judge
-from lab.checkers.requests import samples
+from lab.checkers.requests import requests_as_samples
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
@@ -28,7 +28,7 @@ def read(folder: Path) -> tuple[History, Verdict]:
     history = History.read(folder / HISTORY_FILE)
     requests, problem = _requests(history, folder)
     verdict = judge(history, requests)
-    history.add_samples(list(samples(requests or ())))
+    history.add_samples(list(requests_as_samples(requests or ())))
     return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
 
 

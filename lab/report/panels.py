@@ -9,7 +9,7 @@ from typing import Any, Literal
 from lab.checkers.links.consul_slow import sliding_p99
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
-from lab.checkers.links.node_starved import LEASE_S, services_shares
+from lab.checkers.links.node_starved import LEASE_S, system_cpu_shares
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
@@ -234,7 +234,7 @@ def _nodes(history: History) -> list[Panel]:
 
 def _services_note(history: History) -> str:
     times = RunTimes.from_history(history)
-    shares = services_shares(history, times) if times else {}
+    shares = system_cpu_shares(history, times) if times else {}
     got = ", ".join(f"{short_node(node)} {number(share, 'share')}" for node, share in sorted(shares.items()))
     least = f" The least that they got in the flood, or before the node was lost, of what they use at rest: {got}." if got else ""
     return f"What a node uses less what its pods use.{least}"

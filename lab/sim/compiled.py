@@ -19,40 +19,40 @@ from numba.core.caching import UserProvidedCacheLocator
 
 from lab.core.paths import cache
 
-F = TypeVar("F", bound=Callable[..., Any])
+Function = TypeVar("Function", bound=Callable[..., Any])
 _njit: Any = numba.njit
 _unliteral: Any = types.unliteral
-_config: Any = numba.config
+_numba_config: Any = numba.config
 CACHE_HINT = "try: set CASCADE_LAB_CACHE to a folder of yours"
-INHERITED = "CASCADE_LAB_COMPILED"
+TEMPORARY_CACHE_VARIABLE = "CASCADE_LAB_COMPILED"
 """This variable names the temporary folder to child processes, so that they need not compile again."""
 
 
-def compiled(function: F) -> F:
+def compiled(function: Function) -> Function:
     """Compile `function` to machine code when it is first needed. Only compiled code can call it.
 
     Fast-math is off, so that a seed gives the same result on every machine. Without wrappers for Python, compiling takes a fifth less time.
     """
-    return cast("F", _dispatcher(function, no_cpython_wrapper=True, no_cfunc_wrapper=True, cache=False))
+    return cast("Function", _create_numba_dispatcher(function, no_cpython_wrapper=True, no_cfunc_wrapper=True, cache=False))
 
 
-def entry(function: F) -> F:
+def compiled_entry_point(function: Function) -> Function:
     """Compile like `compiled`, but let Python call the function too, and cache the machine code for the next process."""
-    return cast("F", _dispatcher(function, no_cfunc_wrapper=True, cache=True))
+    return cast("Function", _create_numba_dispatcher(function, no_cfunc_wrapper=True, cache=True))
 
 
-def _dispatcher(function: Callable[..., Any], **options: bool) -> Any:
+def _create_numba_dispatcher(function: Callable[..., Any], **options: bool) -> Any:
     """Numba compiles a function again for each new type of an argument, even for each width of integers and each constant.
 
     So all integers are passed as int64, and each function is compiled once.
     """
     dispatcher = _njit(function, fastmath=False, **options)
     template_of = dispatcher.get_call_template
-    dispatcher.get_call_template = lambda args, kws: template_of(_widened(args), kws)
+    dispatcher.get_call_template = lambda args, kws: template_of(_widen_to_int64(args), kws)
     return dispatcher
 
 
-def _widened(args: Sequence[Any]) -> tuple[Any, ...]:
+def _widen_to_int64(args: Sequence[Any]) -> tuple[Any, ...]:
     plain = (_unliteral(kind) for kind in args)
     return tuple(types.int64 if isinstance(kind, types.Integer) else kind for kind in plain)
 
@@ -66,17 +66,17 @@ class CacheLocator(UserProvidedCacheLocator):
         return Path(py_file).parent.name
 
 
-def folder() -> Path:
+def cache_folder() -> Path:
     """Return the folder of the compiled code."""
-    return _FOLDER
+    return _CACHE_FOLDER
 
 
 def cache_problem() -> str | None:
     """Return why the compiled code is lost when this process ends, or None if it is cached."""
-    return _PROBLEM
+    return _CACHE_PROBLEM
 
 
-def _cached() -> Path:
+def _cache_folder_for_sources() -> Path:
     digest = hashlib.sha256()
     here = Path(__file__).parent
     for source in (here / "compiled.py", here / "constants.py", *sorted((here / "gossip").glob("*.py"))):
@@ -84,7 +84,7 @@ def _cached() -> Path:
     return cache() / "simulator" / digest.hexdigest()[:16]
 
 
-def _problem(folder: Path) -> str | None:
+def _why_folder_is_unusable(folder: Path) -> str | None:
     """Create the folder if it is missing. Return why it cannot be used, or None if it can."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -97,20 +97,20 @@ def _problem(folder: Path) -> str | None:
     return f"other users can enter {folder}; try: rm -r {folder}" if status.st_mode & 0o077 else None
 
 
-def _choose() -> tuple[Path, str | None]:
+def _choose_cache_folder() -> tuple[Path, str | None]:
     """Return the cache folder and None. If it cannot be used, return a temporary folder for this process and its children, and the
     reason.
     """
-    inherited = os.environ.get(INHERITED)
-    if inherited and not _problem(Path(inherited)):
+    inherited = os.environ.get(TEMPORARY_CACHE_VARIABLE)
+    if inherited and not _why_folder_is_unusable(Path(inherited)):
         return Path(inherited), None
-    if problem := _problem(_cached()):
-        os.environ[INHERITED] = mkdtemp(prefix="cascade-lab-compiled-")
-        atexit.register(shutil.rmtree, os.environ[INHERITED], ignore_errors=True)
-        return Path(os.environ[INHERITED]), problem
-    return _cached(), None
+    if problem := _why_folder_is_unusable(_cache_folder_for_sources()):
+        os.environ[TEMPORARY_CACHE_VARIABLE] = mkdtemp(prefix="cascade-lab-compiled-")
+        atexit.register(shutil.rmtree, os.environ[TEMPORARY_CACHE_VARIABLE], ignore_errors=True)
+        return Path(os.environ[TEMPORARY_CACHE_VARIABLE]), problem
+    return _cache_folder_for_sources(), None
 
 
-_FOLDER, _PROBLEM = _choose()
-_config.CACHE_DIR = str(_FOLDER)
-_config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"
+_CACHE_FOLDER, _CACHE_PROBLEM = _choose_cache_folder()
+_numba_config.CACHE_DIR = str(_CACHE_FOLDER)
+_numba_config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"

@@ -28,11 +28,11 @@ Derived from msgpack: one type byte, a map of field names and values. Alive: wit
 
 MESSAGES_PER_MS = 50
 """An agent reads this many messages from its socket in a millisecond. There are no published figures, so 20 us each is assumed."""
-SOCKET_BYTES = 425_984
+SOCKET_BUFFER_BYTES = 425_984
 """The receive buffer is Linux' default maximum of 212,992 bytes, which the kernel doubles for its own accounting."""
-PACKET_CHARGE_BYTES = 768
+PACKET_OVERHEAD_BYTES = 768
 """The kernel charges this much for a packet in addition to its payload; it is the smallest accounted size of a datagram."""
-ENTRY_US = 20
+PUSH_PULL_ENTRY_US = 20
 """One entry of a push/pull, sent or received, is assumed to take as long as a message."""
 RELAY_DELAY_MS = 2
 """An indirect ping and its nack take two extra hops, so that a nack sent after 500 ms misses a deadline of 1 s."""

@@ -39,7 +39,7 @@ def push_pull_interval_ms(members: int, interval_ms: int) -> int:
     return (math.ceil(math.log2(members) - math.log2(32)) + 1) * interval_ms
 
 
-def suspicion_after_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
+def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
     """Return the total length of a suspicion with this number of confirmations. It is never below `min_ms`.
 
     Source: memberlist suspicion.go:89 remainingSuspicionTime; with `wanted` 0 the timer starts at the minimum (newSuspicion).
@@ -59,7 +59,7 @@ def messages_per_packet(message_bytes: int, packet_bytes: int = UDP_BUFFER_BYTES
     return (packet_bytes - COMPOUND_HEADER_BYTES) // (message_bytes + COMPOUND_MESSAGE_BYTES)
 
 
-def capacity_per_s(members: int, message_bytes: int, packets_per_s: float, mult: int = 4) -> float:
+def updates_per_s_max(members: int, message_bytes: int, packets_per_s: float, mult: int = 4) -> float:
     """Return how many distinct updates per second a pool can spread in full: packets/s x messages/packet / transmissions per message.
 
     Every member must send every update `retransmit_limit` times, so the result depends on the size only through the logarithm.
@@ -67,7 +67,7 @@ def capacity_per_s(members: int, message_bytes: int, packets_per_s: float, mult:
     return packets_per_s * messages_per_packet(message_bytes) / retransmit_limit(members, mult)
 
 
-def coverage(transmissions: float) -> float:
+def rumour_coverage(transmissions: float) -> float:
     """Return the share of a large pool that a rumour reaches when each carrier sends it `transmissions` times to random members.
 
     This is the final size of a branching process: the positive root of z = 1 - exp(-T z), or 0 for T up to 1. It takes T as given; in an

@@ -19,20 +19,20 @@ from numpy.typing import NDArray
 from lab.sim.chain.parameters import Costs
 from lab.sim.constants import PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import GossipPool, Size, create_pool, is_exact, thinning_factor
+from lab.sim.gossip.pool import GossipPool, PoolSize, create_pool, is_exact, thinning_factor
 
-CALM_S, CHURN_S, WATCH_S = 30, 180, 360
-CURE_AFTER_S = 60
-MOVED_PER_MIN = 0.5
+CALM_PHASE_S, CHURN_PHASE_S, RECOVERY_PHASE_S = 30, 180, 360
+ENCRYPT_AFTER_S = 60
+REPLACED_SHARE_PER_MIN = 0.5
 """This share of the pods is replaced in each minute of the churn; in the lab's cascades all are replaced within two or three minutes."""
 STARVED_AGENT_SHARE = 0.3
 """This share of the agents is on full nodes. In the lab's cascades it is 1, but that leaves no healthy members to measure at."""
 UNMANAGED_AGENT_SHARE = 0.1
 """This share of the evicted agents is assumed to keep running; the incident's figure is not known."""
 PODS_PER_NODE = 7
-PHANTOMS_MAX = 0.01
+PHANTOM_SHARE_MAX = 0.01
 """The pool has forgotten its dead when fewer than this share of its running members are phantoms."""
-SERVERS = 3
+SERVER_COUNT = 3
 GOSSIP_KEY_NUMBER = 1
 """This is the number of the only gossip key; 0 is plaintext."""
 
@@ -71,35 +71,35 @@ ARMS = (
 )
 
 
-def study(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
+def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
     """Simulate one arm; returns its row of the table, by the heads of the columns. The same seed gives the same row.
 
     False positives are running members marked as failed; they and the packets are counted during the churn. Phantoms are ended processes
-    among the members seen as alive; they are forgotten once they stay below `PHANTOMS_MAX`. Queued is the peak of waiting broadcasts.
+    among the members seen as alive; they are forgotten once they stay below `PHANTOM_SHARE_MAX`. Queued is the peak of waiting broadcasts.
     Came back: how often a member accepted an ended process as alive again.
     """
     rng = np.random.default_rng(seed)
-    size, actions = _script(arm, arm.members(agents), rng, costs)
-    end_s = CALM_S + CHURN_S + WATCH_S
+    size, actions = _build_churn_script(arm, arm.members(agents), rng, costs)
+    end_s = CALM_PHASE_S + CHURN_PHASE_S + RECOVERY_PHASE_S
     pool = create_pool(size, Rules(push_pulls_max=arm.push_pulls_max), rng, actions)
     shares, queued, counts = [], [], []
     for at_s in range(1, end_s + 1):
         pool.run(at_s)
         shares.append(_phantom_share(pool))
         queued.append(pool.total("queued_n", pool.running) / pool.total("running"))
-        if at_s in (CALM_S, CALM_S + CHURN_S):
+        if at_s in (CALM_PHASE_S, CALM_PHASE_S + CHURN_PHASE_S):
             counts.append([pool.total("false_positives"), pool.total("packets")])
     false_positives, packets = (after - before for before, after in zip(*counts, strict=True))
-    bad = [at_s for at_s, share in enumerate(shares, 1) if at_s > CALM_S + CHURN_S and share >= PHANTOMS_MAX]
-    forgot_s = max(bad) + 1 - (CALM_S + CHURN_S) if bad else 0
+    bad = [at_s for at_s, share in enumerate(shares, 1) if at_s > CALM_PHASE_S + CHURN_PHASE_S and share >= PHANTOM_SHARE_MAX]
+    forgot_s = max(bad) + 1 - (CALM_PHASE_S + CHURN_PHASE_S) if bad else 0
     return {
         "arm": arm.name,
         "members per pool": f"{size.members:,}",
-        "false positives per member and minute": f"{60 * false_positives / (size.members * CHURN_S):.3g}",
+        "false positives per member and minute": f"{60 * false_positives / (size.members * CHURN_PHASE_S):.3g}",
         "phantoms, peak": f"{100 * max(shares):.1f} %",
         "phantoms, end": f"{100 * shares[-1]:.2f} %",
         "forgotten after": "not within the run" if end_s in bad else f"{forgot_s} s",
-        "per member: packets/s": f"{packets / (size.members * CHURN_S):.1f}",
+        "per member: packets/s": f"{packets / (size.members * CHURN_PHASE_S):.1f}",
         "queued": f"{max(queued):.1f}",
         "came back": f"{pool.total('resurrections') / size.members:.3g}",
     }
@@ -114,31 +114,31 @@ def _phantom_share(pool: GossipPool) -> float:
     return phantoms / max(1, int(members["alive_n"][running].sum()))
 
 
-def _script(arm: PoolArm, agents: int, rng: np.random.Generator, costs: Costs) -> tuple[Size, NDArray[np.int64]]:
+def _build_churn_script(arm: PoolArm, agents: int, rng: np.random.Generator, costs: Costs) -> tuple[PoolSize, NDArray[np.int64]]:
     """Return the size of the pool, and its (S, 4) script: ms, action, member, argument."""
-    members = SERVERS + agents
-    moves = 0 if arm.per_node else round(agents * MOVED_PER_MIN * CHURN_S / 60)
-    alive, moved = list(range(SERVERS, members)), list[tuple[int, int, int, int]]()
-    moments_ms = np.sort(rng.uniform(1000 * CALM_S, 1000 * (CALM_S + CHURN_S), moves)).astype(int)
+    members = SERVER_COUNT + agents
+    moves = 0 if arm.per_node else round(agents * REPLACED_SHARE_PER_MIN * CHURN_PHASE_S / 60)
+    alive, moved = list(range(SERVER_COUNT, members)), list[tuple[int, int, int, int]]()
+    moments_ms = np.sort(rng.uniform(1000 * CALM_PHASE_S, 1000 * (CALM_PHASE_S + CHURN_PHASE_S), moves)).astype(int)
     for number, at_ms in enumerate(moments_ms):
         place = int(rng.integers(len(alive)))
         gone, new = alive[place], members + number
         if rng.random() >= UNMANAGED_AGENT_SHARE:
             moved.append((int(at_ms), script.KILL, gone, 0))
-        moved.append((int(at_ms), script.START, new, number % SERVERS))
+        moved.append((int(at_ms), script.START, new, number % SERVER_COUNT))
         alive[place] = new
     if arm.encrypted:  # Every managed agent gets a key at once, and from then on accepts only encrypted messages.
-        cure_ms = 1000 * (CALM_S + CHURN_S + CURE_AFTER_S)
-        for member in (*range(SERVERS), *alive):
-            moved += [(cure_ms, script.KEY, member, GOSSIP_KEY_NUMBER), (cure_ms, script.ACCEPT, member, 1 << GOSSIP_KEY_NUMBER)]
-    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _block_actions(members + moves, rng, costs)])
-    return Size(members, members + moves), actions
+        cure_ms = 1000 * (CALM_PHASE_S + CHURN_PHASE_S + ENCRYPT_AFTER_S)
+        for member in (*range(SERVER_COUNT), *alive):
+            moved += [(cure_ms, script.SET_KEY, member, GOSSIP_KEY_NUMBER), (cure_ms, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY_NUMBER)]
+    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _cpu_stall_actions(members + moves, rng, costs)])
+    return PoolSize(members, members + moves), actions
 
 
-def _block_actions(names: int, rng: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
+def _cpu_stall_actions(names: int, rng: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
     """Return the script rows that block the agents on full nodes, starting each second until the churn ends."""
-    waiting = SERVERS + np.flatnonzero(rng.random(names - SERVERS) < STARVED_AGENT_SHARE)
-    at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_S), 1000 * (CALM_S + CHURN_S), list[NDArray[np.int64]]()
+    waiting = SERVER_COUNT + np.flatnonzero(rng.random(names - SERVER_COUNT) < STARVED_AGENT_SHARE)
+    at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_PHASE_S), 1000 * (CALM_PHASE_S + CHURN_PHASE_S), list[NDArray[np.int64]]()
     while len(waiting):
         waits_ms = np.ceil(costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(waiting))).astype(np.int64)
         windows.append(np.stack([at_ms, np.full(len(waiting), script.BLOCK), waiting, at_ms + waits_ms], axis=1))
@@ -147,7 +147,7 @@ def _block_actions(names: int, rng: np.random.Generator, costs: Costs) -> NDArra
     return np.concatenate(windows) if windows else np.zeros((0, 4), np.int64)
 
 
-LIMITS = (
+CAVEATS = (
     (
         "Assumed, because they are not published: how fast Target's agents worked, how many were starved and for how long, "
         "and the packet loss of the network."
@@ -165,17 +165,18 @@ LIMITS = (
 """These caveats are printed with every result."""
 
 
-def limits(agents: int) -> tuple[str, ...]:
-    """Return `LIMITS`, with one more caveat if the largest pool was not simulated member by member."""
-    members = SERVERS + agents
+def caveats_for(agents: int) -> tuple[str, ...]:
+    """Return `CAVEATS`, with one more caveat if the largest pool was not simulated member by member."""
+    members = SERVER_COUNT + agents
     factor = thinning_factor(members)
     thinned = f"In the pool of {members:,} members one in {factor} is simulated, and represents the others (docs/reference/large.md)."
-    return LIMITS if is_exact(members) else (*LIMITS, thinned)
+    return CAVEATS if is_exact(members) else (*CAVEATS, thinned)
 
 
-def scenario(agents: int) -> str:
+def describe_scenario(agents: int) -> str:
     """Describe what all arms have in common."""
     return (
-        f"SIMULATED: {agents:,} agents, one run per arm; {MOVED_PER_MIN:.0%} of the pods replaced per minute for {CHURN_S} s, "
+        f"SIMULATED: {agents:,} agents, one run per arm; "
+        f"{REPLACED_SHARE_PER_MIN:.0%} of the pods replaced per minute for {CHURN_PHASE_S} s, "
         f"{STARVED_AGENT_SHARE:.0%} of the agents on full nodes, {UNMANAGED_AGENT_SHARE:.0%} of the evicted agents keep running"
     )

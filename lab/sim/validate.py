@@ -17,21 +17,21 @@ from numpy.typing import NDArray
 from lab.sim import formulas
 from lab.sim.constants import ALIVE_BYTES, SWIM, Lifeguard, Rules, Timing
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import Action, GossipPool, Size
+from lab.sim.gossip.pool import Action, GossipPool, PoolSize
 
-FACTOR = 2.0
+TOLERANCE_FACTOR = 2.0
 """False positives, as a ratio to SWIM, must lie within this factor of the paper's."""
-TOLERANCE = 0.10
+TOLERANCE_SHARE = 0.10
 """Messages and bytes, as a ratio to SWIM, and rates must lie within this share."""
 
 FALSE_POSITIVE_RATIOS = {"LHA-Probe": 0.6772, "LHA-Suspicion": 0.0300, "Buddy System": 0.9408, "Lifeguard": 0.0153}
-HEALTHY_RATIOS = {"LHA-Probe": 0.3288, "LHA-Suspicion": 0.0671, "Buddy System": 0.4457, "Lifeguard": 0.0189}
+HEALTHY_FALSE_POSITIVE_RATIOS = {"LHA-Probe": 0.3288, "LHA-Suspicion": 0.0671, "Buddy System": 0.4457, "Lifeguard": 0.0189}
 MESSAGE_RATIOS = {"LHA-Probe": 0.9846, "LHA-Suspicion": 1.1131, "Buddy System": 1.0007, "Lifeguard": 1.1059}
 BYTE_RATIOS = {"LHA-Probe": 0.9003, "LHA-Suspicion": 1.0652, "Buddy System": 0.9901, "Lifeguard": 0.9797}
 """These ratios to SWIM are from the tables of false positives and of message load in Lifeguard (arXiv 1707.00788), alpha 5, beta 6."""
 
-BLOCKED_MS = (128, 512, 2048, 8192, 16384, 32768)
-FREE_MS = (1, 4, 16, 64, 256, 1024, 4096, 16384)
+ANOMALY_LENGTHS_MS = (128, 512, 2048, 8192, 16384, 32768)
+ANOMALY_INTERVALS_MS = (1, 4, 16, 64, 256, 1024, 4096, 16384)
 """These are the paper's lists of anomaly lengths and intervals, from memory and not verified."""
 ANOMALY_COUNTS = (2, 8, 16, 24, 32)
 """The grid uses only these numbers of concurrent anomalies, so that it takes minutes. The paper's list is, from memory, 1 to 32."""
@@ -51,7 +51,7 @@ PAPER_RUN_S = 120.0
 PAPER_START_S = 5.0
 """Anomalies begin when the first probes are under way."""
 
-CONFIGURATIONS = {
+LIFEGUARD_VARIANTS = {
     "SWIM": SWIM,
     "LHA-Probe": Lifeguard(probe=True, suspicion=False, buddy=False),
     "LHA-Suspicion": Lifeguard(probe=False, suspicion=True, buddy=False),
@@ -85,12 +85,12 @@ class Anomaly(NamedTuple):
     members: int
 
 
-GRID = [Anomaly(*cell) for cell in itertools.product(BLOCKED_MS, FREE_MS, ANOMALY_COUNTS)]
+ANOMALY_GRID = [Anomaly(*cell) for cell in itertools.product(ANOMALY_LENGTHS_MS, ANOMALY_INTERVALS_MS, ANOMALY_COUNTS)]
 """The grid has every anomaly of the interval experiment."""
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class Comparison:
     """Holds one line of the table.
 
     Args:
@@ -121,7 +121,9 @@ class Row:
         count = len(self.simulated)
         if count < 2:
             return -math.inf, math.inf
-        half = _STUDENT_95[min(count - 1, len(_STUDENT_95)) - 1] * float(np.std(self.simulated, ddof=1)) / math.sqrt(count)
+        half = (
+            _STUDENT_T_QUANTILES[min(count - 1, len(_STUDENT_T_QUANTILES)) - 1] * float(np.std(self.simulated, ddof=1)) / math.sqrt(count)
+        )
         return self.mean - half, self.mean + half
 
     @property
@@ -135,87 +137,96 @@ class Row:
         return self.mean / self.published - 1 if self.published else math.inf
 
 
-_STUDENT_95 = (12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160, 2.145, 2.131)
+_STUDENT_T_QUANTILES = (12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160, 2.145, 2.131)
 """These are the 97.5 % quantiles for 1, 2 ... degrees of freedom. The last one is used for all higher degrees."""
 
-Cells = Mapping[str, Sequence[Tally]]
+TalliesByVariant = Mapping[str, Sequence[Tally]]
 """Each configuration has one tally per seed, summed over the grid."""
 
 
-def swim_rows(seeds: Sequence[int]) -> Iterator[Row]:
+def swim_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
     """Yield the rows for SWIM (DSN 2002) section 5: message load and time to first detection, both independent of the pool's size."""
     source = "SWIM (DSN 2002) 5"
     for members in (8, 28, 55):
         sent = [packets_per_period(members, 40, default_rng(seed)) for seed in seeds]
         means = tuple(float(packets.mean()) for packets in sent)
-        yield Row(f"messages per member and period, N = {members}", 2.0, source, *_within_share(2), means)
+        yield Comparison(f"messages per member and period, N = {members}", 2.0, source, *_relative_bounds(2), means)
         if members == 28:
             share = tuple(float((packets < 5).mean()) for packets in sent)
-            yield Row("share of periods with fewer than 5 messages, N = 28", 0.99, source, 0.985, 1.0, share)
+            yield Comparison("share of periods with fewer than 5 messages, N = 28", 0.99, source, 0.985, 1.0, share)
     expected = formulas.first_detection_periods() + 0.5
     for members in (8, 28, 55):
-        periods = _detections(members, seeds)
+        periods = _mean_detection_periods(members, seeds)
         caveat = "the formula counts whole periods; half a period is added for a death within one"
-        yield Row(
-            f"periods until first detection, N = {members}", expected, source + ", e / (e - 1)", *_within_share(expected), periods, caveat
+        yield Comparison(
+            f"periods until first detection, N = {members}",
+            expected,
+            source + ", e / (e - 1)",
+            *_relative_bounds(expected),
+            periods,
+            caveat,
         )
 
 
-def timer_rows(seeds: Sequence[int]) -> Iterator[Row]:
+def timer_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
     """Yield the rows for suspicion timers and push/pull periods, measured in complete pools."""
     rules = paper_rules(SWIM)
-    noted_s = tuple(detection(128, rules, default_rng(seed), 40)[1] for seed in seeds)
+    noted_s = tuple(measure_detection_s(128, rules, default_rng(seed), 40)[1] for seed in seeds)
     expected = formulas.suspicion_timeout_ms(128, 1000, 5) / 1000 + 1.75
     caveat = "derived: shortest suspicion and 1.5 to 2 s for the probe"
-    yield Row("first death noted, N = 128, alpha 5, s", expected, "physics 3.2", *_within_share(expected), noted_s, caveat)
+    yield Comparison("first death noted, N = 128, alpha 5, s", expected, "physics 3.2", *_relative_bounds(expected), noted_s, caveat)
     for members in (128, 1000):
         published = members / (formulas.push_pull_interval_ms(members, Timing().push_pull_ms) / 1000)
         rates = tuple(exchanges_per_s(members, 360, default_rng(seed)) for seed in seeds[:3])
-        yield Row(f"push/pulls per second, N = {members}", published, "memberlist util.go:95", *_within_share(published), rates)
+        yield Comparison(f"push/pulls per second, N = {members}", published, "memberlist util.go:95", *_relative_bounds(published), rates)
 
 
-def capacity_rows(seeds: Sequence[int]) -> Iterator[Row]:
+def capacity_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
     """Yield the rows for the capacity law. Below its capacity a pool hears all updates and its queues stay short; above, coverage falls
     as a branching process says and they fill.
     """
     members, law = 128, "capacity law, derived"
-    capacity = formulas.capacity_per_s(members, ALIVE_BYTES, 15)
+    capacity = formulas.updates_per_s_max(members, ALIVE_BYTES, 15)
     coverage, growth = zip(*(measure_coverage(members, capacity / 2, 120, default_rng(seed)) for seed in seeds[:5]), strict=True)
-    yield Row("coverage at half the capacity", 1.0, law, 0.99, 1.001, coverage)
-    yield Row("queue at the end over half way, half the capacity", 1.0, law, 0.0, 1.5, growth)
+    yield Comparison("coverage at half the capacity", 1.0, law, 0.99, 1.001, coverage)
+    yield Comparison("queue at the end over half way, half the capacity", 1.0, law, 0.0, 1.5, growth)
     for transmissions in (1.2, 2.0, 3.0):
         rate = 15 * formulas.messages_per_packet(ALIVE_BYTES) / transmissions
         above = tuple(measure_coverage(members, rate, 60, default_rng(seed))[0] for seed in seeds[:5])
-        expected = formulas.coverage(transmissions)
-        yield Row(f"coverage at {transmissions:g} transmissions a carrier", expected, law, *_within_tenth(expected), above, CARRIERS_CAVEAT)
+        expected = formulas.rumour_coverage(transmissions)
+        yield Comparison(
+            f"coverage at {transmissions:g} transmissions a carrier", expected, law, *_absolute_bounds(expected), above, CARRIERS_CAVEAT
+        )
         corrected, target = formulas.coverage_at_load(MESSAGES_PER_S, rate), f"the same against 1 - exp(-c / u), {transmissions:g}"
-        yield Row(target, corrected, "derived after the first run", *_within_tenth(corrected), above, SECOND_LAW_CAVEAT)
+        yield Comparison(target, corrected, "derived after the first run", *_absolute_bounds(corrected), above, SECOND_LAW_CAVEAT)
 
 
-def lifeguard_rows(cells: Cells) -> Iterator[Row]:
+def lifeguard_rows(cells: TalliesByVariant) -> Iterator[Comparison]:
     """Yield the rows of the paper's two tables, as ratios to SWIM."""
     source = "Lifeguard (arXiv 1707.00788)"
     wanted: list[tuple[str, str, dict[str, float], Callable[[float], tuple[float, float]]]] = [
-        ("false positives", "false_positives", FALSE_POSITIVE_RATIOS, _within_factor),
-        ("false positives at healthy members", "healthy", HEALTHY_RATIOS, _within_factor),
-        ("messages", "packets", MESSAGE_RATIOS, _within_share),
-        ("bytes", "bytes", BYTE_RATIOS, _within_share),
+        ("false positives", "false_positives", FALSE_POSITIVE_RATIOS, _factor_bounds),
+        ("false positives at healthy members", "healthy", HEALTHY_FALSE_POSITIVE_RATIOS, _factor_bounds),
+        ("messages", "packets", MESSAGE_RATIOS, _relative_bounds),
+        ("bytes", "bytes", BYTE_RATIOS, _relative_bounds),
     ]
     for title, name, published, bounds in wanted:
         for configuration, ratio in published.items():
             pairs = zip(cells[configuration], cells["SWIM"], strict=True)
             simulated = tuple(of[name] / max(1, swim[name]) for of, swim in pairs)
-            yield Row(f"{title}, {configuration} / SWIM", ratio, source, *bounds(ratio), simulated, GRID_CAVEAT)
+            yield Comparison(f"{title}, {configuration} / SWIM", ratio, source, *bounds(ratio), simulated, GRID_CAVEAT)
 
 
-def interval_experiment(configuration: str, seed: int, part: range) -> Tally:
+def simulate_anomalies(configuration: str, seed: int, part: range) -> Tally:
     """Simulate a part of the grid for one configuration and seed. Every configuration meets the same anomalies, and the tallies of all
     parts add up.
     """
-    return sum((interval_run(GRID[number], CONFIGURATIONS[configuration], default_rng([seed, number])) for number in part), Tally())
+    return sum(
+        (simulate_anomaly(ANOMALY_GRID[number], LIFEGUARD_VARIANTS[configuration], default_rng([seed, number])) for number in part), Tally()
+    )
 
 
-def windows(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
+def blocking_actions(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
     """Yield the blocked windows of the first `anomaly.members` members."""
     period_ms = anomaly.blocked_ms + anomaly.free_ms
     for begin_ms in range(round(PAPER_START_S * 1000), round(until_s * 1000), period_ms):
@@ -223,10 +234,10 @@ def windows(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
             yield Action(begin_ms, script.BLOCK, member, begin_ms + anomaly.blocked_ms)
 
 
-def interval_run(anomaly: Anomaly, lifeguard: Lifeguard, rng: np.random.Generator) -> Tally:
+def simulate_anomaly(anomaly: Anomaly, lifeguard: Lifeguard, rng: np.random.Generator) -> Tally:
     """Simulate one run of the paper's interval experiment."""
-    size = Size(members=PAPER_MEMBERS, names=PAPER_MEMBERS)
-    pool = GossipPool(size, paper_rules(lifeguard), rng, windows(anomaly, PAPER_RUN_S))
+    size = PoolSize(members=PAPER_MEMBERS, names=PAPER_MEMBERS)
+    pool = GossipPool(size, paper_rules(lifeguard), rng, blocking_actions(anomaly, PAPER_RUN_S))
     anomalous = np.arange(PAPER_MEMBERS) < anomaly.members
     pool.mark_anomalous(range(anomaly.members))
     pool.run(PAPER_RUN_S)
@@ -241,7 +252,7 @@ SWIM_PERIOD_S = SWIM_RULES.timing.probe_interval_ms / 1000
 
 def packets_per_period(members: int, periods: int, rng: np.random.Generator) -> NDArray[np.int64]:
     """Return the (periods, members) packets sent by each member in each protocol period of a quiet pool."""
-    pool = GossipPool(Size(members, members), SWIM_RULES, rng)
+    pool = GossipPool(PoolSize(members, members), SWIM_RULES, rng)
     sent = [pool.arrays.members["packets"].copy()]
     for period in range(1, periods + 1):
         pool.run(period * SWIM_PERIOD_S)
@@ -249,11 +260,11 @@ def packets_per_period(members: int, periods: int, rng: np.random.Generator) -> 
     return np.asarray(np.diff(sent, axis=0), np.int64)
 
 
-def detection(members: int, rules: Rules, rng: np.random.Generator, watch_s: float) -> tuple[float, float]:
+def measure_detection_s(members: int, rules: Rules, rng: np.random.Generator, watch_s: float) -> tuple[float, float]:
     """Return the seconds from the death of one member until it is first suspected and first declared dead; NaN if that did not happen."""
     at_s = 2.0 + float(rng.uniform(0, rules.timing.probe_interval_ms / 1000))
     actions = [Action(round(at_s * 1000), script.KILL, 0)]
-    pool = GossipPool(Size(members, members), rules, rng, actions)
+    pool = GossipPool(PoolSize(members, members), rules, rng, actions)
     pool.run(at_s + watch_s)
     name = pool.arrays.members[0]
     first, failed = (float("nan") if name[of] < 0 else int(name[of]) / 1000 - at_s for of in ("first_suspected_ms", "first_failed_ms"))
@@ -266,8 +277,8 @@ def measure_coverage(members: int, updates_per_s: float, seconds: int, rng: np.r
     Returns the share of it that the others hear, and the length of their queues at the end, divided by that half way.
     """
     count = round(updates_per_s * seconds)
-    actions = [Action(round(1000 * number / updates_per_s), script.UPDATE, number % members) for number in range(count)]
-    pool = GossipPool(Size(members, members), Rules(), rng, actions)
+    actions = [Action(round(1000 * number / updates_per_s), script.ANNOUNCE, number % members) for number in range(count)]
+    pool = GossipPool(PoolSize(members, members), Rules(), rng, actions)
     queued = []
     for at_s in (seconds // 2, seconds):
         pool.run(at_s)
@@ -278,7 +289,7 @@ def measure_coverage(members: int, updates_per_s: float, seconds: int, rng: np.r
 
 def exchanges_per_s(members: int, seconds: int, rng: np.random.Generator) -> float:
     """Return the push/pulls of a quiet pool, per second of simulated time."""
-    pool = GossipPool(Size(members, members), Rules(), rng)
+    pool = GossipPool(PoolSize(members, members), Rules(), rng)
     pool.run(seconds)
     return pool.total("exchanges") / seconds
 
@@ -296,42 +307,42 @@ KNOWN_DEVIATIONS = {
 """These rows are known not to pass, for the reason given. Any other row that does not pass is a defect."""
 
 
-def render(rows: Sequence[Row]) -> str:
+def render_table(rows: Sequence[Comparison]) -> str:
     """Return the table as text, one line a row."""
     lines = ["target | published | simulated | 95 % interval | passes from .. to | verdict"]
-    lines += [" | ".join(cells(row)) for row in rows]
+    lines += [" | ".join(format_cells(row)) for row in rows]
     return "\n".join(lines) + "\n"
 
 
-def cells(row: Row) -> tuple[str, ...]:
+def format_cells(row: Comparison) -> tuple[str, ...]:
     """Return one row of the table in words."""
     low, high = row.interval
     verdict = "pass" if row.passes else f"NOT passing, {100 * row.residual:+.0f} %"
     return row.target, f"{row.published:.4g}", f"{row.mean:.4g}", f"{low:.4g} .. {high:.4g}", f"{row.low:.4g} .. {row.high:.4g}", verdict
 
 
-def unexplained(rows: Sequence[Row]) -> list[Row]:
+def unexplained_failures(rows: Sequence[Comparison]) -> list[Comparison]:
     """Return the rows that should pass and do not."""
     return [row for row in rows if not row.passes and row.target not in KNOWN_DEVIATIONS]
 
 
-SHORT_PARTS = {"SWIM: messages and detection": swim_rows, "timers of whole pools": timer_rows, "capacity": capacity_rows}
+QUICK_COMPARISONS = {"SWIM: messages and detection": swim_rows, "timers of whole pools": timer_rows, "capacity": capacity_rows}
 """These are the quick parts of the table, by title."""
 
 
-def _detections(members: int, seeds: Sequence[int]) -> tuple[float, ...]:
+def _mean_detection_periods(members: int, seeds: Sequence[int]) -> tuple[float, ...]:
     """Return the mean periods until first detection, with one value per seed over 20 deaths."""
-    delays_s = [[detection(members, SWIM_RULES, default_rng([seed, number]), 40)[0] for number in range(20)] for seed in seeds]
+    delays_s = [[measure_detection_s(members, SWIM_RULES, default_rng([seed, number]), 40)[0] for number in range(20)] for seed in seeds]
     return tuple(float(np.mean(of_seed)) / SWIM_PERIOD_S for of_seed in delays_s)
 
 
-def _within_factor(ratio: float) -> tuple[float, float]:
-    return ratio / FACTOR, ratio * FACTOR
+def _factor_bounds(ratio: float) -> tuple[float, float]:
+    return ratio / TOLERANCE_FACTOR, ratio * TOLERANCE_FACTOR
 
 
-def _within_share(ratio: float) -> tuple[float, float]:
-    return ratio * (1 - TOLERANCE), ratio * (1 + TOLERANCE)
+def _relative_bounds(ratio: float) -> tuple[float, float]:
+    return ratio * (1 - TOLERANCE_SHARE), ratio * (1 + TOLERANCE_SHARE)
 
 
-def _within_tenth(share: float) -> tuple[float, float]:
+def _absolute_bounds(share: float) -> tuple[float, float]:
     return share - 0.1, share + 0.1

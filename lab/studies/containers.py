@@ -16,7 +16,7 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ExperimentSource, load_experiment, location
+from lab.experiments.load import ExperimentSource, load_experiment, parse_location
 from lab.images import containers
 from lab.images.table import IMAGES, by_part
 from lab.live.console import LabConsole
@@ -51,7 +51,7 @@ class ContainerRunner:
         self._sizings: dict[int, Sizing] = {}
         settings = [*study.plan.varied, *(setting for variant in study.experiments for setting in variant.settings)]
         for field in (setting.partition("=")[0] for setting in settings):
-            if target and location(field)[0] == "shape":
+            if target and parse_location(field)[0] == "shape":
                 raise Refused(f"vary {field} on an existing cluster", "the lab does not change its nodes", "remove --context")
 
     def __enter__(self) -> "ContainerRunner":

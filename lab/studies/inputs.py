@@ -27,11 +27,11 @@ def input_digests(experiments: Iterable[Experiment], *, simulated: bool) -> dict
 
 
 def _simulator_digests() -> dict[str, str]:
-    from lab.sim.fit.store import newest  # noqa: PLC0415  # runs on containers need none of the simulator's packages
+    from lab.sim.fit.store import current_calibration  # noqa: PLC0415  # runs on containers need none of the simulator's packages
 
     sources = sorted((Path(__file__).parents[1] / "sim").rglob("*.py"))
     return {
-        "the simulator's parameters": _digest([repr(newest(paths.cache())[0].costs()).encode()]),
+        "the simulator's parameters": _digest([repr(current_calibration(paths.cache())[0].costs()).encode()]),
         "the simulator's code": _digest(file.read_bytes() for file in sources),
     }
 

@@ -21,7 +21,7 @@ from lab.core import paths
 from lab.core.cluster import Cluster
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import LabError, Unavailable
-from lab.experiments.vault import ACTIVE, INSTANCES
+from lab.experiments.vault import ACTIVE_STATUS, INSTANCE_COUNTS
 from lab.platform import overlays
 from lab.platform.gossip_key import FOLDER
 from tests.cluster.command import build_plain_logger, verdict
@@ -120,14 +120,18 @@ def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun)
     cluster, keys = open_main(), VaultKeys.load(paths.VAULT_KEYS)
     assert keys is not None
     assert keys.deployer is not None
-    vault = next(one for one in (Vault(number, DEFAULT_ENDPOINTS) for number in range(INSTANCES["raft"])) if one.health().status == ACTIVE)
+    vault = next(
+        one
+        for one in (Vault(number, DEFAULT_ENDPOINTS) for number in range(INSTANCE_COUNTS["raft"]))
+        if one.health().status == ACTIVE_STATUS
+    )
     freeze, thaw = ([SERVERS[0], signal, *SERVERS[1:]] for signal in ("-STOP", "-CONT"))
     try:
         assert cluster.nodes.run(cluster.core, freeze).code == 0
         with pytest.raises(Unavailable):
             Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).leader()
         vault.revoke(vault.login(keys.deployer))
-        assert vault.health().status == ACTIVE
+        assert vault.health().status == ACTIVE_STATUS
     finally:
         assert cluster.nodes.run(cluster.core, thaw).code == 0
 

@@ -13,7 +13,7 @@ from lab.clusters.kind.cluster import open_main
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
-from lab.experiments.vault import DEFAULT_STORAGE, INSTANCES
+from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.platform.gossip_key import FOLDER
 from tests.cluster.command import lab, verdict
 from tests.cluster.watched import WatchedRun
@@ -78,7 +78,7 @@ def test_users_were_served_through_the_balancer(baseline: WatchedRun) -> None:
 def health_codes() -> list[int]:
     """Return the HTTP status of each instance's health check, or 0 while it does not answer."""
     found = []
-    for number in range(INSTANCES[DEFAULT_STORAGE]):
+    for number in range(INSTANCE_COUNTS[DEFAULT_STORAGE]):
         try:
             found.append(Vault(number, DEFAULT_ENDPOINTS).health().status)
         except Unavailable:

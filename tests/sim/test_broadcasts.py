@@ -2,30 +2,30 @@
 
 import numpy as np
 
-from lab.sim.compiled import entry
+from lab.sim.compiled import compiled_entry_point
 from lab.sim.constants import Rules
 from lab.sim.gossip import broadcasts
-from lab.sim.gossip.pool import GossipPool, Size
+from lab.sim.gossip.pool import GossipPool, PoolSize
 from lab.sim.gossip.state import ALIVE, DEAD, SUSPECT
 
 ROOM = 1398
 
 
-@entry
+@compiled_entry_point
 def enqueue(pool, member, subject, kind, inc, accuser):
     broadcasts.enqueue(pool, member, subject, kind, inc, accuser)
 
 
-@entry
+@compiled_entry_point
 def fill(pool, member, slot, room):
-    return broadcasts.fill(pool, member, slot, room)
+    return broadcasts.fill_packet(pool, member, slot, room)
 
 
 class Queue:
     """Wraps the broadcast queue of the first of 99 members."""
 
     def __init__(self) -> None:
-        self.pool = GossipPool(Size(99, 99), Rules(), np.random.default_rng(1))
+        self.pool = GossipPool(PoolSize(99, 99), Rules(), np.random.default_rng(1))
 
     def add(self, subject: int, kind: int = ALIVE) -> None:
         enqueue(self.pool.handle, 0, subject, kind, 2, subject)

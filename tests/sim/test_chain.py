@@ -11,17 +11,17 @@ from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.sim.chain.nodes import AppNodes, KubeletLoop
 from lab.sim.chain.parameters import Costs, Timers
-from lab.sim.chain.plan import Scenario, arrivals
+from lab.sim.chain.plan import Scenario, arrivals_in_second
 from lab.sim.chain.platform import Demand, Platform
 from lab.sim.chain.pods import EVICTED, FREE, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
-from lab.sim.fit.store import BUILTIN_CALIBRATION, load
+from lab.sim.fit.store import BUILTIN_CALIBRATION, load_calibration
 
 COSTS = Costs()
 
 
 def judged(name: str, seed: int = 20190115) -> Verdict:
-    outcome = simulate(load_experiment(name, [f"seed={seed}"]), load(BUILTIN_CALIBRATION).costs())
+    outcome = simulate(load_experiment(name, [f"seed={seed}"]), load_calibration(BUILTIN_CALIBRATION).costs())
     return judge(History(outcome.events), parse_requests(outcome.requests))
 
 
@@ -126,8 +126,8 @@ def test_pod_rows_are_reused_but_pod_numbers_are_not() -> None:
 
 
 def test_paced_arrivals_keep_their_rate() -> None:
-    assert sum(arrivals(2.5, at_s) for at_s in range(100)) == 250
-    assert {arrivals(2.5, at_s) for at_s in range(100)} == {2, 3}
+    assert sum(arrivals_in_second(2.5, at_s) for at_s in range(100)) == 250
+    assert {arrivals_in_second(2.5, at_s) for at_s in range(100)} == {2, 3}
 
 
 def with_fault(fault: dict[str, object]) -> Scenario:

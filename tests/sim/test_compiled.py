@@ -8,30 +8,30 @@ import pytest
 from lab.backends import simulator
 from lab.live.console import terminal
 from lab.sim import compiled
-from lab.sim.compiled import folder
+from lab.sim.compiled import cache_folder
 from lab.sim.gossip.script import start_steady_pool
 
 
 def test_compiled_code_is_cached_by_source_digest_not_by_path():
-    assert start_steady_pool.stats.cache_path == str(folder() / "gossip")
+    assert start_steady_pool.stats.cache_path == str(cache_folder() / "gossip")
 
 
 @pytest.mark.parametrize(("mode", "wrong"), [(0o755, "other users can enter"), (0, "cannot be written")])
 def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(mode, wrong, monkeypatch, tmp_path):
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setenv(compiled.INHERITED, "")
-    kept = compiled._cached()
-    assert compiled._choose() == (kept, None)
+    monkeypatch.setenv(compiled.TEMPORARY_CACHE_VARIABLE, "")
+    kept = compiled._cache_folder_for_sources()
+    assert compiled._choose_cache_folder() == (kept, None)
     if mode:
         kept.chmod(mode)
     else:
         kept.rmdir()
         kept.touch()
-    place, problem = compiled._choose()
+    place, problem = compiled._choose_cache_folder()
     assert wrong in problem
     assert str(kept) in problem
     assert stat.S_IMODE(place.stat().st_mode) == 0o700
-    assert compiled._choose() == (place, None), "a process that this one starts"
+    assert compiled._choose_cache_folder() == (place, None), "a process that this one starts"
 
 
 def test_an_unusable_cache_is_reported_before_compiling(monkeypatch, capsys):

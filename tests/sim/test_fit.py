@@ -5,15 +5,15 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from lab.backends.simulator import Job, execute_job
+from lab.backends.simulator import SimulationJob, execute_job
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit import by_simulation, equations, store
-from lab.sim.fit.equations import fit
-from lab.sim.fit.observed import observe
+from lab.sim.fit.equations import fit_costs
+from lab.sim.fit.observed import read_observations
 
 TRUE = Costs(line_shipped_s=240e-6, pod_cores=0.0066, starved_pod_cores=0.0105, system_share=0.075, call_spread=0.6, starved_read_ms=900.0)
 """These costs differ from the defaults, which exposes a fit that does not move."""
@@ -32,7 +32,7 @@ some leases."""
 
 def as_real(folder: Path, experiment: Experiment) -> Path:
     """Store a simulated run whose history says that it is real."""
-    history = execute_job(Job(experiment, TRUE, {}, ""), folder).folder / "history.jsonl"
+    history = execute_job(SimulationJob(experiment, TRUE, {}, ""), folder).folder / "history.jsonl"
     history.write_text(history.read_text().replace('"simulated"', "null", 1))
     return folder
 
@@ -49,19 +49,19 @@ WITHIN = {
 
 
 def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) -> None:
-    seen = [observe(as_real(tmp_path / seed, load_experiment("cascade", [*BUSY, f"seed={seed}"]))) for seed in "12"]
-    found = fit(seen)
+    seen = [read_observations(as_real(tmp_path / seed, load_experiment("cascade", [*BUSY, f"seed={seed}"]))) for seed in "12"]
+    found = fit_costs(seen)
     for name, within in WITHIN.items():
         assert found[name].value == pytest.approx(getattr(TRUE, name), rel=within), name
         assert found[name].low <= found[name].value <= found[name].high
         assert found[name].seen
     assert "message_s" not in found
-    assert fit(seen[:1])["line_shipped_s"].n < found["line_shipped_s"].n
+    assert fit_costs(seen[:1])["line_shipped_s"].n < found["line_shipped_s"].n
 
 
 def test_measure_sums_pending_pods_and_lost_nodes() -> None:
-    outcome = simulate(load_experiment("log-burst"), store.load(store.BUILTIN_CALIBRATION).costs())
-    waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.measure(History(outcome.events))
+    outcome = simulate(load_experiment("log-burst"), store.load_calibration(store.BUILTIN_CALIBRATION).costs())
+    waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.sum_run_measures(History(outcome.events))
     assert 0 < waited_s < since_s
     assert lost_s > losses > 0
     assert member_s > 10 * 170
@@ -74,4 +74,4 @@ def test_quantiles_of_retried_calls_match_random_samples() -> None:
         while (call_s := 2.5 * chance.lognormal(0, 1.0)) > 4.0:
             waited_s += 4.0
         took_s.append(waited_s + call_s)
-    assert equations.call_quantiles(2.5, 1.0, 4.0) == pytest.approx(np.quantile(took_s, equations.QUANTILES), rel=0.05)
+    assert equations.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(np.quantile(took_s, equations.QUANTILES), rel=0.05)

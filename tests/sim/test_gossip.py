@@ -7,12 +7,12 @@ import pytest
 
 from lab.sim.constants import PUSH_PULLS_MAX, SWIM, Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import Action, GossipPool, Size
+from lab.sim.gossip.pool import Action, GossipPool, PoolSize
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, SUSPECT
 
 
 def a_pool(members: int, actions: list[Action] | None = None, rules: Rules | None = None, names: int = 0, seed: int = 1) -> GossipPool:
-    size = Size(members, names or members, notes=10_000)
+    size = PoolSize(members, names or members, notes=10_000)
     return GossipPool(size, rules or Rules(), np.random.default_rng(seed), actions or [], observers=[members - 1])
 
 
@@ -29,7 +29,7 @@ def churn(members: int, names: int, seed: int) -> list[Action]:
         elif what == 2:
             actions.append(Action(at_ms, script.BLOCK, member, at_ms + int(chance.integers(1, 30_000))))
         elif what == 3:
-            actions += [Action(at_ms, script.KEY, member, 1), Action(at_ms, script.ACCEPT, member, 3)]
+            actions += [Action(at_ms, script.SET_KEY, member, 1), Action(at_ms, script.ACCEPT_KEYS, member, 3)]
     return actions
 
 
@@ -96,8 +96,10 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
 
 def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
     half = range(12)
-    cut = [Action(5000, script.KEY, member, 1) for member in half] + [Action(5000, script.ACCEPT, member, 2) for member in half]
-    heal = [Action(120_000, script.KEY, member, 0) for member in half] + [Action(120_000, script.ACCEPT, member, 1) for member in half]
+    cut = [Action(5000, script.SET_KEY, member, 1) for member in half] + [Action(5000, script.ACCEPT_KEYS, member, 2) for member in half]
+    heal = [Action(120_000, script.SET_KEY, member, 0) for member in half] + [
+        Action(120_000, script.ACCEPT_KEYS, member, 1) for member in half
+    ]
     pool = a_pool(24, cut + heal)
     pool.run(119)
     assert set(np.unique(pool.states[:12, 12:])) <= {DEAD, ABSENT}
@@ -156,7 +158,7 @@ GOLDEN = "7a9ed68012af486f"
 validate`."""
 
 
-@pytest.mark.parametrize("size", [Size(0, 5), Size(6, 5), Size(5, 40_000)])
-def test_a_pool_that_the_arrays_cannot_hold_is_refused(size: Size) -> None:
+@pytest.mark.parametrize("size", [PoolSize(0, 5), PoolSize(6, 5), PoolSize(5, 40_000)])
+def test_a_pool_that_the_arrays_cannot_hold_is_refused(size: PoolSize) -> None:
     with pytest.raises(ValueError, match="a pool holds"):
         GossipPool(size, Rules(), np.random.default_rng(1))

@@ -4,10 +4,10 @@ import numpy as np
 import pytest
 
 from lab.sim.chain.balancer import BalancerModel
-from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, Servers, Watches
+from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, BlockingQueries, ConsulServers
 from lab.sim.chain.deploys import Deploys
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.platform import Change
+from lab.sim.chain.platform import ClusterChange
 from lab.sim.chain.vault import ACTIVE, LOCK_DELAY_S, SEALED, STANDBY, VaultModel
 
 PODS = 1000
@@ -15,8 +15,8 @@ EXACT = Costs(write_spread=0.0, server_read_spread=0.0)
 CORE_CAP = EXACT.core_cores + 0.1
 
 
-def servers(costs: Costs = EXACT, watches: int = 0) -> Servers:
-    return Servers(PODS, PODS, costs, np.random.default_rng(1), Watches(watches, 1, CORE_CAP, costs))
+def servers(costs: Costs = EXACT, watches: int = 0) -> ConsulServers:
+    return ConsulServers(PODS, PODS, costs, np.random.default_rng(1), BlockingQueries(watches, 1, CORE_CAP, costs))
 
 
 def failing(count: int) -> list[tuple[int, str]]:
@@ -54,17 +54,17 @@ def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -
 def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends() -> None:
     found = servers()
     found.service_s[7] = np.inf
-    found.step(1, [], [Change("pod", "a", "running", 7)], 0.0)
+    found.step(1, [], [ClusterChange("pod", "a", "running", 7)], 0.0)
     assert not found.passing(1)[7]
     assert found.passing(11)[7]
-    found.step(12, [], [Change("pod", "a", "stopping", 7)], 0.0)
+    found.step(12, [], [ClusterChange("pod", "a", "stopping", 7)], 0.0)
     assert not found.passing(30)[7]
 
 
 def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones_do_not() -> None:
-    found = Servers(1, PODS, EXACT, np.random.default_rng(1), Watches(0, 1, CORE_CAP, EXACT))
+    found = ConsulServers(1, PODS, EXACT, np.random.default_rng(1), BlockingQueries(0, 1, CORE_CAP, EXACT))
     new = range(1, PODS)
-    found.step(1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [Change("pod", "a", "running", pod) for pod in new], 0.0)
+    found.step(1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [ClusterChange("pod", "a", "running", pod) for pod in new], 0.0)
     assert found.node.sum() < RECONCILE_QUEUE_SIZE
     assert np.flatnonzero(~found.passing(11)).tolist() == [1]
 
@@ -90,7 +90,7 @@ def test_a_waiting_query_is_not_woken_twice() -> None:
 
 
 def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> None:
-    one, ten = (Watches(700, times, CORE_CAP, EXACT) for times in (1, 10))
+    one, ten = (BlockingQueries(700, times, CORE_CAP, EXACT) for times in (1, 10))
     assert (ten.per_service, ten.total, ten.answers_per_s) == (700, 7000, 10 * one.answers_per_s)
     here = np.ones(350, bool)
     ten.step(here)
@@ -102,7 +102,7 @@ def vault() -> VaultModel:
     return VaultModel(EXACT, np.random.default_rng(1))
 
 
-def run(found: VaultModel, of: Servers, seconds: range, owner_failed_at: int | None = None) -> None:
+def run(found: VaultModel, of: ConsulServers, seconds: range, owner_failed_at: int | None = None) -> None:
     for at_s in seconds:
         found.step(at_s, of, owner_failed=at_s == owner_failed_at)
 
@@ -144,7 +144,7 @@ def test_a_storage_error_in_a_take_over_makes_vault_seal_itself() -> None:
     assert SEALED in found.health(28, of)
 
 
-def balancer(of: Servers) -> BalancerModel:
+def balancer(of: ConsulServers) -> BalancerModel:
     return BalancerModel(of.passing(0).copy())
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from lab.sim.constants import Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import GossipPool, Size, create_pool
+from lab.sim.gossip.pool import GossipPool, PoolSize, create_pool
 
 TWO_HOURS = {"steady_s": 3515, "outage_s": 40, "flood_s": 45, "recovery_s": 3600}
 """These phases add up to two hours. One phase may last at most an hour."""
@@ -27,7 +27,7 @@ def churned(members: int, seconds: int) -> tuple[GossipPool, float]:
     kills = np.stack([moments, np.full(len(moments), script.KILL), victims, np.zeros(len(moments), np.int64)], axis=1)
     starts = np.stack([moments, np.full(len(moments), script.START), names, names % 3], axis=1)
     pool = create_pool(
-        Size(members, members + len(moments)), Rules(), np.random.default_rng(2), np.concatenate([kills, starts]), observers=[0]
+        PoolSize(members, members + len(moments)), Rules(), np.random.default_rng(2), np.concatenate([kills, starts]), observers=[0]
     )
     begin_s = time.process_time()
     pool.run(seconds)

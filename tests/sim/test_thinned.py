@@ -8,7 +8,7 @@ import pytest
 from lab.sim.chain.agents import GONE, LIVE, Extrapolation
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import Action, GossipPool, Size, ThinnedPool, create_pool
+from lab.sim.gossip.pool import Action, GossipPool, PoolSize, ThinnedPool, create_pool
 
 MEMBERS, SECONDS = 400, 90
 
@@ -28,7 +28,9 @@ def churn(chance: np.random.Generator) -> list[Action]:
 def cut(chance: np.random.Generator) -> list[Action]:
     """Script that nine in ten members switch encryption on, which cuts them off from the others."""
     changed = [int(member) for member in chance.permutation(MEMBERS)[: 9 * MEMBERS // 10]]
-    return [Action(5000, script.KEY, member, 1) for member in changed] + [Action(5000, script.ACCEPT, member, 2) for member in changed]
+    return [Action(5000, script.SET_KEY, member, 1) for member in changed] + [
+        Action(5000, script.ACCEPT_KEYS, member, 2) for member in changed
+    ]
 
 
 def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> dict[str, float]:
@@ -36,7 +38,7 @@ def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> 
     for seed in seeds:
         actions = story(np.random.default_rng([seed, 1]))
         names = max(MEMBERS, 1 + max(action.member for action in actions))
-        pool = kind(Size(MEMBERS, names, times=times), Rules(), np.random.default_rng([seed, 2]), actions)
+        pool = kind(PoolSize(MEMBERS, names, times=times), Rules(), np.random.default_rng([seed, 2]), actions)
         pool.run(SECONDS)
         listed = (pool.arrays.members[count][pool.running].mean() * times / MEMBERS for count in ("alive_n", "failed_n"))
         found.append([pool.total("packets") / MEMBERS, pool.total("updates") / MEMBERS**2, *listed])
@@ -51,7 +53,7 @@ def test_a_pool_thinned_by_four_matches_the_exact_pool(story: Story) -> None:
 
 def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_the_complete_pool() -> None:
     deaths = [Action(5000, script.KILL, member) for member in range(103, 403)]
-    pool = ThinnedPool(Size(2000, 2000, 500, 5), Rules(), np.random.default_rng(1), deaths, observers=[0])
+    pool = ThinnedPool(PoolSize(2000, 2000, 500, 5), Rules(), np.random.default_rng(1), deaths, observers=[0])
     pool.run(60)
     noted = pool.notes[:, 2]
     assert len(noted) == 60
@@ -63,7 +65,7 @@ def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_
 
 
 def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
-    kinds = [type(create_pool(Size(members, members), Rules(), np.random.default_rng(1))) for members in (100, 41_003)]
+    kinds = [type(create_pool(PoolSize(members, members), Rules(), np.random.default_rng(1))) for members in (100, 41_003)]
     assert kinds == [GossipPool, ThinnedPool]
 
 

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from lab.checkers.links.nodes_not_ready import LINK as NODES_NOT_READY
-from lab.experiments.coerce import coerce
-from lab.experiments.load import EXPERIMENTS, ExperimentSource, read
+from lab.experiments.coerce import coerce_to_field_types
+from lab.experiments.load import EXPERIMENTS, ExperimentSource, read_source
 from lab.experiments.yaml_source import to_plain_data
 
 EXPECT_HELD = ("expected.verdict=held", "expected.links=[]")
@@ -21,11 +21,11 @@ def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str
         Refused: the source is not YAML with fields.
     """
     expected = _expected(source)
-    is_built_in = any(expected == _expected(read(name)) for name in EXPERIMENTS)
+    is_built_in = any(expected == _expected(read_source(name)) for name in EXPERIMENTS)
     if is_built_in and NODES_NOT_READY.number in expected["links"]:
         return [*EXPECT_HELD, *changes]
     return list(changes)
 
 
 def _expected(source: ExperimentSource) -> Any:
-    return coerce(to_plain_data(source.tree())).get("expected")
+    return coerce_to_field_types(to_plain_data(source.tree())).get("expected")

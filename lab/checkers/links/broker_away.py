@@ -18,12 +18,12 @@ from lab.history.history import History
 
 CONSECUTIVE_FAILURES = 2
 """This many consecutive unanswered requests fire the link, because a busy host can lose a single answer."""
-SILENCE_S = 5
+SILENCE_S_MIN = 5
 """The broker must be silent for this many seconds. On a starved node it can be silent for 2 s; a real outage takes much longer."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire at the first of `CONSECUTIVE_FAILURES` unanswered or missing metadata requests that span `SILENCE_S`."""
+    """Fire at the first of `CONSECUTIVE_FAILURES` unanswered or missing metadata requests that span `SILENCE_S_MIN`."""
     if not has_kafka(history):
         return LINK.result("quiet", "this experiment runs without Kafka")
     probes = read_series(history, "kafka_answer_ms")
@@ -34,11 +34,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "too few kafka_answer_ms samples")
     answers_ms = steady_range(probes, times)
     evidence = {"answer_ms_steady": answers_ms.model_dump() if answers_ms else None}
-    fired_at_s = _fired_at_s(samples_after_steady(probes, times))
+    fired_at_s = _first_silence_at_s(samples_after_steady(probes, times))
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     if fired_at_s is None:
         return LINK.result("quiet", "the broker answered the whole time", **common)
-    back_s = recovery_time_s(later, SILENCE_S / 2, fired_at_s)
+    back_s = recovery_time_s(later, SILENCE_S_MIN / 2, fired_at_s)
     reason = f"the broker did not answer for up to {peak_value(later):.0f} s"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
 
@@ -50,9 +50,9 @@ def answered_at_s(history: History, since_s: float) -> float | None:
     )
 
 
-def _fired_at_s(probes: Series) -> float | None:
+def _first_silence_at_s(probes: Series) -> float | None:
     rows = (list(row) for silent, row in groupby(probes, key=lambda point: point.value is None) if silent)
-    return next((row[0].at_s for row in rows if len(row) >= CONSECUTIVE_FAILURES and row[-1].at_s - row[0].at_s >= SILENCE_S), None)
+    return next((row[0].at_s for row in rows if len(row) >= CONSECUTIVE_FAILURES and row[-1].at_s - row[0].at_s >= SILENCE_S_MIN), None)
 
 
 LINK = Link(

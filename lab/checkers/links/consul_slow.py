@@ -28,42 +28,42 @@ from lab.history.history import History, Sample
 
 WINDOW_S = 20
 """The sliding window is this many seconds long, so it has about 30 reads and is much shorter than the flood."""
-WINDOW_N = 10
+WINDOW_READS_MIN = 10
 """A window needs this many reads for a p99."""
 SLOW_READS_MIN = 3
 """At least this many reads must be slow, because on a busy host single reads are ten times slower without a cascade."""
-SLOW_FACTOR = 10
+SLOW_P99_FACTOR = 10
 """The link fires at this multiple of the steady p99, which is clearly slow."""
-MS_MIN = 250
+THRESHOLD_MS_MIN = 250
 """The threshold is at least this many ms, because users do not notice less and a throttled node stalls for up to 100 ms. It grows with
 `shape.cap_period_s`."""
-RECOVERED_FACTOR = 3
+RECOVERED_P99_FACTOR = 3
 """The link has recovered below this multiple of the steady p99, because the p99 of 30 reads varies by a factor of two."""
-FAILED_SHARE = 0.2
+FAILED_SHARE_MIN = 0.2
 """The link fires if this share of the reads in a window fails (refused, or no leader), so that a fifth of the users get errors."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires when the window's p99 reaches `SLOW_FACTOR` the steady one and `MS_MIN`, or when `FAILED_SHARE` of its reads fail."""
+    """Fire when the window's p99 reaches `SLOW_P99_FACTOR` times the steady one and `THRESHOLD_MS_MIN`, or when too many reads fail."""
     reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
     steady_ms = present_values(steady_samples(reads, times))
-    if len(steady_ms) < WINDOW_N:
-        return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_N} are needed")
+    if len(steady_ms) < WINDOW_READS_MIN:
+        return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_READS_MIN} are needed")
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
     p99 = samples_after_steady(sliding_p99(reads), times)
-    failing = samples_after_steady(failing_share(reads, WINDOW_S, WINDOW_N, SLOW_READS_MIN), times)
-    common = {"steady": usual, "peak": peak_value(p99), "evidence": _evidence(history, times, steady_ms)}
+    failing = samples_after_steady(failing_share(reads, WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN), times)
+    common = {"steady": usual, "peak": peak_value(p99), "evidence": _collect_evidence(history, times, steady_ms)}
     least_ms, longer_ms = _throttling_allowance_ms(history)
-    bound = max(SLOW_FACTOR * (usual.high - longer_ms), least_ms)
+    bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
     slow_s = [point.at_s for point in p99 if point.value is not None and point.value >= bound]
-    failed_s = [point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE]
+    failed_s = [point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE_MIN]
     onsets = [*slow_s[:1], *failed_s[:1]]
     if not onsets:
-        if len(failing) < WINDOW_N:
+        if len(failing) < WINDOW_READS_MIN:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
         return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms", **common)
-    back_s = recovery_time_s(p99, max(RECOVERED_FACTOR * usual.high, least_ms / 2), min(onsets))
-    served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE, 0), min(onsets))
+    back_s = recovery_time_s(p99, max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), min(onsets))
+    served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE_MIN, 0), min(onsets))
     reason = (
         f"at least {SLOW_READS_MIN} reads within {WINDOW_S} s took {peak_value(p99) or 0:,.0f} ms or longer; "
         f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"
@@ -79,7 +79,7 @@ def _throttling_allowance_ms(history: History) -> tuple[float, float]:
     Consul's fault.
     """
     period_s = history.header["experiment"].get("shape", {}).get("cap_period_s", CAP_PERIOD_S)
-    return MS_MIN * period_s / CAP_PERIOD_S, 1000 * (period_s - CAP_PERIOD_S)
+    return THRESHOLD_MS_MIN * period_s / CAP_PERIOD_S, 1000 * (period_s - CAP_PERIOD_S)
 
 
 def capped_p99(numbers: Sequence[float]) -> float:
@@ -89,9 +89,9 @@ def capped_p99(numbers: Sequence[float]) -> float:
 
 
 def sliding_p99(reads: Series) -> list[Sample]:
-    """Return `capped_p99` over the last `WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_N` values."""
+    """Return `capped_p99` over the last `WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_READS_MIN` values."""
     latencies = ((window[-1].at_s, present_values(window)) for window in sliding_windows(reads, WINDOW_S))
-    return [Sample(at_s, capped_p99(numbers) if len(numbers) >= WINDOW_N else None, "too few reads") for at_s, numbers in latencies]
+    return [Sample(at_s, capped_p99(numbers) if len(numbers) >= WINDOW_READS_MIN else None, "too few reads") for at_s, numbers in latencies]
 
 
 def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
@@ -99,7 +99,7 @@ def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
     return series_percentile([point for point in latencies_ms(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
 
 
-def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
+def _collect_evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
     reads = samples_after_steady(attempted_samples(history, "agent_read_ms"), times)
     return {
         "p99_ms_steady": percentile(steady_ms, 0.99),
@@ -114,7 +114,7 @@ def _evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> 
     }
 
 
-def _describe(result: LinkResult, _: RunTimes) -> str:
+def _describe_slowdown(result: LinkResult, _: RunTimes) -> str:
     before_ms, after_ms = result.evidence["p99_ms_steady"], result.evidence["p99_ms_after_release"]
     if result.steady and (after_ms is None or after_ms <= before_ms):
         before_ms, after_ms = result.steady.high, result.peak
@@ -130,5 +130,5 @@ LINK = Link(
     causes=(2, 4, 5),
     shown_by=("agent_read_ms",),
     check=check,
-    describe=_describe,
+    describe=_describe_slowdown,
 )

@@ -21,21 +21,23 @@ from lab.history.history import History
 
 CONSECUTIVE_FAILURES = 2
 """This many consecutive failures fire the link, because users retry once and two failures in a row are not chance."""
-DEPLOYS_MIN = 3
+STEADY_DEPLOYS_MIN = 3
 """The steady phase must have this many deploys; the shortest one has six."""
-FAILED = "failed at "
+FAILURE_PREFIX = "failed at "
 """The reason of a failed deploy starts with this text, followed by the step and a colon (lab/probes/deploys.py)."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when `CONSECUTIVE_FAILURES` deploys in a row fail at any step."""
-    started = [point for point in read_series(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILED)]
+    started = [
+        point for point in read_series(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILURE_PREFIX)
+    ]
     before, later = steady_samples(started, times), samples_after_steady(started, times)
-    if len(before) < DEPLOYS_MIN or not later or not present_values(before):
+    if len(before) < STEADY_DEPLOYS_MIN or not later or not present_values(before):
         return LINK.result("unknown", f"only {len(before)} deploys in the steady phase and {len(later)} after it")
     usual = SteadyRange(low=0, high=max(present_values(consecutive_failures(before))), n=len(before))
-    failed, steps = consecutive_failures(later), _steps(later)
-    common = {"steady": usual, "peak": peak_value(failed), "evidence": _evidence(before, later)}
+    failed, steps = consecutive_failures(later), _failures_by_step(later)
+    common = {"steady": usual, "peak": peak_value(failed), "evidence": _collect_evidence(before, later)}
     reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE_FAILURES), None)
     if reached is None:
         some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE_FAILURES} in a row"
@@ -46,17 +48,17 @@ def check(history: History, times: RunTimes) -> LinkResult:
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
 
 
-def _steps(deploys: Series) -> Counter[str]:
-    return Counter((point.reason or "").removeprefix(FAILED).partition(":")[0] for point in deploys if point.value is None)
+def _failures_by_step(deploys: Series) -> Counter[str]:
+    return Counter((point.reason or "").removeprefix(FAILURE_PREFIX).partition(":")[0] for point in deploys if point.value is None)
 
 
-def _evidence(before: Series, later: Series) -> dict[str, object]:
+def _collect_evidence(before: Series, later: Series) -> dict[str, object]:
     waited = [replace(point, value=TIMED_OUT_MS["deploy_ms"]) if point.value is None else point for point in later]
     return {
         "deploys": len(later),
-        "failed": sum(_steps(later).values()),
-        "failed_at": dict(_steps(later)),
-        "failed_in_steady": sum(_steps(before).values()),
+        "failed": sum(_failures_by_step(later).values()),
+        "failed_at": dict(_failures_by_step(later)),
+        "failed_in_steady": sum(_failures_by_step(before).values()),
         "deploy_ms_p50_steady": series_percentile(before, 0.5),
         "deploy_ms_max_steady": peak_value(before),
         "deploy_ms_p50_after": series_percentile(waited, 0.5),
@@ -72,7 +74,7 @@ LINK = Link(
     unit="deploys",
     causes=(2, 6, 7, 8),
     series="deploy_ms",
-    shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and (sample.get("reason") or "").startswith(FAILED)},
+    shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and (sample.get("reason") or "").startswith(FAILURE_PREFIX)},
     check=check,
     describe=lambda result, _: f"{result.evidence['failed']} of {result.evidence['deploys']} deploys failed",
 )

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from operator import itemgetter
 from statistics import median_low
 
-from lab.checkers.gossip_waves import GONE_STATES, waves
+from lab.checkers.gossip_waves import GONE_STATES, count_gossip_errors
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -32,9 +32,9 @@ WINDOW_S = 20
 CHURN_SHARE_MIN = 0.10
 """This share of the pool must change within the window, or be gone at the same time. It is above normal flapping and below the loss of
 one node in five."""
-MEMBERS_MIN = 4
+CHANGED_MEMBERS_MIN = 4
 """At least this many members must change, because two flapping members are already a tenth of a small pool."""
-SUSTAINED_S = 2
+CHURN_DURATION_S_MIN = 2
 """The churn must last this many seconds, which is more than one sample."""
 
 
@@ -43,20 +43,20 @@ def check(history: History, times: RunTimes) -> LinkResult:
     churn, gone = churn_share(history, times), gone_share(history, times)
     usual = steady_range(churn, times)
     later = samples_after_steady(churn, times)
-    pool = steady_pool(history, times)
+    pool = steady_pool_size(history, times)
     if usual is None or not present_values(later) or not pool:
         return LINK.result("unknown", "too few member samples")
-    least = max(CHURN_SHARE_MIN, MEMBERS_MIN / pool)
-    evidence = _evidence(history, times, pool)
+    least = max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / pool)
+    evidence = _collect_evidence(history, times, pool)
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     gone_high = max(present_values(steady_samples(gone, times)), default=0.0)
-    changed = first_target_to_reach(later, usual.high + least, SUSTAINED_S)
-    lost = first_target_to_reach(samples_after_steady(gone, times), gone_high + least, SUSTAINED_S)
+    changed = first_target_to_reach(later, usual.high + least, CHURN_DURATION_S_MIN)
+    lost = first_target_to_reach(samples_after_steady(gone, times), gone_high + least, CHURN_DURATION_S_MIN)
     onsets = [onset[0] for onset in (changed, lost) if onset]
     if onsets:
         back_s = _recovered_at_s(history, times, later, usual.high + least / 2, min(onsets))
         distinct = len(gone_members(history, times))
-        if faults := _killers_before(history, min(onsets)):
+        if faults := _agent_loss_faults_before(history, min(onsets)):
             evidence["faults"] = faults
         reason = f"{distinct:,} members failed or left, in a pool of {pool:,}; "
         reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {WINDOW_S} s"
@@ -69,7 +69,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady pool that changed state in the last `WINDOW_S`, at each sample."""
-    pool = max(1, steady_pool(history, times))
+    pool = max(1, steady_pool_size(history, times))
     changes = sorted((event.at_s, str(event["member"])) for event in history.events_of("member_change"))
     alive = read_series(history, "members_alive")
     return [Sample(point.at_s, None if point.value is None else members_changed(changes, point.at_s) / pool) for point in alive]
@@ -90,7 +90,7 @@ def gone_members(history: History, times: RunTimes) -> set[str]:
     }
 
 
-def steady_pool(history: History, times: RunTimes) -> int:
+def steady_pool_size(history: History, times: RunTimes) -> int:
     """Return the median number of members alive in the steady phase, or 0 without samples."""
     alive = present_values(steady_samples(read_series(history, "members_alive"), times))
     return int(median_low(alive)) if alive else 0
@@ -98,21 +98,21 @@ def steady_pool(history: History, times: RunTimes) -> int:
 
 def gone_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the failed and left members as a share of the steady pool, at each sample. It exceeds 1 if replacements were lost too."""
-    pool = max(1, steady_pool(history, times))
+    pool = max(1, steady_pool_size(history, times))
     leavers = read_series(history, "members_left") or [Sample(0.0, 0.0)]
     shares = []
     for failed in read_series(history, "members_failed"):
-        place = bisect.bisect_right(leavers, failed.at_s + SAME_SAMPLE_S, key=lambda point: point.at_s)
+        place = bisect.bisect_right(leavers, failed.at_s + SAMPLE_TIME_TOLERANCE_S, key=lambda point: point.at_s)
         left = leavers[place - 1].value if place else None
         shares.append(Sample(failed.at_s, None if failed.value is None or left is None else (failed.value + left) / pool))
     return shares
 
 
-SAME_SAMPLE_S = 0.5
+SAMPLE_TIME_TOLERANCE_S = 0.5
 """Readings within this time belong to one sample; it is half of the shortest interval."""
 
 
-def _killers_before(history: History, at_s: float) -> list[str]:
+def _agent_loss_faults_before(history: History, at_s: float) -> list[str]:
     injected = (event for event in history.events_of("fault") if event["change"] == "injected" and event.at_s <= at_s)
     return sorted({str(event["fault"]) for event in injected} & AGENT_LOSS_FAULTS)
 
@@ -125,16 +125,16 @@ def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: flo
     false_positives = read_series(history, "gossip_false_positives")
     moments = [recovery_time_s(churn, bound, fired_at_s)]
     if present_values(samples_after_steady(false_positives, times)):
-        slack = max(present_values(steady_samples(false_positives, times)), default=0.0) + WRONGLY_FAILED
+        slack = max(present_values(steady_samples(false_positives, times)), default=0.0) + FALSE_POSITIVES_ALLOWED
         moments.append(recovery_time_s(samples_after_steady(false_positives, times), slack, fired_at_s))
     return latest_time_s(moments)
 
 
-WRONGLY_FAILED = 2.0
+FALSE_POSITIVES_ALLOWED = 2.0
 """The pool still counts as calm with this many false positives, because one or two members also flap in a steady run."""
 
 
-def _evidence(history: History, times: RunTimes, pool: int) -> dict[str, object]:
+def _collect_evidence(history: History, times: RunTimes, pool: int) -> dict[str, object]:
     return {
         "pool": pool,
         "members_gone": len(gone_members(history, times)),
@@ -143,11 +143,11 @@ def _evidence(history: History, times: RunTimes, pool: int) -> dict[str, object]
         "false_positives_peak": peak_value(samples_after_steady(read_series(history, "gossip_false_positives"), times)),
         "queue_intent_peak": peak_value(samples_after_steady(read_series(history, "serf_queue_intent"), times)),
         "health_score_peak": peak_value(samples_after_steady(read_series(history, "memberlist_health_score"), times)),
-        **waves(history, times),
+        **count_gossip_errors(history, times),
     }
 
 
-def _describe(result: LinkResult, _: RunTimes) -> str:
+def _describe_churn(result: LinkResult, _: RunTimes) -> str:
     """Describe the churn. With their replacements, more members can be gone than the pool had."""
     gone, pool = result.evidence["members_gone"], result.evidence["pool"]
     return f"{gone} of {pool} gossip members failed or left" if gone <= pool else f"{gone} gossip members and replacements failed or left"
@@ -162,5 +162,5 @@ LINK = Link(
     causes=(2, 4),  # a starved node affects its agents at once
     shown_by=("member_change", "members_failed", "members_left", "joins_per_s"),
     check=check,
-    describe=_describe,
+    describe=_describe_churn,
 )

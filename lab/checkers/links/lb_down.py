@@ -2,7 +2,7 @@
 
 import itertools
 
-from lab.checkers.conditions import Condition, judge_conditions, unanswered
+from lab.checkers.conditions import Condition, is_unanswered, judge_conditions
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -19,39 +19,43 @@ from lab.checkers.series import (
 )
 from lab.history.history import History, Sample
 
-AGE_S = 15
+STALE_CONFIG_AGE_S = 15
 """A configuration is stale after this many seconds, which is five times the normal delay of a change."""
-LOST_SHARE = 0.5
+LOST_BACKENDS_SHARE = 0.5
 """The link fires if this share of the backends is lost. One lost node in five is 0.2; half is an outage for the users."""
-LOST_S = 4
+LOST_BACKENDS_S = 4
 """The loss must last this many seconds (three samples). A reload alone loses no backends."""
-WINDOW_S, WINDOW_N, FAILED_N, FAILED_SHARE = 20, 10, 3, 0.2
+WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN, FAILED_SHARE_MIN = 20, 10, 3, 0.2
 """The link fires if a fifth of the requests in a window fail, and at least three, as for Consul's reads (link 6)."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires when the configuration is `AGE_S` old, when `LOST_SHARE` of the backends do not answer, or when requests through it
-    fail.
-    """
+    """Fire when the configuration is stale, when too many backends do not answer, or when requests through the balancer fail."""
     age = read_series(history, "lb_config_age_s")
     later = samples_after_steady(age, times)
     usual = steady_range(age, times)
     if usual is None or not present_values(later):
         return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
     lost = _lost_backend_share(history, times)
-    common = {"steady": usual, "peak": peak_value(later), "evidence": _evidence(history, times)}
-    failing = failing_share(read_series(history, "lb_answer_ms"), WINDOW_S, WINDOW_N, FAILED_N)
+    common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
+    failing = failing_share(read_series(history, "lb_answer_ms"), WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN)
     conditions = [
-        Condition(later, max(AGE_S, 3 * usual.high), max(AGE_S / 2, usual.high), "its configuration was up to {peak} s old", since=True),
         Condition(
-            _percent(samples_after_steady(lost, times)),
-            100 * LOST_SHARE,
-            50 * LOST_SHARE,
-            "up to {peak} % of its backends did not answer",
-            LOST_S,
+            later,
+            max(STALE_CONFIG_AGE_S, 3 * usual.high),
+            max(STALE_CONFIG_AGE_S / 2, usual.high),
+            "its configuration was up to {peak} s old",
+            since=True,
         ),
         Condition(
-            _percent(samples_after_steady(failing, times)), 100 * FAILED_SHARE, 0, "up to {peak} % of the requests through it failed"
+            _as_percent(samples_after_steady(lost, times)),
+            100 * LOST_BACKENDS_SHARE,
+            50 * LOST_BACKENDS_SHARE,
+            "up to {peak} % of its backends did not answer",
+            LOST_BACKENDS_S,
+        ),
+        Condition(
+            _as_percent(samples_after_steady(failing, times)), 100 * FAILED_SHARE_MIN, 0, "up to {peak} % of the requests through it failed"
         ),
     ]
     return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
@@ -66,11 +70,11 @@ def _lost_backend_share(history: History, times: RunTimes) -> list[Sample]:
     return [Sample(p.at_s, None if p.value is None else max(0.0, 1 - p.value / backends), p.reason) for p in live]
 
 
-def _percent(shares: Series) -> list[Sample]:
+def _as_percent(shares: Series) -> list[Sample]:
     return [Sample(point.at_s, None if point.value is None else 100 * point.value) for point in shares]
 
 
-def _evidence(history: History, times: RunTimes) -> dict[str, object]:
+def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
     live, renders = read_series(history, "lb_backends_live"), read_series(history, "lb_rerenders")
     return {
         "backends_steady": series_percentile(steady_samples(live, times), 0.5),
@@ -93,7 +97,7 @@ def _renders_per_min(counted: Series) -> float | None:
     return round(60 * grown / (counts[-1][0] - counts[0][0]), 2)
 
 
-def _describe(result: LinkResult, _: RunTimes) -> str:
+def _describe_first_condition(result: LinkResult, _: RunTimes) -> str:
     """Describe the first condition that was met, which users may not have noticed."""
     first = result.reason.partition(";")[0]
     return first.replace("its ", "the load balancer's ").replace("through it", "through the load balancer")
@@ -108,12 +112,12 @@ LINK = Link(
     causes=(2, 4, 5, 6),  # it follows every change of the catalog
     series="lb_config_age_s",
     shown_if={
-        "lb_config_age_s": lambda sample, _: (sample["value"] or 0) >= AGE_S,
+        "lb_config_age_s": lambda sample, _: (sample["value"] or 0) >= STALE_CONFIG_AGE_S,
         "lb_backends_live": lambda sample, result: (
-            sample["value"] is not None and sample["value"] <= (1 - LOST_SHARE) * (result.evidence["backends_steady"] or 0)
+            sample["value"] is not None and sample["value"] <= (1 - LOST_BACKENDS_SHARE) * (result.evidence["backends_steady"] or 0)
         ),
-        "lb_answer_ms": unanswered,
+        "lb_answer_ms": is_unanswered,
     },
     check=check,
-    describe=_describe,
+    describe=_describe_first_condition,
 )

@@ -22,16 +22,16 @@ from lab.history.history import Event, History, Sample
 
 LINE_BYTES = 200
 """A log line has about this size."""
-BACKLOG_TIMES = 10
+BACKLOG_GROWTH_FACTOR = 10
 """The link fires at this multiple of the steady backlog. Normal batches easily double it."""
-BACKLOG_S = 10
+BACKLOG_SHIPPING_S_MIN = 10
 """The backlog must also equal this many seconds of steady shipping, because a stalled host causes 2 to 5 s."""
 BACKLOG_BYTES_MIN = 20_000
 """With almost idle loggers, the backlog must still reach about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
 """The backlog must last for more than one sample."""
-RATE_TIMES = 3
-RATE_MIN = 100
+RATE_GROWTH_FACTOR = 3
+LINES_PER_S_MIN = 100
 """These are the thresholds for lines per second. Catching up after a short stall triples the rate for one sample."""
 RATE_SUSTAINED_S = 1
 
@@ -56,7 +56,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
         evidence["flood_at_s"] = released_s
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     flood = (
-        first_target_to_reach(samples_after_steady(shipped, times), max(RATE_TIMES * usual_rate.high, RATE_MIN), RATE_SUSTAINED_S)
+        first_target_to_reach(
+            samples_after_steady(shipped, times), max(RATE_GROWTH_FACTOR * usual_rate.high, LINES_PER_S_MIN), RATE_SUSTAINED_S
+        )
         if usual_rate
         else None
     )
@@ -76,7 +78,7 @@ def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
     return f"{size_bytes / factor:,.{decimals}f} {unit}"
 
 
-def kafka_healed(history: History) -> list[Event]:
+def broker_heal_events(history: History) -> list[Event]:
     """Return the events that heal a fault of the broker."""
     healed = (event for event in history.events_of("fault") if event["change"] == "healed")
     return [event for event in healed if event["fault"] in FAULTS and FAULTS[event["fault"]].target == "broker"]
@@ -84,7 +86,7 @@ def kafka_healed(history: History) -> list[Event]:
 
 def flood_at_s(history: History, times: RunTimes) -> float | None:
     """Return when Kafka answered again after an outage; None without an outage, or with a synthetic log burst."""
-    if not kafka_healed(history) or times.release_s is None or history.first_event("locust", profile="flood") is not None:
+    if not broker_heal_events(history) or times.release_s is None or history.first_event("locust", profile="flood") is not None:
         return None
     return answered_at_s(history, times.release_s)
 
@@ -95,7 +97,7 @@ def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:
     It uses the means of the steady state, because loggers that send at the same time make single samples vary between nothing and twice
     the usual.
     """
-    return max(BACKLOG_TIMES * steady_bytes, BACKLOG_S * shipped_lines_per_s * LINE_BYTES, BACKLOG_BYTES_MIN)
+    return max(BACKLOG_GROWTH_FACTOR * steady_bytes, BACKLOG_SHIPPING_S_MIN * shipped_lines_per_s * LINE_BYTES, BACKLOG_BYTES_MIN)
 
 
 def total_backlog(history: History) -> list[Sample]:

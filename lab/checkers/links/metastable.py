@@ -9,8 +9,8 @@ from lab.checkers.run_times import RunTimes, has_kafka
 from lab.checkers.series import latest_time_s
 from lab.history.history import History
 
-NUMBER = 10
-LINKS_THAT_MUST_RECOVER = tuple(link for link in range(3, 100) if link != NUMBER)
+LINK_NUMBER = 10
+LINKS_THAT_MUST_RECOVER = tuple(link for link in range(3, 100) if link != LINK_NUMBER)
 """These links must recover, including any that are added later. Links 0 to 2 only show the outage, the flood and its load."""
 
 
@@ -58,7 +58,7 @@ def _had_fault(history: History) -> bool:
 
 
 LINK = Link(
-    number=NUMBER,
+    number=LINK_NUMBER,
     title="Does not calm down",
     short="no calm",
     measure="links from 3 on still out of their steady range after the cause is gone",

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from statistics import fmean
 from typing import Any
 
-from lab.checkers.conditions import unanswered
+from lab.checkers.conditions import is_unanswered
 from lab.checkers.links.nodes_not_ready import count_of_nodes
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -29,34 +29,34 @@ from lab.history.history import History, Sample
 
 LEASE_S = 8.0
 """The lab's kubelets have this lease duration (kind-config.yaml). They renew after a quarter of it, so the gap is usually 2 s."""
-LEASE_FACTOR = 2
-GAP_S = LEASE_S / 2
+LEASE_GAP_FACTOR = 2
+MISSED_RENEWAL_GAP_S = LEASE_S / 2
 """A gap of half the lease means a missed renewal. It only counts on a node short of CPU, since a busy API server also delays renewals."""
-THROTTLED_MIN = 0.8
+THROTTLED_RATIO_MIN = 0.8
 """A node is short of CPU when it is throttled in this share of scheduler periods. An idle node briefly reaches 0.4."""
 THROTTLED_THRESHOLD_MAX = 0.95
 """The threshold never exceeds this, even for a node that bursts of work throttle in single steady samples."""
-BUSY_MIN = 0.9
+BUSY_CORES_SHARE_MIN = 0.9
 """A node without a cap is short of CPU when it uses this share of its cores. The margin allows for jitter between samples."""
 THROTTLED_SUSTAINED_S = 4
 """A shortage must last three samples, which is half of the 12 s grace period. So a lost node always fires the link, and starting pods do
 not."""
 SYMPTOM_LAG_S = 10
 """A symptom may follow the shortage by this much, because the kubelet needs up to a lease duration to catch up."""
-CRI_FACTOR = 10
-CRI_MS_MIN = 1000
+CRI_SLOWDOWN_FACTOR = 10
+SLOW_CRI_MS_MIN = 1000
 """CRI calls take tens of milliseconds, and the kubelet gives up after seconds. The steady range covers all nodes, because each is
 sampled only every 4 s."""
 CRI_SUSTAINED_S = 2
 """Two calls in a row must be slow, because a single one may take a second while pods start under a cap."""
 CRI_TIMEOUT_MS = 10_000
 """This is the time-out of the CRI probe."""
-BLOCKED_S = 10
+RUNTIME_BLOCKED_S = 10
 """A runtime is blocked when two consecutive requests for the status of a stopping container time out."""
-LIST_AGE_S = 60
+STALE_LIST_AGE_S = 60
 """The kubelet lists its containers every second, and reports NotReady after 180 s without. The threshold is a third of that."""
 
-SHARE_WINDOW_S = 12.0
+CPU_SHARE_WINDOW_S = 12.0
 """This is the node grace period (kind-config.yaml). The CPU that a kubelet gets in this time decides whether its node is lost."""
 
 
@@ -74,15 +74,15 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if baseline is None or not present_values(later):
         return LINK.result("unknown", "too few lease_gap_s samples")
     nodes = by_target(gaps)
-    saturated, slow = _saturated_periods(history, throttled, times), _slow_runtime(cri, times)
+    saturated, slow = _saturated_periods(history, throttled, times), _slow_runtime_periods(cri, times)
     shortages = _throttled_periods(throttled, times) | saturated
     for node, at_s in _blocked_since(history, {}, times).items():
         if node in saturated:  # A runtime that stalls while all cores are busy is starved, not blocked.
-            slow.setdefault(node, []).append((at_s, at_s + BLOCKED_S))
+            slow.setdefault(node, []).append((at_s, at_s + RUNTIME_BLOCKED_S))
     starved = {node: _starved_since(points, shortages.get(node, []), slow.get(node, []), times) for node, points in nodes.items()}
     onsets = {node: at_s for node, at_s in starved.items() if at_s is not None}
-    shares = services_shares(history, times)
-    evidence = _evidence(onsets, throttled, cri, times) | ({"system_services_share": shares} if shares else {})
+    shares = system_cpu_shares(history, times)
+    evidence = _collect_evidence(onsets, throttled, cri, times) | ({"system_services_share": shares} if shares else {})
     evidence |= {"margin": smallest} if (smallest := tightest_cpu_margin(history, times)) else {}
     common: dict[str, Any] = {"steady": baseline, "peak": peak_value(later), "evidence": evidence}
     blocked = _blocked_since(history, shortages, times)
@@ -90,9 +90,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return _blocked_result(history, blocked, times, common)
     if onsets:
         fired_at_s, node = min((at_s, node) for node, at_s in onsets.items())
-        back_s = recovery_time_s([point for point in later if point.target in onsets], max(GAP_S, baseline.high), fired_at_s)
+        back_s = recovery_time_s([point for point in later if point.target in onsets], max(MISSED_RENEWAL_GAP_S, baseline.high), fired_at_s)
         left = f"; kubelet and runtime got {number(min(shares.values()), 'share')} of the CPU that they use at rest" if shares else ""
-        reason = f"{_count_nodes(history, onsets, len(nodes))} starved, {node} first; "
+        reason = f"{_describe_node_count(history, onsets, len(nodes))} starved, {node} first; "
         reason += f"the longest lease gap was {peak_value(later):.0f} s{left}"
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
@@ -100,16 +100,16 @@ def check(history: History, times: RunTimes) -> LinkResult:
     return LINK.result("quiet", "every lease was renewed in time", **common)
 
 
-def _count_nodes(history: History, starved: Collection[str], sampled: int) -> str:
+def _describe_node_count(history: History, starved: Collection[str], sampled: int) -> str:
     """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)" for a large simulated run, which samples only a few."""
     total = len({event["node"] for event in history.events_of("node")}) if history.header.get("world") == "simulated" else sampled
     return f"{len(starved)} of {sampled} sampled nodes (of {total:,})" if total > sampled else count_of_nodes(history, starved, sampled)
 
 
-def services_shares(history: History, times: RunTimes) -> dict[str, float]:
+def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
     """Return the CPU that each app node's kubelet, runtime and system services got, as a share of their steady-state use.
 
-    For a lost node, the window is the `SHARE_WINDOW_S` before its loss. For other nodes, it is the worst such window between the heal
+    For a lost node, the window is the `CPU_SHARE_WINDOW_S` before its loss. For other nodes, it is the worst such window between the heal
     and the end of the flood.
     """
     lost_s: dict[str, float] = {}
@@ -121,10 +121,10 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
     for node, points in by_target(read_series(history, "system_services_cpu_cores")).items():
         baseline = present_values(steady_samples(points, times))
         ends_s = [
-            point.at_s for point in points if times.from_release_s + SHARE_WINDOW_S <= point.at_s <= (times.flood_end_s or times.end_s)
+            point.at_s for point in points if times.from_release_s + CPU_SHARE_WINDOW_S <= point.at_s <= (times.flood_end_s or times.end_s)
         ]
         used = [
-            present_values(samples_between(points, end_s - SHARE_WINDOW_S, end_s))
+            present_values(samples_between(points, end_s - CPU_SHARE_WINDOW_S, end_s))
             for end_s in ([lost_s[node]] if node in lost_s else ends_s)
         ]
         if node in apps and any(baseline) and any(used):
@@ -134,7 +134,7 @@ def services_shares(history: History, times: RunTimes) -> dict[str, float]:
 
 def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
     """Return the existing cluster's node whose kubelet and runtime keep the least CPU under contention, relative to their use."""
-    left = _cpu_left(history)
+    left = _cpu_left_by_node(history)
     used = {
         node: present_values(steady_samples(points, times))
         for node, points in by_target(read_series(history, "system_services_cpu_cores")).items()
@@ -150,13 +150,13 @@ def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes
     ages = samples_after_steady(read_series(history, "kubelet_list_age_s"), times)
     fired_at_s, node = min((at_s, node) for node, at_s in blocked.items())
     oldest_s = peak_value(ages)
-    seen = f"; a kubelet last listed its containers {oldest_s:.0f} s ago" if oldest_s and oldest_s > LIST_AGE_S else ""
+    seen = f"; a kubelet last listed its containers {oldest_s:.0f} s ago" if oldest_s and oldest_s > STALE_LIST_AGE_S else ""
     return LINK.result(
         "fired",
         f"the runtime of {len(blocked)} nodes was blocked although CPU was available, {node} first: "
         f"it did not report the state of a stopping container{seen}",
         fired_at_s=fired_at_s,
-        recovered_at_s=recovery_time_s([point for point in ages if point.target in blocked], LIST_AGE_S, fired_at_s),
+        recovered_at_s=recovery_time_s([point for point in ages if point.target in blocked], STALE_LIST_AGE_S, fired_at_s),
         **common | {"evidence": {**common["evidence"], "blocked": sorted(blocked)}},
     )
 
@@ -171,10 +171,10 @@ def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTi
         silent = periods_above(
             _points_outside_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS)),
             CRI_TIMEOUT_MS,
-            BLOCKED_S,
+            RUNTIME_BLOCKED_S,
         )
-        old = periods_above(_points_outside_shortage(shortages.get(node, []), ages[node]), LIST_AGE_S, 0)
-        onsets = [*(first for first, _ in silent), *(first - LIST_AGE_S for first, _ in old)]
+        old = periods_above(_points_outside_shortage(shortages.get(node, []), ages[node]), STALE_LIST_AGE_S, 0)
+        onsets = [*(first for first, _ in silent), *(first - STALE_LIST_AGE_S for first, _ in old)]
         if onsets:
             blocked_s[node] = round(max(min(onsets), times.steady_end_s), 4)
     return blocked_s
@@ -185,7 +185,7 @@ def _points_outside_shortage(shortages: Periods, points: list[Sample]) -> list[S
     return [point for point in points if not any(begin - SYMPTOM_LAG_S <= point.at_s <= end + SYMPTOM_LAG_S for begin, end in shortages)]
 
 
-def _steady_high(series: Series, times: RunTimes) -> float:
+def _steady_p99(series: Series, times: RunTimes) -> float:
     return baseline.high if (baseline := steady_range(series, times)) else 0.0
 
 
@@ -193,8 +193,8 @@ def _throttled_periods(throttled: Series, times: RunTimes) -> dict[str, Periods]
     """Return when each node's throttled ratio was at least halfway between its steady state and 1, within the threshold's limits."""
     periods = {}
     for node, points in by_target(throttled).items():
-        baseline = _steady_high(points, times)
-        threshold = min(max(THROTTLED_MIN, baseline + (1 - baseline) / 2), THROTTLED_THRESHOLD_MAX)
+        baseline = _steady_p99(points, times)
+        threshold = min(max(THROTTLED_RATIO_MIN, baseline + (1 - baseline) / 2), THROTTLED_THRESHOLD_MAX)
         periods[node] = periods_above(samples_after_steady(points, times), threshold, THROTTLED_SUSTAINED_S)
     return periods
 
@@ -204,26 +204,26 @@ def _saturated_periods(history: History, throttled: Series, times: RunTimes) -> 
     capped = {point.target for point in throttled if point.value}
     used = by_target(samples_after_steady(read_series(history, "node_cpu_cores"), times))
     return {
-        node: periods_above(used.get(node, []), BUSY_MIN * left["cores"], THROTTLED_SUSTAINED_S)
-        for node, left in _cpu_left(history).items()
+        node: periods_above(used.get(node, []), BUSY_CORES_SHARE_MIN * left["cores"], THROTTLED_SUSTAINED_S)
+        for node, left in _cpu_left_by_node(history).items()
         if node not in capped
     }
 
 
-def _cpu_left(history: History) -> dict[str, dict[str, float]]:
+def _cpu_left_by_node(history: History) -> dict[str, dict[str, float]]:
     return (history.header.get("settings") or {}).get("cpu_left") or {}
 
 
-def _slow_runtime(cri: Series, times: RunTimes) -> dict[str, Periods]:
-    threshold = max(CRI_FACTOR * baseline.high, CRI_MS_MIN) if (baseline := steady_range(cri, times)) else math.inf
+def _slow_runtime_periods(cri: Series, times: RunTimes) -> dict[str, Periods]:
+    threshold = max(CRI_SLOWDOWN_FACTOR * baseline.high, SLOW_CRI_MS_MIN) if (baseline := steady_range(cri, times)) else math.inf
     calls = by_target(with_timeouts_as_values(samples_after_steady(cri, times), CRI_TIMEOUT_MS))
     return {node: periods_above(points, threshold, CRI_SUSTAINED_S) for node, points in calls.items()}
 
 
 def _starved_since(gaps: Series, shortages: Periods, slow_runtime: Periods, times: RunTimes) -> float | None:
-    high_s, late = _steady_high(gaps, times), samples_after_steady(gaps, times)
-    expired = _overdue_lease_periods(late, max(LEASE_S, LEASE_FACTOR * high_s), high_s)
-    symptoms = [*_overdue_lease_periods(late, max(GAP_S, LEASE_FACTOR * high_s), high_s), *slow_runtime]
+    high_s, late = _steady_p99(gaps, times), samples_after_steady(gaps, times)
+    expired = _overdue_lease_periods(late, max(LEASE_S, LEASE_GAP_FACTOR * high_s), high_s)
+    symptoms = [*_overdue_lease_periods(late, max(MISSED_RENEWAL_GAP_S, LEASE_GAP_FACTOR * high_s), high_s), *slow_runtime]
     together = [max(first, begin) for first, last in symptoms for begin, end in shortages if first <= end + SYMPTOM_LAG_S and last >= begin]
     onset_s = min([*together, *(first for first, _ in expired)], default=None)
     return None if onset_s is None else round(max(onset_s, times.steady_end_s), 4)
@@ -235,7 +235,7 @@ def _overdue_lease_periods(late: list[Sample], threshold: float, steady_gap_s: f
     return [(first - (gap_s[first] - steady_gap_s), last) for first, last in periods_above(late, threshold, 0)]
 
 
-def _evidence(onsets: dict[str, float], throttled: Series, cri: Series, times: RunTimes) -> dict[str, object]:
+def _collect_evidence(onsets: dict[str, float], throttled: Series, cri: Series, times: RunTimes) -> dict[str, object]:
     baseline = steady_range(throttled, times)
     return {
         "nodes": sorted(onsets),
@@ -245,7 +245,7 @@ def _evidence(onsets: dict[str, float], throttled: Series, cri: Series, times: R
     }
 
 
-def _describe(result: LinkResult, _: RunTimes) -> str:
+def _describe_starvation(result: LinkResult, _: RunTimes) -> str:
     if blocked := result.evidence.get("blocked"):
         return f"the container runtime of {pluralize(len(blocked), 'node')} was blocked"
     return f"{pluralize(len(result.evidence['nodes']), 'node')} had no CPU left for kubelet and runtime"
@@ -259,12 +259,12 @@ LINK = Link(
     unit="s",
     causes=(1,),
     shown_if={
-        "lease_gap_s": lambda sample, _: (sample["value"] or 0) > GAP_S,
-        "node_throttled_ratio": lambda sample, _: (sample["value"] or 0) >= THROTTLED_MIN,
-        "cri_latency_ms": lambda sample, _: unanswered(sample, _) or (sample["value"] or 0) >= CRI_MS_MIN,
-        "container_status_ms": unanswered,
-        "kubelet_list_age_s": lambda sample, _: (sample["value"] or 0) > LIST_AGE_S,
+        "lease_gap_s": lambda sample, _: (sample["value"] or 0) > MISSED_RENEWAL_GAP_S,
+        "node_throttled_ratio": lambda sample, _: (sample["value"] or 0) >= THROTTLED_RATIO_MIN,
+        "cri_latency_ms": lambda sample, _: is_unanswered(sample, _) or (sample["value"] or 0) >= SLOW_CRI_MS_MIN,
+        "container_status_ms": is_unanswered,
+        "kubelet_list_age_s": lambda sample, _: (sample["value"] or 0) > STALE_LIST_AGE_S,
     },
     check=check,
-    describe=_describe,
+    describe=_describe_starvation,
 )

@@ -3,6 +3,6 @@
 from importlib import import_module
 
 from lab.checkers.result import Link
-from lab.experiments.links import FILES
+from lab.experiments.links import LINK_MODULES
 
-LINKS: dict[int, Link] = {number: import_module(f"lab.checkers.links.{name}").LINK for number, name in FILES.items()}
+LINKS: dict[int, Link] = {number: import_module(f"lab.checkers.links.{name}").LINK for number, name in LINK_MODULES.items()}

@@ -1,6 +1,6 @@
 """Link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
-from lab.checkers.conditions import Condition, consecutive_failures, judge_conditions, unanswered
+from lab.checkers.conditions import Condition, consecutive_failures, is_unanswered, judge_conditions
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -17,45 +17,45 @@ from lab.checkers.series import (
     steady_range,
     steady_samples,
 )
-from lab.experiments.vault import ACTIVE
+from lab.experiments.vault import ACTIVE_STATUS
 from lab.history.history import History
 
-SILENCE_S = 6
+NO_ACTIVE_INSTANCE_S = 6
 """The link fires after this many seconds without an active instance. That is longer than a missed sample, and shorter than a failover,
 which waits for Consul's lock delay of 15 s."""
-SEALED_S = 2
+SEALED_S_MIN = 2
 """An instance must be sealed for this many seconds (two samples). Only a restart or Vault itself seals it."""
 FAILED_LOGINS_MIN = 3
 """This many consecutive failed logins fire the link. Logins go to all instances in turn, so one bad instance is not enough."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when no instance is active for `SILENCE_S`, an unsealed instance becomes sealed, or `FAILED_LOGINS_MIN` logins in a row fail."""
+    """Fire when no instance is active for `NO_ACTIVE_INSTANCE_S`, an unsealed instance becomes sealed, or several logins in a row fail."""
     health = read_series(history, "vault_health_code")
-    silence = seconds_since_good_value(health, lambda code: code == ACTIVE)
+    silence = seconds_since_good_value(health, lambda code: code == ACTIVE_STATUS)
     later = samples_after_steady(silence, times)
     usual = steady_range(silence, times)
-    led = any(point.value == ACTIVE for point in samples_between(health, times.settled_s, times.steady_end_s))
+    led = any(point.value == ACTIVE_STATUS for point in samples_between(health, times.settled_s, times.steady_end_s))
     if usual is None or not led or not present_values(later):
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
-    common = {"steady": usual, "peak": peak_value(later), "evidence": _evidence(history, times)}
+    common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
     calm = "an instance was active the whole time, and logins worked"
-    return judge_conditions(LINK, _conditions(history, times, later), times, calm, **common)
+    return judge_conditions(LINK, _failure_conditions(history, times, later), times, calm, **common)
 
 
-def _conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
+def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
     sealed = read_series(history, "vault_sealed")
     always = {point.target for point in steady_samples(sealed, times) if point.value}
     unsealed_before = [point for point in sealed if point.target not in always]
     failed = consecutive_failures(read_series(history, "vault_login_ms"))
     return [
-        Condition(silence, SILENCE_S, SILENCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
-        Condition(samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S),
+        Condition(silence, NO_ACTIVE_INSTANCE_S, NO_ACTIVE_INSTANCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
+        Condition(samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S_MIN),
         Condition(samples_after_steady(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed"),
     ]
 
 
-def _evidence(history: History, times: RunTimes) -> dict[str, object]:
+def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
     logins = attempted_samples(history, "vault_login_ms")
     return {
         "led_after": sorted(
@@ -68,7 +68,7 @@ def _evidence(history: History, times: RunTimes) -> dict[str, object]:
     }
 
 
-def _describe(result: LinkResult, _: RunTimes) -> str:
+def _describe_outage(result: LinkResult, _: RunTimes) -> str:
     """Describe the failure. Vault only counts as down if a login failed."""
     first = result.reason.partition(";")[0].replace("an instance", "a Vault instance").replace("no instance", "no Vault instance")
     return "Vault was down" if result.evidence["logins_failed_after"] else first
@@ -83,10 +83,10 @@ LINK = Link(
     causes=(2, 5, 6),  # it loses its lock if Consul is slow, or marks the member with its session as failed
     series="vault_health_code",
     shown_if={
-        "vault_health_code": lambda sample, result: unanswered(sample, result) or (sample["value"] or 0) >= 500,
+        "vault_health_code": lambda sample, result: is_unanswered(sample, result) or (sample["value"] or 0) >= 500,
         "vault_sealed": lambda sample, _: sample["value"] == 1,
-        "vault_login_ms": unanswered,
+        "vault_login_ms": is_unanswered,
     },
     check=check,
-    describe=_describe,
+    describe=_describe_outage,
 )

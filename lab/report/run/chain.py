@@ -79,7 +79,7 @@ def _mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, until
         return Mark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))
     width = time.width(at_s, (until_s or time.end_s) if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
     text = f"{at_s - time.origin_s:.0f} s"
-    if result.after is None or result.lag_s is None or result.link == metastable.NUMBER:
+    if result.after is None or result.lag_s is None or result.link == metastable.LINK_NUMBER:
         return Mark(result, text, time.at(at_s), width)
     text += f", {result.lag_s:+.0f} s after {lag_reference(result, links)}"
     return Mark(result, text, time.at(at_s), width, [link.link for link in links].index(result.after), time.at(at_s - result.lag_s))

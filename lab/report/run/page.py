@@ -238,7 +238,7 @@ def _row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event],
     steady = result.steady
     lag = (
         f"{result.lag_s:+.1f} s after {chain.lag_reference(result, links)}"
-        if result.lag_s is not None and result.link != metastable.NUMBER
+        if result.lag_s is not None and result.link != metastable.LINK_NUMBER
         else "-"
     )
     back = "not seen" if result.status == "fired" and result.recovered_at_s is None else when(result.recovered_at_s)

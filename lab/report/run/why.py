@@ -9,7 +9,7 @@ import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, kafka_healed
+from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, broker_heal_events
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
@@ -63,7 +63,7 @@ def _cause_via_backlog(history: History, event: Event) -> Event | None:
 
     Return None for all other events, and if a synthetic log burst has started since.
     """
-    healed = next((earlier for earlier in reversed(kafka_healed(history)) if earlier.seq < event.seq), None)
+    healed = next((earlier for earlier in reversed(broker_heal_events(history)) if earlier.seq < event.seq), None)
     newest = None if event.cause is None else event_by_seq(history, event.cause)
     if healed is None or newest is None or not {healed.seq, healed.cause} & {newest.seq, newest.cause}:
         return None

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.report.template import fill
-from lab.sim.validate import KNOWN_DEVIATIONS, Row, cells
+from lab.sim.validate import KNOWN_DEVIATIONS, Comparison, format_cells
 
 FACTOR = 4.0
 """The plots reach from 1 / FACTOR to FACTOR times the published value; rows pass within a factor of two."""
@@ -26,17 +26,17 @@ class Plot:
     dot: float | None
 
 
-def render_page(rows: Sequence[Row]) -> str:
+def render_page(rows: Sequence[Comparison]) -> str:
     """Render the page."""
     table = [
-        (cells(row), plot(row), row.passes, KNOWN_DEVIATIONS.get(row.target, "") if not row.passes else row.caveat, row.source)
+        (format_cells(row), plot(row), row.passes, KNOWN_DEVIATIONS.get(row.target, "") if not row.passes else row.caveat, row.source)
         for row in rows
     ]
     passing = sum(row.passes for row in rows)
     return fill("validation.html.j2", None, rows=table, passing=passing, total=len(rows), factor=f"{FACTOR:g}")
 
 
-def plot(row: Row) -> Plot:
+def plot(row: Comparison) -> Plot:
     """Return the geometry of one row."""
     low, high = row.interval
     has_interval = math.isfinite(low) and math.isfinite(high) and row.published > 0

@@ -123,7 +123,7 @@ def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float |
     for link in run.verdict.links:
         yield (f"link {link.link} ({link.title}) fires", "s", True), None if link.fired_at_s is None else link.fired_at_s - run.origin_s
     for link in run.verdict.links:
-        if link.link != metastable.NUMBER:
+        if link.link != metastable.LINK_NUMBER:
             yield (f"link {link.link}, peak of {link.measure}", link.unit, False), link.peak
     for figure in CLAIMS_IN_FULL:
         yield (figure.title, figure.unit, False), figure.of(run.verdict)

@@ -13,25 +13,25 @@ import numpy as np
 from numpy.typing import NDArray
 
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.platform import Change, Platform
+from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import NAMES_MAX, Size, ThinnedPool, create_pool, thinning_factor
+from lab.sim.gossip.pool import MEMBER_NAMES_MAX, PoolSize, ThinnedPool, create_pool, thinning_factor
 
-SERVERS = 3
+SERVER_COUNT = 3
 STATE_NAMES = {state.ALIVE: "alive", state.DEAD: "failed", state.LEFT: "left"}
-REPLACEMENT_S = 22.0
+POD_REPLACEMENT_S = 22.0
 """A pod is lost and replaced in no less than this time: 12 s of grace and 10 s of toleration."""
-NOTES_PER_NAME = 200
+LOG_ENTRIES_PER_MEMBER = 200
 """The observer's log has room for this many entries per member; a cascade needs about ten."""
-NOTES_MAX = 20_000_000
+LOG_ENTRIES_MAX = 20_000_000
 """The observer's log has at most this many entries, which take 0.8 GB of memory."""
 
 
 GONE, LIVE, LEAVING = range(3)
 """An agent's process is in one of these states."""
-CORRECTIONS = ((LIVE, state.DEAD, state.ALIVE), (GONE, state.ALIVE, state.DEAD))
+STATUS_CORRECTIONS = ((LIVE, state.DEAD, state.ALIVE), (GONE, state.ALIVE, state.DEAD))
 """These changes correct a wrong status. Each has the state of the process, and the status before and after."""
 
 
@@ -60,7 +60,7 @@ class Extrapolation:
 
     def noted(self, process_state: int, was: int, now: int) -> None:
         """Record that the observer changed the status of a simulated member whose process is in the state `process_state`."""
-        if was != now and (process_state, was, now) not in CORRECTIONS:
+        if was != now and (process_state, was, now) not in STATUS_CORRECTIONS:
             self.pending[process_state, was, now] += self.times - 1
 
     def changes(self, process_state: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
@@ -76,7 +76,7 @@ class Extrapolation:
             self.pending[doing, was, now] -= len(drawn)
             yield from ((int(member), now) for member in drawn)
         self.pending = +self.pending
-        for doing, wrong, right in CORRECTIONS:
+        for doing, wrong, right in STATUS_CORRECTIONS:
             wrongly, alike = (status == wrong) & (process_state == doing), process_state == doing
             if not (wrongly & others).any():
                 continue
@@ -91,7 +91,7 @@ class Extrapolation:
 
 
 class PodAgents:
-    """Runs the pods' agents. The agent of pod k is member SERVERS + k; agents beyond the pool's capacity are not simulated.
+    """Runs the pods' agents. The agent of pod k is member SERVER_COUNT + k; agents beyond the pool's capacity are not simulated.
 
     Attributes:
         pool: exact, or an approximation with the same methods.
@@ -110,13 +110,14 @@ class PodAgents:
 
     def __init__(self, pods: int, seconds: int, costs: Costs, rng: np.random.Generator) -> None:
         """Start the agents of `pods` pods, which know each other, with room for those that replace them within `seconds`."""
-        self.costs, self.rng, self.names_used = costs, rng, SERVERS + pods
+        self.costs, self.rng, self.names_used = costs, rng, SERVER_COUNT + pods
         names = min(
-            SERVERS + pods * (1 + math.ceil(seconds / REPLACEMENT_S)), SERVERS + thinning_factor(SERVERS + pods) * (NAMES_MAX - SERVERS)
+            SERVER_COUNT + pods * (1 + math.ceil(seconds / POD_REPLACEMENT_S)),
+            SERVER_COUNT + thinning_factor(SERVER_COUNT + pods) * (MEMBER_NAMES_MAX - SERVER_COUNT),
         )
-        size = Size(SERVERS + pods, names, min(NOTES_PER_NAME * names, NOTES_MAX))
+        size = PoolSize(SERVER_COUNT + pods, names, min(LOG_ENTRIES_PER_MEMBER * names, LOG_ENTRIES_MAX))
         self.pool = create_pool(size, Rules(push_pulls_max=0), rng, observers=[0])  # Consul 1.2.2 has no limit.
-        self.running = np.arange(names) < SERVERS + pods
+        self.running = np.arange(names) < SERVER_COUNT + pods
         self.status = np.where(self.running, state.ALIVE, 0).astype(np.int8)
         self.process_state = np.where(self.running, LIVE, GONE).astype(np.int8)
         self.blocked_ms = np.zeros(names, np.int64)
@@ -126,7 +127,7 @@ class PodAgents:
         if isinstance(self.pool, ThinnedPool):
             self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
 
-    def step(self, at_s: int, platform: Platform, changes: Iterable[Change]) -> list[tuple[float, int, str]]:
+    def step(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
         """Simulate the second that starts at `at_s`. Returns what the observer noted: seconds, pod, state."""
         begin_ms = 1000 * at_s
         lives = np.array(list(self._lifecycle_actions(begin_ms, changes)), np.int64).reshape(-1, 4)
@@ -148,10 +149,10 @@ class PodAgents:
         if now == state.ALIVE and was in (state.DEAD, state.LEFT):
             self.back[member] = True
             self.returned += 1
-        if kept and self.extrapolation is not None and member >= SERVERS:
+        if kept and self.extrapolation is not None and member >= SERVER_COUNT:
             self.extrapolation.noted(int(self.process_state[member]), was, now)
         self.status[member] = now
-        return (at_s, member - SERVERS, STATE_NAMES[now])
+        return (at_s, member - SERVER_COUNT, STATE_NAMES[now])
 
     def seen(self, joins: int) -> dict[tuple[str, str], float]:
         """Return the samples of what the observer lists now, by series and target."""
@@ -183,23 +184,23 @@ class PodAgents:
         """Return the (P,) gossip packets that each pod's agent sent and received in the last second, by row. It receives as many as it
         sends.
         """
-        members, names = SERVERS + platform.pods.number, len(self.running)
+        members, names = SERVER_COUNT + platform.pods.number, len(self.running)
         return np.where(members < names, 2.0 * self.pool.packets_of(np.minimum(members, names - 1)), 0.0)
 
-    def _lifecycle_actions(self, begin_ms: int, changes: Iterable[Change]) -> Iterable[tuple[int, int, int, int]]:
+    def _lifecycle_actions(self, begin_ms: int, changes: Iterable[ClusterChange]) -> Iterable[tuple[int, int, int, int]]:
         """Yield the script rows for the pods' changes. An agent starts with its pod's containers, leaves when the kubelet stops them,
         and ends with them.
         """
         for change in changes:
             if change.pod is None or change.what not in ("started", "stopping", "deleted"):
                 continue
-            member = SERVERS + change.pod
+            member = SERVER_COUNT + change.pod
             if member >= len(self.running):
                 self.not_simulated += change.what == "started"
             elif change.what == "started":
                 self.running[member], self.process_state[member] = True, LIVE
                 self.names_used = max(self.names_used, member + 1)
-                yield begin_ms, script.START, member, change.pod % SERVERS
+                yield begin_ms, script.START, member, change.pod % SERVER_COUNT
             elif self.running[member]:
                 self.running[member] = change.what == "stopping"
                 self.process_state[member] = LEAVING if self.running[member] else GONE
@@ -210,7 +211,7 @@ class PodAgents:
         for the rest of the second.
         """
         rows = platform.pods.of(STARTING, RUNNING, EVICTED, STOPPING)
-        members = SERVERS + platform.pods.number[rows][platform.nodes.full[platform.pods.node[rows]]]
+        members = SERVER_COUNT + platform.pods.number[rows][platform.nodes.full[platform.pods.node[rows]]]
         members = members[members < len(self.running)]
         members = members[self.blocked_ms[members] <= begin_ms]
         waits_ms = np.ceil(self.costs.turn_ms * self.rng.lognormal(0, self.costs.turn_spread, len(members))).astype(np.int64)

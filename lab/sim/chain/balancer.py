@@ -12,9 +12,9 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.sim.chain.consul import Servers
+from lab.sim.chain.consul import ConsulServers
 
-QUIET_S, QUIET_MAX_S = 1, 3
+TEMPLATE_WAIT_S_MIN, TEMPLATE_WAIT_S_MAX = 1, 3
 QUERY_TIMEOUT_MS = 5_000.0
 """A query of the template has the same time-out as the lab's probe of the catalog."""
 
@@ -40,11 +40,11 @@ class BalancerModel:
     _first_s: float | None = None
     _last_s: float = 0.0
 
-    def step(self, at_s: int, servers: Servers) -> None:
+    def step(self, at_s: int, servers: ConsulServers) -> None:
         """Simulate one second of the template."""
         passing = servers.passing(at_s)
-        self.loaded = _extended(self.loaded, len(passing))
-        self._seen = None if self._seen is None else _extended(self._seen, len(passing))
+        self.loaded = _pad_with_false(self.loaded, len(passing))
+        self._seen = None if self._seen is None else _pad_with_false(self._seen, len(passing))
         if (read_ms := servers.read_ms(at_s)) is None or read_ms > QUERY_TIMEOUT_MS:
             self.differs = int((passing ^ self.loaded).sum())
             return
@@ -52,7 +52,7 @@ class BalancerModel:
         if self._seen is None or not np.array_equal(passing, self._seen):
             self._first_s = at_s if self._first_s is None and self._seen is not None else self._first_s
             self._last_s, self._seen = at_s, passing
-        if self._first_s is not None and (at_s - self._last_s >= QUIET_S or at_s - self._first_s >= QUIET_MAX_S):
+        if self._first_s is not None and (at_s - self._last_s >= TEMPLATE_WAIT_S_MIN or at_s - self._first_s >= TEMPLATE_WAIT_S_MAX):
             self.loaded, self._first_s = passing.copy(), None
             self.renders += 1
         self.differs = int((passing ^ self.loaded).sum())
@@ -64,6 +64,6 @@ class BalancerModel:
         return int((self.loaded & answering).sum())
 
 
-def _extended(flags: NDArray[np.bool_], count: int) -> NDArray[np.bool_]:
+def _pad_with_false(flags: NDArray[np.bool_], count: int) -> NDArray[np.bool_]:
     """Extend the flags to `count` pods; those of new pods are False."""
     return flags if len(flags) == count else np.concatenate([flags, np.zeros(count - len(flags), bool)])

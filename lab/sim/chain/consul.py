@@ -6,8 +6,8 @@ loop, the agents, Vault and the deploys) share raft. With u writes a second and 
 
     write latency = commit_ms / (1 - u / c) + backlog / c,     backlog' = u - c where u > c.
 
-Answering blocking queries also takes the servers' time, and all others wait (see `Watches`). With a backlog of more than `LOST_S` seconds
-the leader loses its lease, and until the next one is elected there are no answers.
+Answering blocking queries also takes the servers' time, and all others wait (see `BlockingQueries`). With a backlog of more than
+`LEADER_LOST_AFTER_S` seconds the leader loses its lease, and until the next one is elected there are no answers.
 
 Sources: consul agent/consul/leader.go@002aea4 and server_serf.go@024b7ae (reconcile, 256, 60 s, serial), agent/ae/ae.go (an agent's own
 writes), raft defaults with raft_multiplier 1 (manifests/core/consul-config.yaml): heartbeat and election 1 s.
@@ -20,34 +20,34 @@ import numpy as np
 from numpy.typing import NDArray
 
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.platform import Change
+from lab.sim.chain.platform import ClusterChange
 
 RECONCILE_QUEUE_SIZE = 256
 """This many changes can wait for the leader's loop (leader.go reconcileChSize)."""
-PASS_EVERY_S = 60
+RECONCILE_INTERVAL_S = 60
 """The leader makes a full pass this often (consul config ReconcileInterval)."""
-SCAN_S = 20e-6
+SCAN_PER_MEMBER_S = 20e-6
 """A full pass is assumed to need this long for an unchanged member, as for a look-up in memory."""
-OWN_WRITES = 3
+WRITES_PER_JOIN = 3
 """An agent that has just joined writes its node, service and check; anti-entropy makes at least 2 to 4 writes."""
-CHECK_EVERY_S = 10.0
+HEALTH_CHECK_INTERVAL_S = 10.0
 """The pods' own health check runs this often, and its first success makes their service pass (manifests/workload/app.yaml)."""
-LOST_S = 1.5
+LEADER_LOST_AFTER_S = 1.5
 """The leader loses its lease after a heartbeat time-out of 1 s and a lease of 0.5 s."""
 ELECTION_S = 2.0
 """An election takes one to two election time-outs of 1 s."""
-COORDINATES_S = 15.0
+COORDINATE_INTERVAL_S = 15.0
 """Each agent sends its coordinate this often; servers write at most 128 of them a second, in batches. Source: consul config.go
 CoordinateUpdatePeriod."""
 COORDINATE_BATCH = 128
 UTILISATION_MAX = 0.95
 """Above this utilization, the backlog determines how long writes wait."""
-ROOM_MIN_CORES = 0.01
+SPARE_CORES_MIN = 0.01
 """At least this much CPU is left for answers. With a cap below its idle use a real core node never gets steady; the simulated one is
 only slow."""
 
 
-class Watches:
+class BlockingQueries:
     """Models the blocking queries, which load the servers when a change of a service wakes all clients that watch it.
 
     Programs outside the cluster keep queries open for the app's instances. A change of one instance wakes all of them, and each answer
@@ -68,7 +68,7 @@ class Watches:
     def __init__(self, per_service: int, times: float, core_cap_cores: float, costs: Costs) -> None:
         """The core node's CPU grows with the number of pods, like the number of app nodes."""
         self.per_service, self.total = per_service, round(times * per_service)
-        self.answers_per_s = times * (max(ROOM_MIN_CORES, core_cap_cores - costs.core_cores) / costs.watch_answer_s)
+        self.answers_per_s = times * (max(SPARE_CORES_MIN, core_cap_cores - costs.core_cores) / costs.watch_answer_s)
         self.waiting = 0.0
         self._passing: NDArray[np.bool_] | None = None
 
@@ -86,7 +86,7 @@ class Watches:
         return 1000 * self.waiting / self.answers_per_s
 
 
-class Servers:
+class ConsulServers:
     """Models the three servers as one, and the catalog.
 
     Attributes:
@@ -101,7 +101,7 @@ class Servers:
         watches: the blocking queries for the pods' service.
     """
 
-    def __init__(self, pods: int, names: int, costs: Costs, rng: np.random.Generator, watches: Watches) -> None:
+    def __init__(self, pods: int, names: int, costs: Costs, rng: np.random.Generator, watches: BlockingQueries) -> None:
         """Start with all agents and services passing."""
         self.costs, self.rng, self.names_used, self.watches = costs, rng, pods, watches
         self.member = np.arange(names) < pods
@@ -113,7 +113,7 @@ class Servers:
         self.leaderless_until_s = -1.0
         self.leader_changes = 0
 
-    def step(self, at_s: int, noted: Iterable[tuple[int, str]], changes: Iterable[Change], other_writes: float) -> None:
+    def step(self, at_s: int, noted: Iterable[tuple[int, str]], changes: Iterable[ClusterChange], other_writes: float) -> None:
         """Simulate one second, with gossip's changes (pod, state), the changes of pods, and the number of other clients' writes."""
         self._queue_member_changes(noted)
         self._apply_pod_changes(at_s, changes)
@@ -154,12 +154,12 @@ class Servers:
 
     def _commit(self, at_s: int, other_writes: float) -> None:
         loop = self._reconcile(at_s)
-        coordinates = min(COORDINATE_BATCH, int(self.member[: self.names_used].sum()) / COORDINATES_S) / COORDINATE_BATCH
+        coordinates = min(COORDINATE_BATCH, int(self.member[: self.names_used].sum()) / COORDINATE_INTERVAL_S) / COORDINATE_BATCH
         asked, self._own = loop + self._own + coordinates + other_writes, 0.0
         room = self.costs.raft_writes_per_s
         self.writes_per_s = asked
         self.backlog = max(0.0, self.backlog + asked - room)
-        if self.backlog / room > LOST_S:
+        if self.backlog / room > LEADER_LOST_AFTER_S:
             self.leaderless_until_s = at_s + ELECTION_S
             self.leader_changes += 1
             self.backlog = 0.0
@@ -173,24 +173,24 @@ class Servers:
             if len(self.waiting) < RECONCILE_QUEUE_SIZE:
                 self.waiting.append(pod)
 
-    def _apply_pod_changes(self, at_s: int, changes: Iterable[Change]) -> None:
+    def _apply_pod_changes(self, at_s: int, changes: Iterable[ClusterChange]) -> None:
         """An agent registers itself and its service. The service passes at its first check after the pod runs, until the pod is stopped."""
         for change in changes:
             if change.pod is None or change.pod >= len(self.service_s):
                 continue
             self.names_used = max(self.names_used, change.pod + 1)
             if change.what == "started":
-                self._own += OWN_WRITES
+                self._own += WRITES_PER_JOIN
             elif change.what == "running":
-                self.service_s[change.pod] = at_s + float(self.rng.uniform(0, CHECK_EVERY_S))
+                self.service_s[change.pod] = at_s + float(self.rng.uniform(0, HEALTH_CHECK_INTERVAL_S))
             elif change.what in ("stopping", "deleted"):
                 self.service_s[change.pod] = np.inf
 
     def _reconcile(self, at_s: int) -> int:
         """Simulate one second of the leader's loop. Returns the number of its writes."""
         left_s, done = 1.0, 0
-        if at_s % PASS_EVERY_S == 0:
-            left_s -= SCAN_S * self.names_used
+        if at_s % RECONCILE_INTERVAL_S == 0:
+            left_s -= SCAN_PER_MEMBER_S * self.names_used
             queued, differ = set(self.waiting), (self.member != self.node) | (self.gone != self.critical)
             self.waiting.extend(int(pod) for pod in np.flatnonzero(differ) if int(pod) not in queued)
         commit_s = self.costs.write_ms / 1000 + self.wait_ms() / 1000

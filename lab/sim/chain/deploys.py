@@ -11,16 +11,16 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from lab.sim.chain.balancer import QUIET_MAX_S, QUIET_S, BalancerModel
-from lab.sim.chain.consul import Servers
+from lab.sim.chain.balancer import TEMPLATE_WAIT_S_MAX, TEMPLATE_WAIT_S_MIN, BalancerModel
+from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.vault import LOGIN_WRITES, VaultModel
 
-STEPS = ("token", "register", "serve", "deregister", "revoke")
-EVERY_S = 4
-GIVE_UP_MS = 15_000.0
+DEPLOY_STEPS = ("token", "register", "serve", "deregister", "revoke")
+DEPLOY_INTERVAL_S = 4
+DEPLOY_TIMEOUT_MS = 15_000.0
 STEP_TIMEOUT_MS = 5_000.0
-POLL_MS = 250.0
-WRITES = LOGIN_WRITES + 4
+POLL_INTERVAL_MS = 250.0
+WRITES_PER_DEPLOY = LOGIN_WRITES + 4
 """A deploy makes this many writes to Consul: the login, register, deregister, and two to revoke (lab/probes/deploys.py)."""
 
 
@@ -29,9 +29,9 @@ class Deploys:
     """Runs one deploy after the other, and counts the failures by step."""
 
     rng: np.random.Generator
-    failed: dict[str, int] = field(default_factory=lambda: dict.fromkeys(STEPS, 0))
+    failed: dict[str, int] = field(default_factory=lambda: dict.fromkeys(DEPLOY_STEPS, 0))
 
-    def try_one(self, at_s: int, vault: VaultModel, servers: Servers, balancer: BalancerModel) -> tuple[float | None, str]:
+    def try_one(self, at_s: int, vault: VaultModel, servers: ConsulServers, balancer: BalancerModel) -> tuple[float | None, str]:
         """Simulate one deploy. Return the milliseconds until its first answer, or None and the reason."""
         login_ms = vault.login_ms(at_s, servers)
         if login_ms is None or login_ms > STEP_TIMEOUT_MS:
@@ -39,10 +39,10 @@ class Deploys:
         write_ms = servers.write_ms(at_s)
         if write_ms is None or write_ms > STEP_TIMEOUT_MS:
             return self._fail("register")
-        quiet_ms = 1000 * float(self.rng.uniform(QUIET_S, QUIET_MAX_S))
+        quiet_ms = 1000 * float(self.rng.uniform(TEMPLATE_WAIT_S_MIN, TEMPLATE_WAIT_S_MAX))
         stale_ms = 1000 * max(0.0, at_s - balancer.reached_s)
-        took_ms = login_ms + write_ms + quiet_ms + stale_ms + POLL_MS / 2
-        return (took_ms, "") if took_ms <= GIVE_UP_MS else self._fail("serve")
+        took_ms = login_ms + write_ms + quiet_ms + stale_ms + POLL_INTERVAL_MS / 2
+        return (took_ms, "") if took_ms <= DEPLOY_TIMEOUT_MS else self._fail("serve")
 
     def _fail(self, step: str) -> tuple[None, str]:
         self.failed[step] += 1

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.platform import Platform, Rows
+from lab.sim.chain.platform import Platform, PodRows
 from lab.sim.chain.pods import RUNNING
 
 REQUESTS_WRITTEN_MAX = 60
@@ -60,7 +60,7 @@ class Latencies:
                 end = "200," if took_ms <= TIMEOUT_MS else "0,timed out"
                 self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, TIMEOUT_MS):.2f},{end}")
 
-    def _draw_for_random_pod_ms(self, what: str, rows: Rows, platform: Platform) -> float | None:
+    def _draw_for_random_pod_ms(self, what: str, rows: PodRows, platform: Platform) -> float | None:
         return self._draw_ms(what, platform, platform.pods.node[rows[int(self.rng.integers(len(rows)))]]) if len(rows) else None
 
     def _draw_ms(self, what: str, platform: Platform, node: int) -> float:

@@ -3,7 +3,7 @@ behaves.
 
 1. **Cost.** The app needs `line_written_s` core seconds for each log line, the logger beside it `line_shipped_s`.
 2. **Shipping.** While the broker answers, a logger with q lines asks for min(`logger_cores`, q line_shipped_s) cores, and ships
-   cores / line_shipped_s lines a second (`logger_demand`, `lines_shipped`). While the broker is away, lines wait.
+   cores / line_shipped_s lines a second (`logger_demand_cores`, `lines_shipped`). While the broker is away, lines wait.
 3. **Sharing.** A node with a cap of c cores gives the system max(k c, c - p - e), where k is `system_share`, p what small containers ask
    for, and e what greedy ones ask for: loggers with a backlog, pods that start (`AppNodes.share_cpu`).
 4. **Starving.** A kubelet that gets the share s of what it needs makes its calls in call_s (1 / s - 1) L seconds, L log-normal
@@ -18,15 +18,15 @@ from numpy.typing import NDArray
 from lab.sim.chain.parameters import Costs, Timers
 
 Floats = NDArray[np.float64]
-WATER_FILL_ROUNDS_MAX = 8
+SHARING_ROUNDS_MAX = 8
 """Water filling takes at most this many rounds, after which less than a thousandth of a core is left over."""
 
-FULL_S = 3
+FULL_AFTER_S = 3
 """A node is full after it needed more CPU than its cap for this many seconds. On containers, bursts of a second or two hardly slow down
 reads."""
 
 
-def logger_demand(lines: Floats, costs: Costs) -> Floats:
+def logger_demand_cores(lines: Floats, costs: Costs) -> Floats:
     """Return the cores that a logger can use to ship its waiting lines in this second."""
     return np.minimum(costs.logger_cores, lines * costs.line_shipped_s)
 
@@ -121,8 +121,8 @@ class AppNodes:
 
     @property
     def full(self) -> NDArray[np.bool_]:
-        """Return (N,) whether each node has needed more CPU than its cap for `FULL_S`."""
-        return self.over_s >= FULL_S
+        """Return (N,) whether each node has needed more CPU than its cap for `FULL_AFTER_S`."""
+        return self.over_s >= FULL_AFTER_S
 
     def share_cpu(self, work_demand: Floats, rigid_demand: Floats, of: NDArray[np.int64], greedy_demand: Floats, costs: Costs) -> Floats:
         """Divide each node's cap for one second. Returns what each greedy container got, in cores.
@@ -140,18 +140,18 @@ class AppNodes:
             costs: has `system_share` and `system_cores`.
         """
         count = len(self.names)
-        greedy = per_node(of, greedy_demand, count)
+        greedy = sum_per_node(of, greedy_demand, count)
         left = self.cap_cores - rigid_demand - greedy
         granted = np.maximum(costs.system_share * self.cap_cores, left)
         system_demand = costs.system_cores + work_demand
         system = np.minimum(system_demand, granted)
         self.over_s = np.where(left < system_demand, self.over_s + 1, 0)
         rigid = np.minimum(rigid_demand, self.cap_cores - system)
-        got = water_fill(self.cap_cores - system - rigid, of, greedy_demand)
+        got = share_fairly(self.cap_cores - system - rigid, of, greedy_demand)
         self.kubelet_share = np.minimum(1.0, granted / costs.system_cores)
         self.work_share = system / system_demand
         self.rigid_share = np.divide(rigid, rigid_demand, out=np.ones(count), where=rigid_demand > 0)
-        self.load = np.minimum(1.0, (system + rigid + per_node(of, got, count)) / self.cap_cores)
+        self.load = np.minimum(1.0, (system + rigid + sum_per_node(of, got, count)) / self.cap_cores)
         return got
 
     def run_kubelets(self, at_s: float, costs: Costs, rng: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
@@ -166,15 +166,15 @@ class AppNodes:
         return np.asarray(self.load**costs.throttle_power)
 
 
-def per_node(of: NDArray[np.int64], amounts: Floats, count: int) -> Floats:
+def sum_per_node(of: NDArray[np.int64], amounts: Floats, count: int) -> Floats:
     """Return the (N,) sums of (E,) amounts over the `count` nodes that they belong to."""
     return np.asarray(np.bincount(of, amounts, count), np.float64)
 
 
-def water_fill(room: Floats, of: NDArray[np.int64], asks: Floats) -> Floats:
+def share_fairly(room: Floats, of: NDArray[np.int64], asks: Floats) -> Floats:
     """Return the (E,) CPU that each container gets of its node. The shares are equal, but none gets more than it asked for."""
     got, left, room = np.zeros(len(asks)), asks.copy(), np.maximum(room, 0.0)
-    for _ in range(WATER_FILL_ROUNDS_MAX):
+    for _ in range(SHARING_ROUNDS_MAX):
         waiting = np.flatnonzero(left > 1e-9)
         at = of[waiting]
         many = np.bincount(at, minlength=len(room))
@@ -184,5 +184,5 @@ def water_fill(room: Floats, of: NDArray[np.int64], asks: Floats) -> Floats:
         take = np.minimum(left[waiting], level[at])
         got[waiting] += take
         left[waiting] -= take
-        room = room - per_node(at, take, len(room))
+        room = room - sum_per_node(at, take, len(room))
     return got

@@ -6,16 +6,16 @@ from dataclasses import dataclass
 from lab.core.nodes import CAP_PERIOD_S
 from lab.experiments.experiment import Shape
 
-EXTRA_SHARE, EXTRA_SHARE_PINNED = 0.065, 0.032
+WAKEUP_CPU_SHARE, WAKEUP_CPU_SHARE_PINNED = 0.065, 0.032
 """This is the share of a full node's cap that kubelet and runtime get beyond their weights, because the scheduler favours processes that
 wake up. Measured in floods with a cap period of 0.1 s. Pinned, it was 0.015 with 0.5 s and 0.008 with 1 s: about the inverse square
 root."""
 
 
-def system_factor(shape: Shape) -> float:
+def system_share_factor(shape: Shape) -> float:
     """Return what kubelet and runtime get of a full node of this shape, as a multiple of `Costs.system_share`. Each of the two weighs 1."""
-    extra = (EXTRA_SHARE_PINNED if shape.pinned else EXTRA_SHARE) * math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
-    return (2 / shape.pods_weight + extra) / (2 / Shape().pods_weight + EXTRA_SHARE)
+    extra = (WAKEUP_CPU_SHARE_PINNED if shape.pinned else WAKEUP_CPU_SHARE) * math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
+    return (2 / shape.pods_weight + extra) / (2 / Shape().pods_weight + WAKEUP_CPU_SHARE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class Costs:
         start_cores: most CPU that a pod can use for that.
         calibration_excess: a node's CPU use while its cap is measured, divided by its use at rest. It is higher because agents and loggers
             have just started.
-        system_share: share of a full node's cap that kubelet and runtime get, with the default shape; see `system_factor`.
+        system_share: share of a full node's cap that kubelet and runtime get, with the default shape; see `system_share_factor`.
         lease_call_s: median duration of a lease renewal if the kubelet gets half of the CPU it needs.
         status_call_s: the same for the node's status, which takes several calls, some of them to the runtime.
         call_spread: log-normal spread of both.

@@ -9,11 +9,11 @@ from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_broker import PauseBroker
 from lab.faults.stress_node import StressNode
 
-NODES = 5
+APP_NODE_COUNT = 5
 """kind-config.yaml has this many app nodes."""
-START_S = 1
+STEADY_START_S = 1
 """The history opens a second before the steady phase."""
-LINES_EACH = 200
+LINES_PER_BURST_REQUEST = 200
 """One request of the synthetic log burst makes the app write this many lines (loadtests/shared.py)."""
 
 
@@ -25,7 +25,7 @@ class Scenario:
         pods: pods at the start, each with one agent.
         nodes: app nodes, each with as many pods as in the experiment.
         requests_per_s: users' pages, over all pods.
-        burst_requests_per_s: requests of the flood, over all pods, each for `LINES_EACH` lines.
+        burst_requests_per_s: requests of the flood, over all pods, each for `LINES_PER_BURST_REQUEST` lines.
         times: number of pods divided by the number in the experiment.
         faults: each with the seconds at which it is injected and healed.
     """
@@ -39,7 +39,7 @@ class Scenario:
         for fault in experiment.faults:
             if reason := _why_unsupported(fault):
                 raise Refused(f"simulate the fault {fault.fault}", reason, "run it on containers: lab run EXPERIMENT")
-        self.steady = START_S
+        self.steady = STEADY_START_S
         self.outage = self.steady + round(experiment.steady_s)
         self.flood = self.outage + round(experiment.outage_s)
         self.recovery = self.flood + round(experiment.flood_s)
@@ -47,9 +47,9 @@ class Scenario:
         workload = experiment.workload
         self.pods = experiment.agents or workload.pods
         self.times = self.pods / workload.pods
-        self.nodes = max(1, round(NODES * self.times))
+        self.nodes = max(1, round(APP_NODE_COUNT * self.times))
         self.requests_per_s = self.times * workload.requests_per_s
-        self.burst_requests_per_s = self.times * workload.flood_lines_per_s / LINES_EACH
+        self.burst_requests_per_s = self.times * workload.flood_lines_per_s / LINES_PER_BURST_REQUEST
         self.faults = [(fault, self.outage + fault.inject_at_s, self.outage + fault.heal_at_s) for fault in experiment.faults]
 
     def phases(self) -> list[tuple[str, int, int]]:
@@ -83,7 +83,7 @@ class Scenario:
         return [(fault, begin_s) for fault, begin_s, end_s in self.faults if begin_s <= at_s < end_s]
 
 
-def arrivals(rate_per_s: float, at_s: int) -> int:
+def arrivals_in_second(rate_per_s: float, at_s: int) -> int:
     """Return the number of arrivals in the second that starts at `at_s`, for a steady stream of `rate_per_s`."""
     return int((at_s + 1) * rate_per_s) - int(at_s * rate_per_s)
 

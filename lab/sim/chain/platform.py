@@ -9,18 +9,18 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.sim.chain.nodes import AppNodes, lines_shipped, logger_demand, per_node, water_fill
+from lab.sim.chain.nodes import AppNodes, lines_shipped, logger_demand_cores, share_fairly, sum_per_node
 from lab.sim.chain.parameters import Costs, Timers
-from lab.sim.chain.plan import LINES_EACH
+from lab.sim.chain.plan import LINES_PER_BURST_REQUEST
 from lab.sim.chain.pods import CREATING, EVICTED, FREE, NO_NODE, PENDING, REMOVING, RUNNING, STARTING, STOPPING, Pods
 
-Rows = NDArray[np.int64]
-WORK_SPREAD = 0.3
+PodRows = NDArray[np.int64]
+POD_WORK_SPREAD = 0.3
 """The work on a pod has this log-normal spread, so that of pods evicted together the last takes about a quarter longer than the first."""
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class ClusterChange:
     """Records a change of a pod or of a node's Ready condition, for the history.
 
     Args:
@@ -87,10 +87,10 @@ class Platform:
         self.logger_cores: NDArray[np.float64] = np.zeros(nodes)
         self.evictions = self._pages = 0
         self.at_s = 0.0
-        self.changes: list[Change] = []
+        self.changes: list[ClusterChange] = []
         self._running, self._ready, self._serving = rows, self.nodes.ready.copy(), rows
 
-    def step(self, at_s: float, demand: Demand) -> list[Change]:
+    def step(self, at_s: float, demand: Demand) -> list[ClusterChange]:
         """Simulate the second that starts at `at_s`."""
         self.at_s, self.changes = at_s, []
         self._scale(demand.pods_wanted)
@@ -105,7 +105,7 @@ class Platform:
         self._schedule()
         return self.changes
 
-    def serving(self) -> Rows:
+    def serving(self) -> PodRows:
         """Return the rows of the pods that get users' requests, which are those running on a Ready node. The result is cached, because
         it is needed three times a second.
         """
@@ -116,7 +116,7 @@ class Platform:
 
     def backlog_lines(self) -> NDArray[np.float64]:
         """Return the (N,) lines on each node that have not been shipped."""
-        return per_node(self.pods.node - NO_NODE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
+        return sum_per_node(self.pods.node - NO_NODE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
 
     def _scale(self, wanted: int | None) -> None:
         """Add pods or remove the youngest ones, until the Deployment has the number that it asks for."""
@@ -142,7 +142,7 @@ class Platform:
             pages = np.bincount((self._pages + np.arange(demand.pages)) % len(serving), minlength=len(serving))
             self._pages += demand.pages
             bursts = np.bincount(self.rng.integers(0, len(serving), demand.burst_requests), minlength=len(serving))
-            asked[serving] = self.costs.lines_per_request * pages + LINES_EACH * bursts
+            asked[serving] = self.costs.lines_per_request * pages + LINES_PER_BURST_REQUEST * bursts
         return asked
 
     def _use_cpu(self, demand: Demand, asked: NDArray[np.float64]) -> None:
@@ -154,39 +154,39 @@ class Platform:
         if demand.messages_per_s is not None:
             rigid = rigid + demand.messages_per_s[live] * costs.message_s
         starting = pods.of(STARTING)
-        ships = logger_demand(pods.backlog[live] + asked, costs) if demand.broker_up else np.zeros(len(live))
+        ships = logger_demand_cores(pods.backlog[live] + asked, costs) if demand.broker_up else np.zeros(len(live))
         burners = np.repeat(np.arange(len(demand.burners)), demand.burners)
         of = np.concatenate([node, pods.node[starting], burners])
         greedy = np.concatenate([ships, np.full(len(starting), costs.start_cores), np.ones(len(burners))])
         busy = pods.of(CREATING, STOPPING, REMOVING)
-        work = np.minimum(self.nodes.cap_cores, per_node(pods.node[busy], pods.to_do_s[busy], count))
-        rigid_demand = per_node(node, rigid, count)
+        work = np.minimum(self.nodes.cap_cores, sum_per_node(pods.node[busy], pods.to_do_s[busy], count))
+        rigid_demand = sum_per_node(node, rigid, count)
         got = self.nodes.share_cpu(work, rigid_demand, of, greedy, costs)
         self._write_and_ship(live, asked, got[: len(live)])
         self._start(starting, got[len(live) : len(live) + len(starting)])
         self._work(busy, work * self.nodes.work_share)
 
-    def _write_and_ship(self, live: Rows, asked: NDArray[np.float64], logger_cores: NDArray[np.float64]) -> None:
+    def _write_and_ship(self, live: PodRows, asked: NDArray[np.float64], logger_cores: NDArray[np.float64]) -> None:
         """Add the written lines to each pod's backlog, and subtract those that its logger ships."""
         pods, node, backlog = self.pods, self.pods.node[live], self.pods.backlog[live]
         written = asked * self.nodes.rigid_share[node]
         shipped = lines_shipped(logger_cores, backlog + written, self.costs)
         pods.backlog[live] = backlog + (written - shipped)
-        self.logger_cores = per_node(node, logger_cores, len(self.nodes.names))
+        self.logger_cores = sum_per_node(node, logger_cores, len(self.nodes.names))
         self.lines.written += float(written.sum())
         self.lines.shipped_now = float(shipped.sum())
         self.lines.delivered += self.lines.shipped_now
 
-    def _start(self, starting: Rows, cores: NDArray[np.float64]) -> None:
+    def _start(self, starting: PodRows, cores: NDArray[np.float64]) -> None:
         self.pods.to_start_s[starting] -= cores
         for row in starting[self.pods.to_start_s[starting] <= 1e-9]:
             self.pods.put(row, RUNNING)
             self._report(row, "running")
 
-    def _work(self, busy: Rows, budget_s: NDArray[np.float64]) -> None:
+    def _work(self, busy: PodRows, budget_s: NDArray[np.float64]) -> None:
         """The runtime creates and removes all pods of a node at the same time. They share its `budget_s` (N,) core seconds evenly."""
         pods = self.pods
-        pods.to_do_s[busy] -= water_fill(budget_s, pods.node[busy], pods.to_do_s[busy])
+        pods.to_do_s[busy] -= share_fairly(budget_s, pods.node[busy], pods.to_do_s[busy])
         for row in busy[pods.to_do_s[busy] <= 1e-9]:
             if pods.state[row] == CREATING:
                 pods.put(row, STARTING)
@@ -197,7 +197,7 @@ class Platform:
             else:
                 self._delete(row)
 
-    def _stop_evicted_pods(self, renewed: Rows) -> None:
+    def _stop_evicted_pods(self, renewed: PodRows) -> None:
         """A kubelet that reaches the API learns which of its pods are deleted, and starts to stop them."""
         evicted = self.pods.of(EVICTED)
         for row in evicted[np.isin(self.pods.node[evicted], renewed)]:
@@ -214,7 +214,7 @@ class Platform:
 
     def _set_work(self, row: int, state: int, mean_s: float) -> None:
         self.pods.put(row, state)
-        self.pods.to_do_s[row] = mean_s * self.rng.lognormal(0, WORK_SPREAD)
+        self.pods.to_do_s[row] = mean_s * self.rng.lognormal(0, POD_WORK_SPREAD)
 
     def _delete(self, row: int) -> None:
         self._report(row, "deleted")
@@ -223,18 +223,18 @@ class Platform:
         self.pods.put(row, FREE)
         self.pods.node[row] = NO_NODE
 
-    def _mark_ready(self, posted: Rows) -> None:
+    def _mark_ready(self, posted: PodRows) -> None:
         """Mark nodes as Ready again when their kubelet has posted a status."""
         for node in posted[~self.nodes.ready[posted]]:
             self.nodes.ready[node] = True
-            self.changes.append(Change("node", self.nodes.names[node], "True"))
+            self.changes.append(ClusterChange("node", self.nodes.names[node], "True"))
 
     def _mark_not_ready(self) -> None:
         """Mark nodes as NotReady whose lease is older than `grace_s`. The controller checks this every `monitor_s`."""
         nodes = self.nodes
         for node in np.flatnonzero(nodes.ready & (self.at_s - nodes.renewed_at_s > self.timers.grace_s)):
             nodes.ready[node], nodes.lost_at_s[node] = False, self.at_s
-            self.changes.append(Change("node", nodes.names[node], "Unknown"))
+            self.changes.append(ClusterChange("node", nodes.names[node], "Unknown"))
 
     def _evict(self) -> None:
         """After the toleration all pods of a lost node are deleted in the API; their containers keep running until the kubelet learns of
@@ -272,4 +272,4 @@ class Platform:
 
     def _report(self, row: int, what: str) -> None:
         node = int(self.pods.node[row])
-        self.changes.append(Change("pod", "" if node == NO_NODE else self.nodes.names[node], what, int(self.pods.number[row])))
+        self.changes.append(ClusterChange("pod", "" if node == NO_NODE else self.nodes.names[node], what, int(self.pods.number[row])))

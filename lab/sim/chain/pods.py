@@ -7,7 +7,7 @@ FREE, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(
 """A pod has one of these states. FREE: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not
 ready. EVICTED: deleted in the API while its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have
 stopped and are being removed."""
-STATES = 8
+STATE_COUNT = 8
 NO_NODE = -1
 GROWTH_ROWS_MIN = 64
 """The arrays grow by at least this many rows when all are used."""
@@ -19,7 +19,7 @@ class Pods:
     Attributes:
         number: consecutive and never reused; the pod's agent has the same one.
         state: see above. Change it only with `put`, because `of` caches its results.
-        node: index of its node, or NOWHERE.
+        node: index of its node, or NO_NODE.
         to_do_s: core seconds that the system still needs to create its containers, or to remove them.
         to_start_s: core seconds that the pod itself needs until it is ready.
         backlog: log lines that are written but not shipped.
@@ -66,6 +66,6 @@ class Pods:
         return len(self.of(*states))
 
     def _is(self, states: tuple[int, ...]) -> NDArray[np.bool_]:
-        wanted = np.zeros(STATES, bool)
+        wanted = np.zeros(STATE_COUNT, bool)
         wanted[list(states)] = True
         return wanted[self.state]

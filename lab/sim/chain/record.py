@@ -11,7 +11,7 @@ from lab.sim.chain.plan import Scenario
 from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import NO_NODE
 
-FIDELITY = (
+FIDELITY_NOTES = (
     "SIMULATED: no container ran. Every figure is a model's.",
     (
         "Gossip follows the rules of memberlist, message by message. "
@@ -29,7 +29,7 @@ DEFAULT_EVENT_RANK = 4
 """Events of the same moment have this order: the opening event, phases, steps, faults, then all others as they were added."""
 
 
-class Record:
+class EventCollector:
     """Collects the events of a simulated run in any order; `events` sorts them by time."""
 
     def __init__(self) -> None:
@@ -52,7 +52,7 @@ class Record:
         return [Event(seq, at_s, kind, None, fields) for seq, (at_s, _, _, kind, fields) in enumerate(ordered)]
 
 
-def open_history(record: Record, experiment: Experiment, plan: Scenario, platform: Platform, header: Mapping[str, Any]) -> None:
+def record_run_start(record: EventCollector, experiment: Experiment, plan: Scenario, platform: Platform, header: Mapping[str, Any]) -> None:
     """Record the opening event and everything that is planned. `header`: command and version that made the run."""
     settings = {
         "caps": {"app_cap_cores": round(platform.nodes.cap_cores, 4), "app_nodes": plan.nodes},
@@ -66,9 +66,9 @@ def open_history(record: Record, experiment: Experiment, plan: Scenario, platfor
     for phase, begin_s, end_s in plan.phases():
         record.add(begin_s, "phase", phase=phase, state="begin")
         record.add(end_s, "phase", phase=phase, state="end")
-    _load(record, plan)
+    _record_load_events(record, plan)
     for fault, inject_s, heal_s in plan.faults:
-        _fault(record, fault, inject_s, heal_s)
+        _record_fault_events(record, fault, inject_s, heal_s)
     for node in platform.nodes.names:
         record.add(0.5, "node", node=node, ready="True")
     for row in range(plan.pods):
@@ -76,15 +76,15 @@ def open_history(record: Record, experiment: Experiment, plan: Scenario, platfor
         record.add(0.5, "pod", pod=name, node=node, change="running", reason="at start")
 
 
-def close_history(record: Record, plan: Scenario, platform: Platform) -> None:
+def record_run_end(record: EventCollector, plan: Scenario, platform: Platform) -> None:
     """Record the accounting of log lines, and the end of the run."""
     end_s = float(plan.end)
-    record.add(end_s, "accounting", **_accounting(platform), unaccounted=0, duplicates=0)
+    record.add(end_s, "accounting", **_count_log_lines(platform), unaccounted=0, duplicates=0)
     record.add(end_s, "lab", cpu_cores_mean=None, samples=record.samples, samples_late=0)
     record.add(end_s, "end", status="completed", reason="")
 
 
-def _accounting(platform: Platform) -> dict[str, int]:
+def _count_log_lines(platform: Platform) -> dict[str, int]:
     """Return the rounded numbers of log lines. The backlog is counted at the pods."""
     lines = platform.lines
     written, gone = round(lines.written), round(lines.gone)
@@ -95,7 +95,7 @@ def _accounting(platform: Platform) -> dict[str, int]:
     return {"written": written, "delivered": delivered, "backlog": backlog, "gone_with_pod": gone}
 
 
-def _load(record: Record, plan: Scenario) -> None:
+def _record_load_events(record: EventCollector, plan: Scenario) -> None:
     record.add(plan.steady, "locust", change="start", profile="steady")
     if plan.flooding(plan.flood):
         for at_s, state, before, after in ((plan.flood, "begin", "steady", "flood"), (plan.recovery, "end", "flood", "steady")):
@@ -104,7 +104,7 @@ def _load(record: Record, plan: Scenario) -> None:
             record.add(at_s, "locust", change="start", profile=after)
 
 
-def _fault(record: Record, fault: Fault, inject_s: float, heal_s: float) -> None:
+def _record_fault_events(record: EventCollector, fault: Fault, inject_s: float, heal_s: float) -> None:
     record.add(inject_s, "step", step=fault.fault, state="begin")
     record.add(heal_s, "step", step="release", state="begin")
     moments = ((inject_s, "open"), (inject_s, "injected"), (inject_s + EFFECT_AFTER_S, "witnessed"), (heal_s, "healed"), (heal_s, "closed"))

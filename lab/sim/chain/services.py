@@ -5,29 +5,29 @@ from collections.abc import Sequence
 import numpy as np
 
 from lab.sim.chain.balancer import BalancerModel
-from lab.sim.chain.consul import Servers
-from lab.sim.chain.deploys import EVERY_S as DEPLOY_EVERY_S
-from lab.sim.chain.deploys import WRITES, Deploys
+from lab.sim.chain.consul import ConsulServers
+from lab.sim.chain.deploys import DEPLOY_INTERVAL_S as DEPLOY_EVERY_S
+from lab.sim.chain.deploys import WRITES_PER_DEPLOY, Deploys
 from lab.sim.chain.latencies import TIMEOUT_MS, Latencies
-from lab.sim.chain.platform import Change, Platform
+from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING
-from lab.sim.chain.record import Record
-from lab.sim.chain.vault import ACTIVE, INSTANCES, LOGIN_WRITES, SEALED, VaultModel
+from lab.sim.chain.record import EventCollector
+from lab.sim.chain.vault import ACTIVE, INSTANCE_NAMES, LOGIN_WRITES, SEALED, VaultModel
 
 PROBE_EVERY_S = 2
 LOGIN_EVERY_S = 3
 """The lab probes Vault and the balancer, and logs in, at these intervals (lab/probes/vault.py, lb.py)."""
-SESSION_OWNER = -2
+VAULT_SESSION_MEMBER = -2
 """Vault's session belongs to the second server's node, because the first server is the observer. Pods are numbered from 0, the servers
 -3 to -1."""
-PROBE_WRITES = 1.0
+PROBE_WRITES_PER_S = 1.0
 """The lab's probe makes this many writes per second (lab/probes/consul.py)."""
 
 
 class Services:
     """Holds Consul's servers, Vault, the balancer and the deploys."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: ConsulServers) -> None:
         """Start with the first Vault instance as the leader, and with a balancer that matches the catalog."""
         self.servers = servers
         self.vault = VaultModel(servers.costs, servers.rng)
@@ -35,22 +35,22 @@ class Services:
         self.deploys = Deploys(servers.rng)
         self.writes = 0.0
 
-    def step(self, at_s: int, noted: Sequence[tuple[int, str]], changes: Sequence[Change]) -> None:
+    def step(self, at_s: int, noted: Sequence[tuple[int, str]], changes: Sequence[ClusterChange]) -> None:
         """Simulate one second, with the changes in the gossip pool and of pods."""
-        usual = PROBE_WRITES + LOGIN_WRITES / LOGIN_EVERY_S + WRITES / DEPLOY_EVERY_S
+        usual = PROBE_WRITES_PER_S + LOGIN_WRITES / LOGIN_EVERY_S + WRITES_PER_DEPLOY / DEPLOY_EVERY_S
         self.servers.step(at_s, noted, changes, usual + self.writes)
-        failed = any(member == SESSION_OWNER and state == "failed" for member, state in noted)
+        failed = any(member == VAULT_SESSION_MEMBER and state == "failed" for member, state in noted)
         self.writes = self.vault.step(at_s, self.servers, owner_failed=failed)
         self.balancer.step(at_s, self.servers)
 
-    def sample(self, record: Record, at_s: int, latencies: Latencies, platform: Platform) -> None:
+    def sample(self, record: EventCollector, at_s: int, latencies: Latencies, platform: Platform) -> None:
         """Record what the probes measure in this second."""
         servers, live = self.servers, self.balancer.live(self._answering(platform))
         record.sample(at_s, "consul_read_ms", "servers", unless_timed_out(servers.read_ms(at_s)))
         record.sample(at_s, "consul_write_ms", "servers", unless_timed_out(servers.write_ms(at_s)))
         if at_s % PROBE_EVERY_S == 0:
             record.sample(at_s, "leader_changes", "servers", servers.leader_changes)
-            for name, status in zip(INSTANCES, self.vault.health(at_s, servers), strict=True):
+            for name, status in zip(INSTANCE_NAMES, self.vault.health(at_s, servers), strict=True):
                 for series, value in {
                     "vault_health_code": status,
                     "vault_sealed": status == SEALED,
@@ -62,7 +62,9 @@ class Services:
             record.sample(at_s, "lb_backends_live", "balancer", live)
             record.sample(at_s, "lb_rerenders", "balancer", self.balancer.renders)
         if at_s % LOGIN_EVERY_S == 0:
-            record.sample(at_s, "vault_login_ms", INSTANCES[at_s // LOGIN_EVERY_S % len(INSTANCES)], self.vault.login_ms(at_s, servers))
+            record.sample(
+                at_s, "vault_login_ms", INSTANCE_NAMES[at_s // LOGIN_EVERY_S % len(INSTANCE_NAMES)], self.vault.login_ms(at_s, servers)
+            )
         record.sample(at_s, "lb_answer_ms", "balancer", unless_timed_out(latencies.page_ms(platform)) if live else None)
         if at_s % DEPLOY_EVERY_S == 0:
             record.sample(at_s, "deploy_ms", "canary", *self.deploys.try_one(at_s, self.vault, servers, self.balancer))

@@ -12,17 +12,17 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from lab.sim.chain.consul import Servers
+from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.parameters import Costs
 
-INSTANCES = ("vault-0", "vault-1")
+INSTANCE_NAMES = ("vault-0", "vault-1")
 ACTIVE, STANDBY, SEALED = 200, 429, 503
 """/v1/sys/health returns these statuses (vault http/sys_health.go)."""
-TTL_S = 15.0
-RENEW_EVERY_S = TTL_S / 2
-EXPIRES_S = 2 * TTL_S
+SESSION_TTL_S = 15.0
+RENEW_EVERY_S = SESSION_TTL_S / 2
+SESSION_EXPIRY_S = 2 * SESSION_TTL_S
 LOCK_DELAY_S = 15.0
-RESTORE_S = 2.0
+LEASE_RESTORE_S = 2.0
 """A new leader takes this long to restore the leases. The lab's Vault has few, so a fail-over takes little more than the lock delay."""
 RENEW_TIMEOUT_MS = 7_500.0
 """A renewal is assumed to fail if it is not done when the next one is due."""
@@ -54,7 +54,7 @@ class VaultModel:
     restoring_until_s: float = 0.0
     _next: int | None = None
 
-    def step(self, at_s: int, servers: Servers, *, owner_failed: bool) -> float:
+    def step(self, at_s: int, servers: ConsulServers, *, owner_failed: bool) -> float:
         """Simulate one second. Returns the number of writes to Consul.
 
         Args:
@@ -66,7 +66,7 @@ class VaultModel:
             self._take_over(at_s, servers)
         elif self.leader is None:
             self._try_lock(at_s, servers)
-        elif owner_failed or at_s - self.renewed_s > EXPIRES_S:
+        elif owner_failed or at_s - self.renewed_s > SESSION_EXPIRY_S:
             self.leader, self.free_from_s = None, at_s + LOCK_DELAY_S
         elif at_s - self.renewed_s >= RENEW_EVERY_S:
             took_ms = servers.write_ms(at_s)
@@ -75,11 +75,13 @@ class VaultModel:
                 return 1.0
         return 0.0
 
-    def health(self, at_s: float, servers: Servers) -> list[float | None]:
+    def health(self, at_s: float, servers: ConsulServers) -> list[float | None]:
         """Return the status of each instance, or None where it does not answer, for example because Consul has no leader."""
-        return [self._status(number) if number in self.sealed or not servers.leaderless(at_s) else None for number in range(len(INSTANCES))]
+        return [
+            self._status(number) if number in self.sealed or not servers.leaderless(at_s) else None for number in range(len(INSTANCE_NAMES))
+        ]
 
-    def login_ms(self, at_s: float, servers: Servers) -> float | None:
+    def login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
         """Return the latency of a login, which is its own work plus its writes in sequence, or None if it failed or timed out."""
         writes = [servers.write_ms(at_s) for _ in range(LOGIN_WRITES)]
         if self.leader is None or any(write is None for write in writes):
@@ -90,14 +92,14 @@ class VaultModel:
     def _status(self, number: int) -> float:
         return SEALED if number in self.sealed else ACTIVE if number == self.leader else STANDBY
 
-    def _try_lock(self, at_s: int, servers: Servers) -> None:
+    def _try_lock(self, at_s: int, servers: ConsulServers) -> None:
         """Give the lock, if it is free, to a random instance that is not sealed."""
-        unsealed = [number for number in range(len(INSTANCES)) if number not in self.sealed]
+        unsealed = [number for number in range(len(INSTANCE_NAMES)) if number not in self.sealed]
         if at_s >= self.free_from_s and unsealed and not servers.leaderless(at_s):
             self._next = unsealed[int(self.rng.integers(len(unsealed)))]
-            self.restoring_until_s = at_s + RESTORE_S
+            self.restoring_until_s = at_s + LEASE_RESTORE_S
 
-    def _take_over(self, at_s: int, servers: Servers) -> None:
+    def _take_over(self, at_s: int, servers: ConsulServers) -> None:
         took_ms = servers.write_ms(at_s)
         if took_ms is None or took_ms > LOGIN_TIMEOUT_MS:
             self.sealed.add(int(self._next or 0))

@@ -8,26 +8,26 @@ import numpy as np
 
 from lab.experiments.experiment import Experiment
 from lab.history.history import Event
-from lab.sim.chain.agents import SERVERS, PodAgents
-from lab.sim.chain.consul import Servers, Watches
+from lab.sim.chain.agents import SERVER_COUNT, PodAgents
+from lab.sim.chain.consul import BlockingQueries, ConsulServers
 from lab.sim.chain.latencies import Latencies
-from lab.sim.chain.parameters import Costs, system_factor
-from lab.sim.chain.plan import Scenario, arrivals
-from lab.sim.chain.platform import Change, Demand, Platform
+from lab.sim.chain.parameters import Costs, system_share_factor
+from lab.sim.chain.plan import Scenario, arrivals_in_second
+from lab.sim.chain.platform import ClusterChange, Demand, Platform
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
-from lab.sim.chain.record import FIDELITY, NOT_MODELLED, UNFITTED_NOTE, Record, close_history, open_history
+from lab.sim.chain.record import FIDELITY_NOTES, NOT_MODELLED, UNFITTED_NOTE, EventCollector, record_run_end, record_run_start
 from lab.sim.chain.services import Services, unless_timed_out
 
-NODES_SHOWN = 12
+SAMPLED_NODES_MAX = 12
 """The history has the series of at most this many nodes: all at the lab's size, while thousands would make it too large."""
-NODES_SHOWN_OF_MANY = 5
+SAMPLED_NODES_MAX_THINNED = 5
 """With a thinned pool it has the series of only this many nodes, because they take up two thirds of a long history."""
-POD_CHANGES = {"created": "", "running": "", "evicting": "DeletionByTaintManager", "deleted": ""}
+POD_CHANGE_REASONS = {"created": "", "running": "", "evicting": "DeletionByTaintManager", "deleted": ""}
 """Kubernetes reports these changes of pods, with these reasons."""
-COLUMNS = "at_s,profile,name,latency_ms,status,error"
+REQUESTS_CSV_HEADER = "at_s,profile,name,latency_ms,status,error"
 
-BROKER_MS = 2.4
-BROKER_SPREAD = 0.6
+BROKER_LATENCY_MS = 2.4
+BROKER_LATENCY_SPREAD = 0.6
 """A metadata request has this median in ms and log-normal spread, as in a baseline run on containers. No link depends on it."""
 
 ProgressCallback = Callable[[int, int], None]
@@ -35,7 +35,7 @@ ProgressCallback = Callable[[int, int], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Recording:
+class SimulationOutput:
     """Holds the result of a simulated run: the history's events, and the lines of the file of users' requests."""
 
     events: list[Event]
@@ -44,7 +44,7 @@ class Recording:
 
 def simulate(
     experiment: Experiment, costs: Costs, header: Mapping[str, Any] | None = None, on_progress: ProgressCallback | None = None
-) -> Recording:
+) -> SimulationOutput:
     """Simulate the experiment with its seed. The same experiment always gives the same outcome. `header` is for the history's opening.
 
     Raises:
@@ -65,18 +65,18 @@ class Simulation:
         rng = np.random.default_rng(experiment.seed)
         self.plan = plan = Scenario(experiment)
         shape = experiment.shape
-        system_share = min(1.0, costs.system_share * system_factor(shape))
+        system_share = min(1.0, costs.system_share * system_share_factor(shape))
         lines_per_request = experiment.workload.lines_per_request
         self._costs = costs = replace(costs, lines_per_request=lines_per_request, system_share=system_share)
         lines_per_s = plan.requests_per_s * costs.lines_per_request
         self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, rng, lines_per_s)
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
         self._latencies = Latencies(costs, rng)
-        watches = Watches(experiment.workload.watches, plan.times, shape.core_cap_cores, costs)
-        self._services = Services(Servers(plan.pods, len(self.agents.status), costs, rng, watches))
+        watches = BlockingQueries(experiment.workload.watches, plan.times, shape.core_cap_cores, costs)
+        self._services = Services(ConsulServers(plan.pods, len(self.agents.status), costs, rng, watches))
         self._rng = rng
-        self._record = Record()
-        open_history(self._record, experiment, plan, self.platform, header)
+        self._record = EventCollector()
+        record_run_start(self._record, experiment, plan, self.platform, header)
 
     def second(self, at_s: int) -> None:
         """Simulate the second that starts at `at_s`, and take samples at its end."""
@@ -95,7 +95,7 @@ class Simulation:
             self._record_change(at_s, change)
         noted = self.agents.step(at_s, self.platform, changes)
         for moment_s, pod, state in noted:
-            self._record.add(moment_s, "member_change", member=f"app-{pod}" if pod >= 0 else f"server-{SERVERS + pod}", state=state)
+            self._record.add(moment_s, "member_change", member=f"app-{pod}" if pod >= 0 else f"server-{SERVER_COUNT + pod}", state=state)
         self._services.step(at_s, [(pod, state) for _, pod, state in noted], changes)
         self._latencies.send_requests(
             at_s, self.platform, "flood" if self.plan.flooding(at_s) else "steady", {"page": pages, "log": burst_requests}
@@ -103,34 +103,38 @@ class Simulation:
         self._sample(at_s + 1, sum(state == "alive" for _, _, state in noted), up=up)
         self._services.sample(self._record, at_s + 1, self._latencies, self.platform)
 
-    def close(self) -> Recording:
+    def close(self) -> SimulationOutput:
         """End the history."""
-        close_history(self._record, self.plan, self.platform)
+        record_run_end(self._record, self.plan, self.platform)
         events = self._record.events()
         opening = events[0]
         runs = len(opening["calibration"].get("runs", ()))
         fitted = f"Costs and latencies are fitted to {runs} runs on containers, or chosen where these runs do not show them."
-        fidelity = [*FIDELITY, fitted if runs else UNFITTED_NOTE, NOT_MODELLED, *self.agents.caveats()]
+        fidelity = [*FIDELITY_NOTES, fitted if runs else UNFITTED_NOTE, NOT_MODELLED, *self.agents.caveats()]
         events[0] = Event(opening.seq, opening.at_s, opening.kind, opening.cause, {**opening.fields, "fidelity": fidelity})
-        return Recording(events, [COLUMNS, *self._latencies.requests])
+        return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self._latencies.requests])
 
     def _arrivals(self, at_s: int) -> tuple[int, int]:
         """Return the number of page requests and of the flood's requests in this second. Users start in the steady phase."""
         if at_s < self.plan.steady:
             return 0, 0
-        return arrivals(self.plan.requests_per_s, at_s), arrivals(self.plan.burst_requests_per_s, at_s) if self.plan.flooding(at_s) else 0
+        return arrivals_in_second(self.plan.requests_per_s, at_s), arrivals_in_second(
+            self.plan.burst_requests_per_s, at_s
+        ) if self.plan.flooding(at_s) else 0
 
-    def _record_change(self, at_s: int, change: Change) -> None:
+    def _record_change(self, at_s: int, change: ClusterChange) -> None:
         if change.kind == "node":
             self._record.add(at_s, "node", node=change.node, ready=change.what)
-        elif change.what in POD_CHANGES:
-            self._record.add(at_s, "pod", pod=f"app-{change.pod}", node=change.node, change=change.what, reason=POD_CHANGES[change.what])
+        elif change.what in POD_CHANGE_REASONS:
+            self._record.add(
+                at_s, "pod", pod=f"app-{change.pod}", node=change.node, change=change.what, reason=POD_CHANGE_REASONS[change.what]
+            )
 
     def _sample(self, at_s: int, joins: int, *, up: bool) -> None:
         self._sample_broker(at_s, up=up)
         self._sample_cluster(at_s, joins)
         backlog = self.platform.backlog_lines()
-        shown = min(NODES_SHOWN if self.agents.extrapolation is None else NODES_SHOWN_OF_MANY, self.plan.nodes)
+        shown = min(SAMPLED_NODES_MAX if self.agents.extrapolation is None else SAMPLED_NODES_MAX_THINNED, self.plan.nodes)
         for node in range(shown):
             self._sample_node(at_s, node, float(backlog[node]))
         if shown < self.plan.nodes:  # Link 1 compares the backlog of all nodes with what all of them ship.
@@ -146,7 +150,7 @@ class Simulation:
 
     def _sample_broker(self, at_s: int, *, up: bool) -> None:
         for series, target, value in (
-            ("kafka_answer_ms", "broker", BROKER_MS * float(self._rng.lognormal(0, BROKER_SPREAD))),
+            ("kafka_answer_ms", "broker", BROKER_LATENCY_MS * float(self._rng.lognormal(0, BROKER_LATENCY_SPREAD))),
             ("kafka_end_offset", "logs", self.platform.lines.delivered),
             ("shipped_lines_per_s", "logs", self.platform.lines.shipped_now),
         ):

@@ -19,7 +19,7 @@ from lab.sim.chain.world import simulate
 from lab.sim.fit.equations import Estimate
 from lab.sim.fit.observed import Floats
 
-FITTED = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
+FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
 LOG_OFFSET = 0.01
 """This is added to each measure before its logarithm is taken, so that values below a hundredth count as zero."""
 DERIVATIVE_STEP = 0.35
@@ -30,7 +30,7 @@ RUN_TO_RUN_SCATTER = 0.5
 """A measure has this relative scatter between two runs of one experiment on containers."""
 
 
-def measure(history: History) -> Floats:
+def sum_run_measures(history: History) -> Floats:
     """Return (8,) sums over a real or a simulated run after its steady phase, from which `log_measures` calculates the five measures.
 
     The sums are the pod-seconds that pods were pending, from each eviction until gossip noted that the pod's agent left, that pods were
@@ -46,21 +46,21 @@ def measure(history: History) -> Floats:
     left = {event["member"]: event.at_s for event in noted if event["state"] == "left"}
     return np.array(
         [
-            _area(history, "pods_pending", begin_s, end_s),
+            _integrate_series(history, "pods_pending", begin_s, end_s),
             sum(max(0.0, left.get(pod, end_s) - at_s) for pod, at_s in evicted.items()),
-            _area(history, "pods_terminating", begin_s, end_s),
+            _integrate_series(history, "pods_terminating", begin_s, end_s),
             sum(end_s - at_s for at_s in evicted.values()),
-            _area(history, "nodes_not_ready", begin_s, end_s),
+            _integrate_series(history, "nodes_not_ready", begin_s, end_s),
             sum(event["ready"] != "True" and begin_s <= event.at_s <= end_s for event in history.events_of("node")),
             sum(event["state"] == "failed" for event in noted),
-            _area(history, "members_alive", begin_s, end_s),
+            _integrate_series(history, "members_alive", begin_s, end_s),
         ],
         float,
     )
 
 
 def log_measures(sums: Floats) -> Floats:
-    """Return the (5,) logarithms of the measures, in the order of `FITTED`."""
+    """Return the (5,) logarithms of the measures, in the order of `FITTED_COSTS`."""
     waited_s, staying_s, ending_s, since_s, lost_s, losses, failed, member_s = sums
     shares = np.array([waited_s, staying_s, ending_s]) / max(since_s, 1e-9)
     return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + LOG_OFFSET)
@@ -83,12 +83,12 @@ def fit_dynamics(
     total = np.sum(real, axis=0)
     if total[3] <= 0:
         return {}
-    start = np.log([getattr(costs, name) for name in FITTED])
+    start = np.log([getattr(costs, name) for name in FITTED_COSTS])
 
     def residuals(values: Floats) -> Floats:
-        named: dict[str, Any] = dict(zip(FITTED, map(float, np.exp(values)), strict=True))
+        named: dict[str, Any] = dict(zip(FITTED_COSTS, map(float, np.exp(values)), strict=True))
         say(f"{len(seeds)} seeds with {', '.join(f'{name} {value:.3g}' for name, value in named.items())}")
-        sums = np.sum([measure(simulated(experiment, replace(costs, **named), seed)) for seed in seeds], axis=0)
+        sums = np.sum([sum_run_measures(simulate_history(experiment, replace(costs, **named), seed)) for seed in seeds], axis=0)
         return np.concatenate(
             [(log_measures(sums) - log_measures(total)) * math.sqrt(len(real)) / RUN_TO_RUN_SCATTER, (values - start) / math.log(10)]
         )
@@ -96,18 +96,18 @@ def fit_dynamics(
     solved = least_squares(residuals, start, diff_step=DERIVATIVE_STEP / np.maximum(np.abs(start), 1e-3), max_nfev=SOLVER_STEPS_MAX)
     errors = np.sqrt(np.diag(np.linalg.inv(solved.jac.T @ solved.jac)))
     estimates = {}
-    for name, value, error in zip(FITTED, np.exp(solved.x), errors, strict=True):
+    for name, value, error in zip(FITTED_COSTS, np.exp(solved.x), errors, strict=True):
         factor = math.exp(1.96 * float(error))
         estimates[name] = Estimate(float(value), float(value) / factor, float(value) * factor, bool(error < math.log(10) / 2), len(real))
     return estimates
 
 
-def simulated(experiment: Experiment, costs: Costs, seed: int) -> History:
+def simulate_history(experiment: Experiment, costs: Costs, seed: int) -> History:
     """Return the history of one simulated run."""
     return History(simulate(experiment.model_copy(update={"seed": seed}), costs).events)
 
 
-def _area(history: History, series: str, begin_s: float, end_s: float) -> float:
+def _integrate_series(history: History, series: str, begin_s: float, end_s: float) -> float:
     """Return the series' integral over time. Each sample lasts until the next one; a missing one counts as zero."""
     samples = [sample for sample in history.samples(series) if begin_s <= sample.at_s <= end_s]
     ends = [sample.at_s for sample in samples[1:]] + [end_s]

@@ -7,11 +7,11 @@ from statistics import NormalDist
 
 import numpy as np
 
-from lab.sim.chain.parameters import Costs, Timers, system_factor
-from lab.sim.fit.observed import SHIPPING_MIN_PER_S, Floats, Observed
+from lab.sim.chain.parameters import Costs, Timers, system_share_factor
+from lab.sim.fit.observed import SHIPPING_MIN_PER_S, Floats, RunObservations
 
-DEFAULTS = Costs()
-VALUES_MIN = 20
+DEFAULT_COSTS = Costs()
+OBSERVATIONS_MIN = 20
 """A cost is fitted only if there are at least this many values."""
 QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
 """The fit uses these quantiles of the time between renewals. They cover the middle and the tail; a run has too few renewals for higher
@@ -35,70 +35,72 @@ class Estimate:
     n: int
 
 
-def fit(runs: Sequence[Observed]) -> dict[str, Estimate]:
+def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     """Fit all costs that have an equation. Needs SciPy. Costs that the runs do not show are left out, and stay as chosen."""
     estimates: dict[str, Estimate] = {}
-    _add(estimates, "line_shipped_s", [_line_costs_s(run) for run in runs])
-    _add(estimates, "pod_cores", [_pod_cores(run, run.calm, DEFAULTS.system_cores) for run in runs])
-    _add(estimates, "throttle_power", [_powers(run) for run in runs])
-    estimates |= _renewals(runs)
-    system_share = estimates["system_share"].value if "system_share" in estimates else DEFAULTS.system_share
-    _add(estimates, "starved_pod_cores", [_pod_cores(run, run.full, system_share * _shared_cores(run)) for run in runs])
+    _add_median_estimate(estimates, "line_shipped_s", [_line_costs_s(run) for run in runs])
+    _add_median_estimate(estimates, "pod_cores", [_pod_cores(run, run.calm, DEFAULT_COSTS.system_cores) for run in runs])
+    _add_median_estimate(estimates, "throttle_power", [_throttle_exponents(run) for run in runs])
+    estimates |= _fit_lease_renewals(runs)
+    system_share = estimates["system_share"].value if "system_share" in estimates else DEFAULT_COSTS.system_share
+    _add_median_estimate(
+        estimates, "starved_pod_cores", [_pod_cores(run, run.full, system_share * _weighted_cap_cores(run)) for run in runs]
+    )
     for what, full in runs[0].latencies:
         logs = [np.log(run.latencies[what, full]) for run in runs]
         name = f"starved_{what}" if full else what
-        _add(estimates, f"{name}_ms", [np.exp(part) for part in logs])
-        _add(estimates, f"{name}_spread", [np.abs(part - np.median(part)) / 0.6745 for part in logs if len(part)])
-    ratios = [ratio for run in runs if math.isfinite(ratio := _excess(run, estimates))]
+        _add_median_estimate(estimates, f"{name}_ms", [np.exp(part) for part in logs])
+        _add_median_estimate(estimates, f"{name}_spread", [np.abs(part - np.median(part)) / 0.6745 for part in logs if len(part)])
+    ratios = [ratio for run in runs if math.isfinite(ratio := _calibration_excess(run, estimates))]
     if ratios:
         excess, half = float(np.mean(ratios)), float(np.ptp(ratios)) if len(ratios) > 1 else 0.1
         estimates["calibration_excess"] = Estimate(excess, excess - half, excess + half, True, len(ratios))
     return estimates
 
 
-def _add(estimates: dict[str, Estimate], name: str, values: Sequence[Floats]) -> None:
+def _add_median_estimate(estimates: dict[str, Estimate], name: str, values: Sequence[Floats]) -> None:
     """Add the median of all runs' values as an estimate. Its interval comes from the scatter between runs, or within the only run."""
     runs = [finite for of_run in values if len(finite := of_run[np.isfinite(of_run)])]
     together = np.concatenate([np.zeros(0), *runs])
-    if len(together) < VALUES_MIN:
+    if len(together) < OBSERVATIONS_MIN:
         return
     middles = np.array([np.median(run) for run in runs]) if len(runs) > 1 else together
     value, error = float(np.median(together)), float(middles.std(ddof=1)) / math.sqrt(len(middles))
     estimates[name] = Estimate(value, value - 1.96 * error, value + 1.96 * error, True, len(together))
 
 
-def _shared_cores(run: Observed) -> float:
+def _weighted_cap_cores(run: RunObservations) -> float:
     """Return the cores of which kubelet and runtime get `system_share`."""
-    return run.cap_cores * system_factor(run.shape)
+    return run.cap_cores * system_share_factor(run.shape)
 
 
-def _line_costs_s(run: Observed) -> Floats:
+def _line_costs_s(run: RunObservations) -> Floats:
     """Solve for line_shipped_s: CPU of all loggers = lines shipped a second x line_shipped_s."""
     shipping = run.shipped_per_s >= SHIPPING_MIN_PER_S
     return np.asarray(run.logger_cores[shipping].sum(axis=1) / run.shipped_per_s[shipping])
 
 
-def _pod_cores(run: Observed, where: np.ndarray, system_cores: float) -> Floats:
+def _pod_cores(run: RunObservations, where: np.ndarray, system_cores: float) -> Floats:
     """Solve for the CPU of a pod: CPU of a node without its loggers = CPU of the system + pods x CPU of a pod."""
     with_pods = np.asarray(where & (run.pods > 0))
     return np.asarray((run.cores - run.logger_cores - system_cores)[with_pods] / run.pods[with_pods])
 
 
-def _powers(run: Observed) -> Floats:
+def _throttle_exponents(run: RunObservations) -> Floats:
     """Solve for throttle_power: throttled share of periods = load ** throttle_power."""
     load, ratio = run.load.reshape(-1, 2).T
     between = (ratio > 0.05) & (ratio < 0.95) & (load < 0.99)
     return np.asarray(np.log(ratio[between]) / np.log(load[between]))
 
 
-def _excess(run: Observed, estimates: dict[str, Estimate]) -> float:
+def _calibration_excess(run: RunObservations, estimates: dict[str, Estimate]) -> float:
     """Return the CPU use during calibration, divided by the simulator's use at rest."""
-    pod_cores = estimates["pod_cores"].value if "pod_cores" in estimates else DEFAULTS.pod_cores
-    rest = DEFAULTS.system_cores + run.pods[run.calm] * pod_cores + run.logger_cores[run.calm]
+    pod_cores = estimates["pod_cores"].value if "pod_cores" in estimates else DEFAULT_COSTS.pod_cores
+    rest = DEFAULT_COSTS.system_cores + run.pods[run.calm] * pod_cores + run.logger_cores[run.calm]
     return run.calibrated_cores / float(rest.mean()) if len(rest) else math.nan
 
 
-def _renewals(runs: Sequence[Observed]) -> dict[str, Estimate]:
+def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     """Fit `system_share` and `call_spread`, from the time between lease renewals of nodes whose containers use up the CPU, as in
     lab/sim/chain/nodes.py.
 
@@ -108,19 +110,19 @@ def _renewals(runs: Sequence[Observed]) -> dict[str, Estimate]:
     from scipy.optimize import least_squares  # noqa: PLC0415  # Only a fit needs SciPy, which is optional.
 
     seen_s = np.concatenate([run.renewals_s for run in runs])
-    if len(seen_s) < VALUES_MIN:
+    if len(seen_s) < OBSERVATIONS_MIN:
         return {}
     timers = Timers()
     logs: Floats = np.log(np.quantile(seen_s, QUANTILES))
 
     def residuals(law: Floats) -> Floats:
         median_s, spread = np.exp(law)
-        return np.asarray(np.log(timers.lease_renew_s + call_quantiles(median_s, spread, timers.lease_timeout_s)) - logs)
+        return np.asarray(np.log(timers.lease_renew_s + call_time_quantiles(median_s, spread, timers.lease_timeout_s)) - logs)
 
-    solved = least_squares(residuals, np.log([DEFAULTS.lease_call_s, DEFAULTS.call_spread]))
+    solved = least_squares(residuals, np.log([DEFAULT_COSTS.lease_call_s, DEFAULT_COSTS.call_spread]))
     median_s, spread = map(float, np.exp(solved.x))
-    cap_cores = float(np.mean([_shared_cores(run) for run in runs]))
-    share = DEFAULTS.system_cores / cap_cores / (1 + median_s / DEFAULTS.lease_call_s)
+    cap_cores = float(np.mean([_weighted_cap_cores(run) for run in runs]))
+    share = DEFAULT_COSTS.system_cores / cap_cores / (1 + median_s / DEFAULT_COSTS.lease_call_s)
     factor = math.exp(1.96 * 1.25 * float(np.std(np.log(seen_s))) / math.sqrt(len(seen_s)))
     return {
         "system_share": Estimate(share, share / factor, share * factor, True, len(seen_s)),
@@ -128,16 +130,16 @@ def _renewals(runs: Sequence[Observed]) -> dict[str, Estimate]:
     }
 
 
-def call_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
+def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
     """Return the `QUANTILES` of the total time T of a log-normal call that is repeated whenever it takes longer than `timeout_s`.
 
     If q is the share of calls that do, P(T > n timeout_s + r) = q ** n x P(call > r) for r below the time-out.
     """
     again = min(1 - 1e-12, max(1e-12, 1 - NormalDist().cdf(math.log(timeout_s / median_s) / spread)))
-    return np.array(list(_calls(median_s, spread, timeout_s, again)))
+    return np.array(list(_retried_call_times_s(median_s, spread, timeout_s, again)))
 
 
-def _calls(median_s: float, spread: float, timeout_s: float, again: float) -> Iterator[float]:
+def _retried_call_times_s(median_s: float, spread: float, timeout_s: float, again: float) -> Iterator[float]:
     for quantile in QUANTILES:
         times = math.floor(math.log(1 - quantile) / math.log(again))
         below = min(1 - 1e-12, max(1e-12, 1 - (1 - quantile) / again**times))

@@ -17,22 +17,22 @@ WINDOW_S = 6.0
 """A window of this length has three samples of a node's CPU, and six of its loggers'."""
 SETTLE_S = 15.0
 """This much of the steady phase is left out, because the system has just started (as in lab/checkers/run_times.py)."""
-FULL_RATIO, CALM_RATIO = 0.9, 0.6
+FULL_THROTTLED_RATIO, CALM_THROTTLED_RATIO = 0.9, 0.6
 """A node counts as full above the first share of throttled periods in a window, and as not full below the second. In between it was full
 part of the time."""
 SHIPPING_MIN_PER_S = 20.0
 """Loggers count as working if they ship at least this many lines a second."""
-CROWD_SHARE = 0.25
+BUSY_LOGGERS_CAP_SHARE = 0.25
 """Containers take up a node's CPU if the loggers use this share of the cap; with a backlog they use half. If the runtime's work takes up
 the CPU instead, the loggers are idle and the kubelet is not starved."""
 SERVERS_SLOW_MS = 100.0
 """If reads at the servers take longer than this, thirty times their idle latency, reads through agents say nothing about the agent."""
-RENEWAL_S = 0.6
+RENEWAL_GAP_S_MIN = 0.6
 """Two renewals closer together than this are the same one read twice, because the probe's clock and the lease's differ by less."""
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
+class RunObservations:
     """Holds the observations of one run, with W windows and N app nodes. Unknown values are NaN.
 
     Args:
@@ -63,7 +63,7 @@ class Observed:
     shape: Shape
 
 
-def observe(folder: Path) -> Observed:
+def read_observations(folder: Path) -> RunObservations:
     """Read a run's folder.
 
     Raises:
@@ -78,11 +78,11 @@ def observe(folder: Path) -> Observed:
     prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
     settings = prepared[-1] if prepared else history.header["settings"]
     cap_cores = float(settings["caps"]["app_cap_cores"])
-    grid = _Grid(history, steady[0] + SETTLE_S)
+    grid = _TimeWindows(history, steady[0] + SETTLE_S)
     throttled, cores, loggers = map(grid.of_nodes, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
     at_rest = ~(grid.means("pods_pending", "lab") > 0)[:, None]
-    full, shipped_per_s = throttled >= FULL_RATIO, grid.means("shipped_lines_per_s", "logs")
-    return Observed(
+    full, shipped_per_s = throttled >= FULL_THROTTLED_RATIO, grid.means("shipped_lines_per_s", "logs")
+    return RunObservations(
         cap_cores=cap_cores,
         calibrated_cores=float((settings.get("calibration") or {}).get("use_cores") or np.nan),
         shipped_per_s=shipped_per_s,
@@ -90,15 +90,15 @@ def observe(folder: Path) -> Observed:
         logger_cores=loggers,
         pods=grid.pods(),
         full=full & at_rest,
-        calm=(throttled < CALM_RATIO) & at_rest & (shipped_per_s >= SHIPPING_MIN_PER_S)[:, None],
+        calm=(throttled < CALM_THROTTLED_RATIO) & at_rest & (shipped_per_s >= SHIPPING_MIN_PER_S)[:, None],
         load=np.stack([np.minimum(1.0, cores / cap_cores), throttled], axis=2),
-        renewals_s=grid.renewals_s(full & (loggers >= CROWD_SHARE * cap_cores)),
+        renewals_s=grid.renewals_s(full & (loggers >= BUSY_LOGGERS_CAP_SHARE * cap_cores)),
         latencies=grid.latencies(folder, throttled),
         shape=Shape.model_validate(history.header["experiment"]["shape"]),
     )
 
 
-class _Grid:
+class _TimeWindows:
     """Divides a run into windows, from `begin_s` to its end."""
 
     def __init__(self, history: History, begin_s: float) -> None:
@@ -144,7 +144,7 @@ class _Grid:
         for number, node in enumerate(self.nodes):
             at_s, gap_s, _ = self.points("lease_gap_s", node)
             moments = np.sort(at_s - gap_s)
-            distinct = moments[np.diff(moments, prepend=-np.inf) > RENEWAL_S]
+            distinct = moments[np.diff(moments, prepend=-np.inf) > RENEWAL_GAP_S_MIN]
             middle = ((distinct[1:] + distinct[:-1]) / 2 - self.begin_s) / WINDOW_S
             window = np.clip(middle.astype(np.int64), 0, self.count - 1)
             gaps_s.append(np.diff(distinct)[crowded[window, number] & (middle >= 0)])
@@ -159,7 +159,7 @@ class _Grid:
         calls = [self.points("cri_latency_ms", node) for node in self.nodes]
         _, read_ms, read_in = self.points("agent_read_ms", "agents")
         page_ms, page_in = self._pages(folder)
-        for full, state in ((True, throttled >= FULL_RATIO), (False, throttled < CALM_RATIO)):
+        for full, state in ((True, throttled >= FULL_THROTTLED_RATIO), (False, throttled < CALM_THROTTLED_RATIO)):
             everywhere = np.asarray(state.all(axis=1))
             latencies_ms["read", full] = read_ms[everywhere[read_in] & prompt[read_in]]
             latencies_ms["page", full] = page_ms[everywhere[page_in]]

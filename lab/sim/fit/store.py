@@ -23,7 +23,7 @@ class FittedRun:
 
 
 @dataclass(frozen=True, slots=True)
-class Fit:
+class Calibration:
     """Holds the fitted parameters and their origin.
 
     Args:
@@ -49,7 +49,7 @@ class Fit:
         return json.dumps(asdict(self), indent=1) + "\n"
 
 
-def load(path: Path) -> Fit:
+def load_calibration(path: Path) -> Calibration:
     """Read what `to_json` wrote.
 
     Raises:
@@ -58,18 +58,18 @@ def load(path: Path) -> Fit:
     try:
         raw = json.loads(path.read_text(encoding="utf-8"))
         parameters = {name: Estimate(**fields) for name, fields in raw["parameters"].items()}
-        calibration = Fit(parameters, [FittedRun(**run) for run in raw["runs"]], raw["made_with"])
+        calibration = Calibration(parameters, [FittedRun(**run) for run in raw["runs"]], raw["made_with"])
         calibration.costs()
     except (OSError, ValueError, TypeError, KeyError) as error:
         raise Refused(f"read the simulator's calibration {path}", str(error), "fit it again: lab calibrate --sim RUN...") from error
     return calibration
 
 
-def newest(cache: Path) -> tuple[Fit, Path]:
+def current_calibration(cache: Path) -> tuple[Calibration, Path]:
     """Return the calibration fitted on this machine, or else the one that comes with the lab, and its path.
 
     Raises:
         Refused: the file exists but is not a calibration.
     """
     path = cache / USER_CALIBRATION_FILE if (cache / USER_CALIBRATION_FILE).exists() else BUILTIN_CALIBRATION
-    return load(path), path
+    return load_calibration(path), path

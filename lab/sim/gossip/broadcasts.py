@@ -8,11 +8,11 @@ used.
 from lab.sim.compiled import compiled
 from lab.sim.constants import ACCUSATION_BYTES, ALIVE_BYTES, COMPOUND_MESSAGE_BYTES, COMPOUND_MESSAGES_MAX
 from lab.sim.gossip.rng import random_fraction
-from lab.sim.gossip.state import ALIVE, BLOCK, NONE, TRANSMISSIONS, Arrays
+from lab.sim.gossip.state import ALIVE, NONE, QUEUE_BLOCK_SIZE, TRANSMISSIONS, PoolArrays
 
 
 @compiled
-def _unlink(pool: Arrays, member: int, place: int) -> None:
+def _remove_from_queue(pool: PoolArrays, member: int, place: int) -> None:
     """Take the message at `place` out of its list."""
     message, owner = pool.queued[place], pool.members[member]
     long = message.kind == ALIVE
@@ -35,7 +35,7 @@ def _unlink(pool: Arrays, member: int, place: int) -> None:
 
 
 @compiled
-def _link(pool: Arrays, member: int, place: int, level: int) -> None:
+def _insert_into_queue(pool: PoolArrays, member: int, place: int, level: int) -> None:
     """Put the message at `place` into the list of those sent `level` times, newest first.
 
     Messages of one packet are inserted next to each other, so the search starts at the last insertion.
@@ -67,30 +67,30 @@ def _link(pool: Arrays, member: int, place: int, level: int) -> None:
 
 
 @compiled
-def enqueue(pool: Arrays, member: int, subject: int, kind: int, inc: int, accuser: int) -> None:
+def enqueue(pool: PoolArrays, member: int, subject: int, kind: int, inc: int, accuser: int) -> None:
     """Broadcast a message; an older one about the same name is dropped."""
     place, owner = pool.pairs[member, subject].message - 1, pool.members[member]
     if place == NONE:
-        place = _new_place(pool, member)
+        place = _allocate_queue_entry(pool, member)
         pool.pairs[member, subject].message = place + 1
     else:
-        _unlink(pool, member, place)
+        _remove_from_queue(pool, member, place)
     owner.queued_id += 1
     message = pool.queued[place]
     message.number, message.subject, message.kind = owner.queued_id, subject, kind
     message.inc, message.accuser = inc, accuser
-    _link(pool, member, place, 0)
+    _insert_into_queue(pool, member, place, 0)
 
 
 @compiled
-def _new_place(pool: Arrays, member: int) -> int:
+def _allocate_queue_entry(pool: PoolArrays, member: int) -> int:
     """Return a free place of this member, allocating a new block if it has none."""
     owner = pool.members[member]
     if owner.free_place == 0:
         first = pool.clock[0].places_made
-        pool.clock[0].places_made = first + BLOCK
-        for place in range(first, first + BLOCK):
-            pool.queued[place].next = place + 2 if place + 1 < first + BLOCK else 0
+        pool.clock[0].places_made = first + QUEUE_BLOCK_SIZE
+        for place in range(first, first + QUEUE_BLOCK_SIZE):
+            pool.queued[place].next = place + 2 if place + 1 < first + QUEUE_BLOCK_SIZE else 0
         owner.free_place = first + 1
     place = owner.free_place - 1
     owner.free_place = pool.queued[place].next
@@ -98,7 +98,7 @@ def _new_place(pool: Arrays, member: int) -> int:
 
 
 @compiled
-def fill(pool: Arrays, member: int, slot: int, room: int) -> int:
+def fill_packet(pool: PoolArrays, member: int, slot: int, room: int) -> int:
     """Append queued messages to the packet in `slot`, whose `room` bytes are free, and return the bytes that are taken.
 
     In a thinned pool (see `ThinnedPool`) k - 1 times as many messages about names that are not kept are in the complete queue, and some of
@@ -132,23 +132,23 @@ def fill(pool: Arrays, member: int, slot: int, room: int) -> int:
         message, line = pool.queued[place], pool.packets[slot, at]
         line[0], line[1], line[2], line[3] = message.kind, message.subject, message.inc, message.accuser
         line[4], line[5] = message.level, place
-        _unlink(pool, member, place)
+        _remove_from_queue(pool, member, place)
         at += 1
         used += size
     pool.packet_n[slot] = at
-    _requeue(pool, member, slot, first)
+    _requeue_sent_messages(pool, member, slot, first)
     return int(min(room, used + before))
 
 
 @compiled
-def _requeue(pool: Arrays, member: int, slot: int, first: int) -> None:
+def _requeue_sent_messages(pool: PoolArrays, member: int, slot: int, first: int) -> None:
     """Move each message of the packet to the next list, and delete it at the limit."""
     owner = pool.members[member]
     limit = pool.tables[owner.list_n, TRANSMISSIONS]
     for at in range(first, pool.packet_n[slot]):
         subject, level, place = pool.packets[slot, at, 1], pool.packets[slot, at, 4] + 1, pool.packets[slot, at, 5]
         if level < limit:
-            _link(pool, member, place, level)
+            _insert_into_queue(pool, member, place, level)
         else:
             pool.pairs[member, subject].message = 0
             pool.queued[place].next = owner.free_place

@@ -1,16 +1,24 @@
 """Runs the pool. In each millisecond it applies the script, fires timers and tickers, and reads the sockets."""
 
-from lab.sim.compiled import compiled, entry
+from lab.sim.compiled import compiled, compiled_entry_point
 from lab.sim.constants import MESSAGES_PER_MS
 from lab.sim.gossip import probe, script
-from lab.sim.gossip.exchange import exchange_due, reconnect
+from lab.sim.gossip.exchange import handle_push_pull_timer, handle_reconnect_timer
 from lab.sim.gossip.rules import expire_suspicion, handle_message
-from lab.sim.gossip.state import NONE, PING, Arrays
-from lab.sim.gossip.wheel import EXCHANGE, OWN_TIMERS, PROBE, RECONNECT, RELAYS, WAKE, pop
+from lab.sim.gossip.state import NONE, PING, PoolArrays
+from lab.sim.gossip.wheel import (
+    PROBE_TIMER,
+    PUSH_PULL_TIMER,
+    RECONNECT_TIMER,
+    RELAY_TIMERS,
+    TIMERS_PER_MEMBER,
+    UNBLOCK_TIMER,
+    pop_due_timer,
+)
 
 
-@entry
-def run_until(pool: Arrays, end_ms: int) -> None:
+@compiled_entry_point
+def run_until(pool: PoolArrays, end_ms: int) -> None:
     """Simulate from the pool's current time to `end_ms`."""
     clock = pool.clock[0]
     while clock.now < end_ms:
@@ -18,62 +26,62 @@ def run_until(pool: Arrays, end_ms: int) -> None:
         script.apply_due_actions(pool)
         _fire_timers(pool)
         clock.timers_open = 0
-        _tick(pool)
-        _empty_sockets(pool)
+        _fire_tickers(pool)
+        _read_all_sockets(pool)
         clock.now += 1
 
 
 @compiled
-def _fire_timers(pool: Arrays) -> None:
+def _fire_timers(pool: PoolArrays) -> None:
     total = len(pool.members)
-    timer = pop(pool)
+    timer = pop_due_timer(pool)
     while timer != NONE:
-        if timer >= OWN_TIMERS * total:
-            expire_suspicion(pool, timer - OWN_TIMERS * total)
+        if timer >= TIMERS_PER_MEMBER * total:
+            expire_suspicion(pool, timer - TIMERS_PER_MEMBER * total)
         elif pool.members[timer % total].running:
-            _fire(pool, timer // total, timer % total)
-        timer = pop(pool)
+            _fire_member_timer(pool, timer // total, timer % total)
+        timer = pop_due_timer(pool)
 
 
 @compiled
-def _fire(pool: Arrays, kind: int, member: int) -> None:
-    if kind == PROBE:
-        probe.step(pool, member)
-    elif kind == EXCHANGE:
-        exchange_due(pool, member)
-    elif kind == RECONNECT:
-        reconnect(pool, member)
-    elif kind == WAKE:
-        script.wake(pool, member)
+def _fire_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
+    if kind == PROBE_TIMER:
+        probe.handle_probe_timer(pool, member)
+    elif kind == PUSH_PULL_TIMER:
+        handle_push_pull_timer(pool, member)
+    elif kind == RECONNECT_TIMER:
+        handle_reconnect_timer(pool, member)
+    elif kind == UNBLOCK_TIMER:
+        script.unblock_member(pool, member)
     else:
-        probe.send_nack(pool, member, kind - RELAYS)
+        probe.send_nack(pool, member, kind - RELAY_TIMERS)
 
 
 @compiled
-def _tick(pool: Arrays) -> None:
+def _fire_tickers(pool: PoolArrays) -> None:
     """Fire the tickers of the probe loops, then those of the gossip loops."""
     clock, setting = pool.clock[0], pool.setting[0]
     phase = clock.now % setting.probe_interval_ms
     for place in range(pool.probe_starts[phase], pool.probe_starts[phase + 1]):
         member = pool.by_probe_ms[place]
         if pool.members[member].running and not pool.members[member].leaving:
-            probe.tick(pool, member)
+            probe.handle_probe_tick(pool, member)
     phase = clock.now % setting.gossip_interval_ms
     for place in range(pool.gossip_starts[phase], pool.gossip_starts[phase + 1]):
         member = pool.by_gossip_ms[place]
         if pool.members[member].running and pool.members[member].queued_n > 0:
-            script.gossip_tick(pool, member)
+            script.handle_gossip_tick(pool, member)
 
 
 @compiled
-def _empty_sockets(pool: Arrays) -> None:
+def _read_all_sockets(pool: PoolArrays) -> None:
     """Do one millisecond of work for each member that has something in its socket and is not blocked."""
     kept, waiting = 0, pool.clock[0].busy_n
     for place in range(waiting):
         member = pool.busy[place]
         process = pool.members[member]
         if process.running and not process.blocked:
-            _drain(pool, member)
+            _read_socket(pool, member)
         process.busy = int(process.running and process.inbox_n > 0)
         if process.busy:
             pool.busy[kept] = member
@@ -85,7 +93,7 @@ def _empty_sockets(pool: Arrays) -> None:
 
 
 @compiled
-def _drain(pool: Arrays, member: int) -> None:
+def _read_socket(pool: PoolArrays, member: int) -> None:
     """Read as many packets from a member's socket as it can handle in one millisecond."""
     process, ring, taken = pool.members[member], pool.inbox.shape[1], 0
     while taken < MESSAGES_PER_MS and process.inbox_n > 0:
@@ -102,4 +110,4 @@ def _drain(pool: Arrays, member: int) -> None:
             for column in range(5):
                 pool.packets[0, 0, column] = line[column]
             pool.packet_n[0] = 1
-            probe.handle_head(pool, 0, member)
+            probe.handle_probe_message(pool, 0, member)

@@ -8,17 +8,17 @@ from lab.sim.constants import (
     COMPOUND_HEADER_BYTES,
     COMPOUND_MESSAGE_BYTES,
     ENCRYPTION_BYTES,
-    PACKET_CHARGE_BYTES,
-    SOCKET_BYTES,
+    PACKET_OVERHEAD_BYTES,
+    SOCKET_BUFFER_BYTES,
     UDP_BUFFER_BYTES,
 )
-from lab.sim.gossip.broadcasts import fill
+from lab.sim.gossip.broadcasts import fill_packet
 from lab.sim.gossip.rules import handle_message
-from lab.sim.gossip.state import NONE, Arrays
+from lab.sim.gossip.state import NONE, PoolArrays
 
 
 @compiled
-def open_packet(pool: Arrays, slot: int, kind: int, sender: int, origin: int, relay: int, serial: int) -> None:
+def open_packet(pool: PoolArrays, slot: int, kind: int, sender: int, origin: int, relay: int, serial: int) -> None:
     """Start a packet with its head; `kind` is NONE for plain gossip."""
     head = pool.packets[slot, 0]
     head[0], head[1], head[2], head[3], head[4] = kind, sender, origin, relay, serial
@@ -26,7 +26,7 @@ def open_packet(pool: Arrays, slot: int, kind: int, sender: int, origin: int, re
 
 
 @compiled
-def send(pool: Arrays, slot: int, target: int, head_bytes: int) -> bool:
+def send_with_gossip(pool: PoolArrays, slot: int, target: int, head_bytes: int) -> bool:
     """Fill the rest of a packet with broadcasts, and send it; `head_bytes` is 0 for plain gossip. Return whether it is read at once.
 
     Source: memberlist net.go:802 sendMsg: pings and acks carry gossip in the room that they leave.
@@ -37,11 +37,11 @@ def send(pool: Arrays, slot: int, target: int, head_bytes: int) -> bool:
         room -= ENCRYPTION_BYTES
     if head_bytes > 0:
         room -= head_bytes + COMPOUND_MESSAGE_BYTES
-    return transmit(pool, slot, target, head_bytes + fill(pool, sender, slot, room))
+    return transmit_packet(pool, slot, target, head_bytes + fill_packet(pool, sender, slot, room))
 
 
 @compiled
-def transmit(pool: Arrays, slot: int, target: int, payload_bytes: int) -> bool:
+def transmit_packet(pool: PoolArrays, slot: int, target: int, payload_bytes: int) -> bool:
     """Count the packet, then lose it, put it into the receiver's socket, or return True if the receiver reads it at once."""
     sender, receiver = pool.members[pool.packets[slot, 0, 1]], pool.members[target]
     size = payload_bytes + COMPOUND_HEADER_BYTES
@@ -52,16 +52,16 @@ def transmit(pool: Arrays, slot: int, target: int, payload_bytes: int) -> bool:
     if not receiver.running or not (receiver.accepts >> sender.key) & 1:
         return False
     if receiver.blocked or receiver.waiting:
-        _wait_in_socket(pool, slot, target, size + PACKET_CHARGE_BYTES)
+        _buffer_packet(pool, slot, target, size + PACKET_OVERHEAD_BYTES)
         return False
     return True
 
 
 @compiled
-def _wait_in_socket(pool: Arrays, slot: int, member: int, charge_bytes: int) -> None:
+def _buffer_packet(pool: PoolArrays, slot: int, member: int, charge_bytes: int) -> None:
     """Put the packet into the socket's buffer. If it does not fit, it is lost."""
     receiver, lines, ring = pool.members[member], pool.packet_n[slot], pool.inbox.shape[1]
-    if receiver.inbox_bytes + charge_bytes > SOCKET_BYTES or receiver.inbox_n + lines > ring:
+    if receiver.inbox_bytes + charge_bytes > SOCKET_BUFFER_BYTES or receiver.inbox_n + lines > ring:
         return
     for line in range(0 if pool.packets[slot, 0, 0] != NONE else 1, lines):
         place = (receiver.inbox_at + receiver.inbox_n) % ring
@@ -71,11 +71,11 @@ def _wait_in_socket(pool: Arrays, slot: int, member: int, charge_bytes: int) -> 
         receiver.inbox_n += 1
     receiver.inbox_bytes += charge_bytes
     receiver.waiting = 1
-    mark_busy(pool, member)
+    mark_socket_pending(pool, member)
 
 
 @compiled
-def mark_busy(pool: Arrays, member: int) -> None:
+def mark_socket_pending(pool: PoolArrays, member: int) -> None:
     """Mark a member whose socket is not empty, so that it is checked each millisecond."""
     if not pool.members[member].busy:
         pool.members[member].busy = 1
@@ -84,7 +84,7 @@ def mark_busy(pool: Arrays, member: int) -> None:
 
 
 @compiled
-def read(pool: Arrays, slot: int, member: int) -> None:
+def handle_gossip(pool: PoolArrays, slot: int, member: int) -> None:
     """Let a member handle the messages of a packet, in order."""
     for line in range(1, pool.packet_n[slot]):
         message = pool.packets[slot, line]

@@ -14,17 +14,17 @@ from lab.sim import formulas
 from lab.sim.constants import INDIRECT_NODES_MAX, Rules, Timing
 from lab.sim.gossip import script, state
 from lab.sim.gossip.loop import run_until
-from lab.sim.gossip.state import NONE, Arrays
-from lab.sim.gossip.wheel import OWN_TIMERS
+from lab.sim.gossip.state import NONE, PoolArrays
+from lab.sim.gossip.wheel import TIMERS_PER_MEMBER
 
-INBOX_LINES = 1024
+SOCKET_MESSAGES_MAX = 1024
 """A socket's buffer holds at most this many messages. The packets that fit into it have fewer, unless all of them are full."""
-NAMES_MAX = 8_000
+MEMBER_NAMES_MAX = 8_000
 """A pool holds at most this many names. A pair of names takes up to 90 bytes, so these take up to 6 GB; a storm among 1,000 members uses
 a tenth."""
-EXACT_MEMBERS = 2_500
+EXACT_POOL_MEMBERS_MAX = 2_500
 """An exact pool starts with at most this many members, which leaves names for new ones."""
-KEPT_MEMBERS = 500
+THINNED_POOL_MEMBERS = 500
 """Of a larger pool, this many members are simulated. Shares are then known to 1 in 500, with a sampling error of at most 2.2 %."""
 
 
@@ -50,7 +50,7 @@ Actions = Iterable[Action] | NDArray[np.int64]
 
 
 @dataclass(frozen=True, slots=True)
-class Size:
+class PoolSize:
     """States how much a pool may hold.
 
     Args:
@@ -81,17 +81,19 @@ class GossipPool:
         observers: members whose notes are kept.
 
     Raises:
-        ValueError: more names than NAMES_MAX, or fewer than members.
+        ValueError: more names than MEMBER_NAMES_MAX, or fewer than members.
     """
 
-    def __init__(self, size: Size, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()) -> None:
-        if not 1 <= size.members <= size.names <= NAMES_MAX:
-            raise ValueError(f"{size.members} members of {size.names} names; a pool holds {NAMES_MAX}")
+    def __init__(
+        self, size: PoolSize, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()
+    ) -> None:
+        if not 1 <= size.members <= size.names <= MEMBER_NAMES_MAX:
+            raise ValueError(f"{size.members} members of {size.names} names; a pool holds {MEMBER_NAMES_MAX}")
         self.size, self.rules = size, rules
-        self.arrays = _allocate(size, rules, chance, _script_of(actions))
+        self.arrays = _allocate_arrays(size, rules, chance, _sorted_action_rows(actions))
         self.arrays.members["observer"][list(observers)] = 1
         self._sent = np.zeros(size.names, np.int64)
-        self.handle = _handle(self.arrays)
+        self.handle = _pointer_to_arrays(self.arrays)
         script.start_steady_pool(self.handle, size.members)
 
     def run(self, until_s: float) -> None:
@@ -102,10 +104,10 @@ class GossipPool:
     def add(self, actions: Actions) -> None:
         """Add actions at or after the current time. Earlier ones stay planned."""
         rest = self.arrays.script[self.arrays.clock["script_at"][0] :]
-        rows = np.concatenate([rest, _script_of(actions)])
+        rows = np.concatenate([rest, _sorted_action_rows(actions)])
         self.arrays = self.arrays._replace(script=rows[np.argsort(rows[:, 0], kind="stable")])
         self.arrays.clock["script_at"] = 0
-        self.handle = _handle(self.arrays)
+        self.handle = _pointer_to_arrays(self.arrays)
 
     def mark_anomalous(self, members: Sequence[int]) -> None:
         """From now on, failures of these members are not false positives."""
@@ -117,7 +119,7 @@ class GossipPool:
         return self.arrays.log[: self.arrays.clock["log_n"][0]]
 
     def total(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
-        """Return the sum of one count of state.MEMBER over all members, or over those of a mask."""
+        """Return the sum of one count of state.MEMBER_DTYPE over all members, or over those of a mask."""
         column = self.arrays.members[count]
         return int(column.sum() if members is None else column[members].sum())
 
@@ -160,10 +162,12 @@ class ThinnedPool(GossipPool):
     HOMES = 3
     OF_NAMES = ("updates", "false_positives", "resurrections")
 
-    def __init__(self, size: Size, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()) -> None:
+    def __init__(
+        self, size: PoolSize, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()
+    ) -> None:
         self.times = size.times
         members, names = (int(self.is_kept(np.arange(count)).sum()) for count in (size.members, size.names))
-        super().__init__(Size(members, names, size.notes, size.times), rules, chance, self._of_kept(actions), observers)
+        super().__init__(PoolSize(members, names, size.notes, size.times), rules, chance, self._of_kept(actions), observers)
         self.size = size
 
     def add(self, actions: Actions) -> None:
@@ -194,7 +198,7 @@ class ThinnedPool(GossipPool):
 
     def _of_kept(self, actions: Actions) -> NDArray[np.int64]:
         """Return the part of a script that is about kept members, with their places."""
-        rows = _script_of(actions)
+        rows = _sorted_action_rows(actions)
         rows = rows[self.is_kept(rows[:, 2])]
         rows[:, 2] = self._place_of(rows[:, 2])
         return rows
@@ -202,79 +206,81 @@ class ThinnedPool(GossipPool):
 
 def is_exact(members: int) -> bool:
     """Return whether `create_pool` simulates every member of a pool of this size."""
-    return members <= EXACT_MEMBERS
+    return members <= EXACT_POOL_MEMBERS_MAX
 
 
 def thinning_factor(members: int) -> int:
     """Return the number of members that each simulated one represents."""
-    return 1 if is_exact(members) else math.ceil(members / KEPT_MEMBERS)
+    return 1 if is_exact(members) else math.ceil(members / THINNED_POOL_MEMBERS)
 
 
-def create_pool(size: Size, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()) -> GossipPool:
+def create_pool(
+    size: PoolSize, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()
+) -> GossipPool:
     """Return the exact pool if it is small enough, otherwise a thinned one. Both have the same methods."""
     if is_exact(size.members):
         return GossipPool(size, rules, chance, actions, observers)
-    return ThinnedPool(Size(size.members, size.names, size.notes, thinning_factor(size.members)), rules, chance, actions, observers)
+    return ThinnedPool(PoolSize(size.members, size.names, size.notes, thinning_factor(size.members)), rules, chance, actions, observers)
 
 
 @structref.register
-class _HandleType(types.StructRef):
-    """Defines Numba's type of a handle, with the fields of `Arrays`."""
+class _ArraysPointerType(types.StructRef):
+    """Defines Numba's type of a handle, with the fields of `PoolArrays`."""
 
 
-class _Handle(structref.StructRefProxy):
+class _ArraysPointer(structref.StructRefProxy):
     """Passes the pool to compiled functions as one pointer. Numba would pass a tuple field by field at every call."""
 
 
-_untyped: Any = structref
-_untyped.define_proxy(_Handle, _HandleType, list(Arrays._fields))
+_untyped_structref: Any = structref
+_untyped_structref.define_proxy(_ArraysPointer, _ArraysPointerType, list(PoolArrays._fields))
 
 
-def _handle(pool: Arrays) -> Arrays:
+def _pointer_to_arrays(pool: PoolArrays) -> PoolArrays:
     """Return the same arrays behind one pointer, for compiled functions only."""
-    proxy: Any = _Handle
-    return cast("Arrays", proxy(*pool))
+    proxy: Any = _ArraysPointer
+    return cast("PoolArrays", proxy(*pool))
 
 
-def _script_of(actions: Actions) -> NDArray[np.int64]:
+def _sorted_action_rows(actions: Actions) -> NDArray[np.int64]:
     """Return the (S, 4) script (ms, action, member, argument), sorted by time and otherwise in the given order."""
     if not isinstance(actions, np.ndarray):
         actions = np.array([(step.at_ms, step.action, step.member, step.argument) for step in actions], np.int64).reshape(-1, 4)
     return actions[np.argsort(actions[:, 0], kind="stable")]
 
 
-def _allocate(size: Size, rules: Rules, chance: np.random.Generator, actions: NDArray[np.int64]) -> Arrays:
+def _allocate_arrays(size: PoolSize, rules: Rules, chance: np.random.Generator, actions: NDArray[np.int64]) -> PoolArrays:
     """Return a pool without any running member."""
     total, timing = size.names, rules.timing
     seed = chance.integers(0, 2**63, dtype=np.uint64)
-    by_gossip_ms, gossip_starts = _phases(total, timing.gossip_interval_ms, chance)
-    by_probe_ms, probe_starts = _phases(total, timing.probe_interval_ms, chance)
+    by_gossip_ms, gossip_starts = _random_ticker_phases(total, timing.gossip_interval_ms, chance)
+    by_probe_ms, probe_starts = _random_ticker_phases(total, timing.probe_interval_ms, chance)
     wanted = max(0, timing.suspicion_mult - 2) if rules.lifeguard.suspicion else 0
-    members = np.zeros(total, state.MEMBER)
+    members = np.zeros(total, state.MEMBER_DTYPE)
     members["accepts"] = 1
     for missing in ("home", "partner", "ended_ms", "first_suspected_ms", "first_failed_ms"):
         members[missing] = NONE
-    setting = np.zeros(1, state.SETTING)
+    setting = np.zeros(1, state.SETTING_DTYPE)
     for name in Timing.__dataclass_fields__:
         setting[name] = getattr(timing, name)
     setting["probe_lha"], setting["buddy"], setting["wanted"] = rules.lifeguard.probe, rules.lifeguard.buddy, wanted
     setting["push_pulls_max"], setting["times"] = rules.push_pulls_max, size.times
-    return Arrays(
+    return PoolArrays(
         heard=np.zeros((total, total), np.int32),
-        pairs=np.zeros((total, total), state.PAIR),
+        pairs=np.zeros((total, total), state.PAIR_DTYPE),
         order=np.zeros((total, total), np.int32),
-        queued=np.zeros((total + state.BLOCK) * total, state.QUEUED),
+        queued=np.zeros((total + state.QUEUE_BLOCK_SIZE) * total, state.QUEUED_MESSAGE_DTYPE),
         suspicions=np.zeros((total * total, state.ACCUSERS + wanted + 1), np.int32),
         members=members,
-        ends=np.full((total, state.LEVELS, 2, 3), NONE, np.int32),
-        timers=np.zeros((OWN_TIMERS + total) * total, state.TIMER),
-        slots=np.full(state.WHEEL_MS, NONE, np.int32),
-        relays=np.zeros((total, INDIRECT_NODES_MAX), state.RELAY),
-        inbox=np.zeros((total, INBOX_LINES, 6), np.int32),
-        packets=np.zeros((2, state.LINES, 6), np.int64),
+        ends=np.full((total, state.TRANSMIT_COUNTS_MAX, 2, 3), NONE, np.int32),
+        timers=np.zeros((TIMERS_PER_MEMBER + total) * total, state.TIMER_DTYPE),
+        slots=np.full(state.TIMER_WHEEL_MS, NONE, np.int32),
+        relays=np.zeros((total, INDIRECT_NODES_MAX), state.RELAY_DTYPE),
+        inbox=np.zeros((total, SOCKET_MESSAGES_MAX, 6), np.int32),
+        packets=np.zeros((2, state.PACKET_ROWS_MAX, 6), np.int64),
         packet_n=np.zeros(2, np.int64),
         chosen=np.zeros(timing.gossip_nodes, np.int64),
-        tables=np.array([_table_line(length and 1 + size.times * (length - 1), timing, wanted) for length in range(total + 1)]),
+        tables=np.array([_timings_for_pool_size(length and 1 + size.times * (length - 1), timing, wanted) for length in range(total + 1)]),
         by_gossip_ms=by_gossip_ms,
         by_probe_ms=by_probe_ms,
         gossip_starts=gossip_starts,
@@ -282,20 +288,20 @@ def _allocate(size: Size, rules: Rules, chance: np.random.Generator, actions: ND
         busy=np.zeros(total, np.int64),
         script=actions,
         log=np.zeros((size.notes, 4), np.int64),
-        clock=np.zeros(1, state.CLOCK),
+        clock=np.zeros(1, state.CLOCK_DTYPE),
         chance=np.array([seed], np.uint64),
         setting=setting,
     )
 
 
-def _phases(total: int, interval_ms: int, chance: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
+def _random_ticker_phases(total: int, interval_ms: int, chance: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
     """Give each member's ticker a random phase. Returns the members ordered by phase, and where each phase begins."""
     phases = chance.integers(0, interval_ms, total)
     order = np.argsort(phases, kind="stable").astype(np.int64)
     return order, np.searchsorted(phases[order], np.arange(interval_ms + 1)).astype(np.int64)
 
 
-def _table_line(members: int, timing: Timing, wanted: int) -> list[int]:
+def _timings_for_pool_size(members: int, timing: Timing, wanted: int) -> list[int]:
     """Return everything that depends on the length of the member list, see `state.TRANSMISSIONS` and following."""
     shortest_ms = formulas.suspicion_timeout_ms(members, timing.probe_interval_ms, timing.suspicion_mult)
     longest_ms = timing.suspicion_max_mult * shortest_ms
@@ -303,5 +309,5 @@ def _table_line(members: int, timing: Timing, wanted: int) -> list[int]:
     return [
         formulas.retransmit_limit(members, timing.retransmit_mult),
         formulas.push_pull_interval_ms(members, timing.push_pull_ms),
-        *(formulas.suspicion_after_ms(count, needed, shortest_ms, longest_ms) for count in range(wanted + 1)),
+        *(formulas.suspicion_duration_ms(count, needed, shortest_ms, longest_ms) for count in range(wanted + 1)),
     ]

@@ -11,31 +11,31 @@ from lab.sim.gossip.state import (
     ACCUSERS,
     ALIVE,
     CONFIRMED,
+    CONFIRMED_BIT,
     DEAD,
-    INC_SHIFT,
-    LONG_MS,
+    INCARNATION_SHIFT,
+    LIST_LENGTH,
     NONE,
-    SETTLED,
-    SIZED,
     STATE_BITS,
     SUSPECT,
     SUSPECTED,
     SUSPECTING,
-    Arrays,
+    SUSPICION_MS,
+    PoolArrays,
 )
-from lab.sim.gossip.views import add_to_list, changes_view, notify_serf, set_view, state_of
-from lab.sim.gossip.wheel import cancel, set_timer, suspicion_timer
+from lab.sim.gossip.views import add_to_probe_list, changes_view, notify_serf, set_view, state_of
+from lab.sim.gossip.wheel import cancel_timer, set_timer, suspicion_timer
 
 
 @compiled
-def handle_message(pool: Arrays, member: int, kind: int, subject: int, inc: int, accuser: int) -> None:
+def handle_message(pool: PoolArrays, member: int, kind: int, subject: int, inc: int, accuser: int) -> None:
     """Handle one message, and pass it on if it is news. A member refutes what is said of itself, unless it is leaving."""
     if not changes_view(pool.heard[member, subject], kind, inc):
         return
     if subject == member:
         if not pool.members[member].leaving:
-            change_score(pool, member, 1)
-            announce(pool, member, max(pool.members[member].inc, inc) + 1)
+            change_health_score(pool, member, 1)
+            announce_alive(pool, member, max(pool.members[member].inc, inc) + 1)
     elif kind == ALIVE:
         _handle_alive(pool, member, subject, inc)
     elif kind == SUSPECT:
@@ -46,14 +46,14 @@ def handle_message(pool: Arrays, member: int, kind: int, subject: int, inc: int,
 
 
 @compiled
-def merge(pool: Arrays, member: int, subject: int, heard: int) -> None:
+def merge_remote_state(pool: PoolArrays, member: int, subject: int, heard: int) -> None:
     """Merge one entry of a push/pull. The receiver only suspects a member that is dead in the other list, as if it accused it itself."""
     kind = ALIVE if heard & STATE_BITS == ALIVE else SUSPECT
-    handle_message(pool, member, kind, subject, heard >> INC_SHIFT, member)
+    handle_message(pool, member, kind, subject, heard >> INCARNATION_SHIFT, member)
 
 
 @compiled
-def change_score(pool: Arrays, member: int, delta: int) -> None:
+def change_health_score(pool: PoolArrays, member: int, delta: int) -> None:
     """Change the health score within 0 to 7. It stays 0 without LHA-Probe.
 
     Source: memberlist awareness.go:32 ApplyDelta.
@@ -63,19 +63,19 @@ def change_score(pool: Arrays, member: int, delta: int) -> None:
 
 
 @compiled
-def announce(pool: Arrays, member: int, inc: int) -> None:
+def announce_alive(pool: PoolArrays, member: int, inc: int) -> None:
     """Broadcast that a member is alive, with a new incarnation number."""
     pool.members[member].inc = inc
-    pool.heard[member, member] = inc << INC_SHIFT | pool.heard[member, member] & STATE_BITS
+    pool.heard[member, member] = inc << INCARNATION_SHIFT | pool.heard[member, member] & STATE_BITS
     enqueue(pool, member, member, ALIVE, inc, member)
 
 
 @compiled
-def _handle_alive(pool: Arrays, member: int, subject: int, inc: int) -> None:
+def _handle_alive(pool: PoolArrays, member: int, subject: int, inc: int) -> None:
     """Handle an alive message. An unknown name is added whatever its incarnation."""
     was = state_of(pool, member, subject)
     if was == ABSENT:
-        add_to_list(pool, member, subject)
+        add_to_probe_list(pool, member, subject)
     _drop_suspicion(pool, member, subject)
     enqueue(pool, member, subject, ALIVE, inc, subject)
     pool.members[member].updates += 1
@@ -85,10 +85,10 @@ def _handle_alive(pool: Arrays, member: int, subject: int, inc: int) -> None:
 
 
 @compiled
-def _handle_suspect(pool: Arrays, member: int, subject: int, inc: int, accuser: int) -> None:
+def _handle_suspect(pool: PoolArrays, member: int, subject: int, inc: int, accuser: int) -> None:
     """Start a suspicion, or confirm the one that runs."""
     if state_of(pool, member, subject) == SUSPECT:
-        if _confirm(pool, member, subject, accuser):
+        if _confirm_suspicion(pool, member, subject, accuser):
             enqueue(pool, member, subject, SUSPECT, inc, accuser)
         return
     enqueue(pool, member, subject, SUSPECT, inc, accuser)
@@ -100,7 +100,7 @@ def _handle_suspect(pool: Arrays, member: int, subject: int, inc: int, accuser: 
 
 
 @compiled
-def _declare_dead(pool: Arrays, member: int, subject: int, inc: int, kind: int) -> None:
+def _declare_dead(pool: PoolArrays, member: int, subject: int, inc: int, kind: int) -> None:
     """Mark a member as dead or left, and pass it on."""
     enqueue(pool, member, subject, kind, inc, NONE)
     set_view(pool, member, subject, DEAD, inc)
@@ -108,16 +108,16 @@ def _declare_dead(pool: Arrays, member: int, subject: int, inc: int, kind: int) 
 
 
 @compiled
-def expire_suspicion(pool: Arrays, place: int) -> None:
+def expire_suspicion(pool: PoolArrays, place: int) -> None:
     """Declare a suspect dead, because nobody refuted the suspicion in time."""
     member, subject = pool.suspicions[place, SUSPECTING], pool.suspicions[place, SUSPECTED]
     _drop_suspicion(pool, member, subject)
     if pool.members[member].running:
-        _declare_dead(pool, member, subject, pool.heard[member, subject] >> INC_SHIFT, DEAD)
+        _declare_dead(pool, member, subject, pool.heard[member, subject] >> INCARNATION_SHIFT, DEAD)
 
 
 @compiled
-def _begin_suspicion(pool: Arrays, member: int, subject: int, accuser: int) -> None:
+def _begin_suspicion(pool: PoolArrays, member: int, subject: int, accuser: int) -> None:
     """Start the timer of a suspicion. The view is already SUSPECT."""
     place, clock = pool.clock[0].suspicions_free - 1, pool.clock[0]
     if place == NONE:
@@ -126,16 +126,16 @@ def _begin_suspicion(pool: Arrays, member: int, subject: int, accuser: int) -> N
     else:
         clock.suspicions_free = pool.suspicions[place, SUSPECTING]
     suspicion, sized = pool.suspicions[place], pool.members[member].list_n
-    suspicion[SUSPECTING], suspicion[SUSPECTED], suspicion[SIZED], suspicion[CONFIRMED] = member, subject, sized, 0
+    suspicion[SUSPECTING], suspicion[SUSPECTED], suspicion[LIST_LENGTH], suspicion[CONFIRMED] = member, subject, sized, 0
     suspicion[ACCUSERS] = accuser
     pool.pairs[member, subject].suspicion = place + 1
     if _confirmations_wanted(pool, sized) == 0:
-        pool.heard[member, subject] |= SETTLED
-    set_timer(pool, suspicion_timer(pool, place), clock.now + pool.tables[sized, LONG_MS])
+        pool.heard[member, subject] |= CONFIRMED_BIT
+    set_timer(pool, suspicion_timer(pool, place), clock.now + pool.tables[sized, SUSPICION_MS])
 
 
 @compiled
-def _confirm(pool: Arrays, member: int, subject: int, accuser: int) -> bool:
+def _confirm_suspicion(pool: PoolArrays, member: int, subject: int, accuser: int) -> bool:
     """Let a new accuser confirm and shorten the suspicion, until it has enough confirmations. Return whether it did; the message is then
     passed on.
     """
@@ -145,29 +145,29 @@ def _confirm(pool: Arrays, member: int, subject: int, accuser: int) -> bool:
         if suspicion[ACCUSERS + number] == accuser:
             return False
     suspicion[CONFIRMED] += 1
-    confirmed, sized = suspicion[CONFIRMED], suspicion[SIZED]
+    confirmed, sized = suspicion[CONFIRMED], suspicion[LIST_LENGTH]
     suspicion[ACCUSERS + confirmed] = accuser
     if confirmed >= _confirmations_wanted(pool, sized):
-        pool.heard[member, subject] |= SETTLED
-    set_timer(pool, suspicion_timer(pool, pair.suspicion - 1), pair.changed_ms + pool.tables[sized, LONG_MS + confirmed])
+        pool.heard[member, subject] |= CONFIRMED_BIT
+    set_timer(pool, suspicion_timer(pool, pair.suspicion - 1), pair.changed_ms + pool.tables[sized, SUSPICION_MS + confirmed])
     return True
 
 
 @compiled
-def _drop_suspicion(pool: Arrays, member: int, subject: int) -> None:
+def _drop_suspicion(pool: PoolArrays, member: int, subject: int) -> None:
     """End the suspicion, if there is one, whatever its result."""
     pair = pool.pairs[member, subject]
     place = pair.suspicion - 1
     if place == NONE:
         return
-    cancel(pool, suspicion_timer(pool, place))
+    cancel_timer(pool, suspicion_timer(pool, place))
     pair.suspicion = 0
     pool.suspicions[place, SUSPECTING] = pool.clock[0].suspicions_free
     pool.clock[0].suspicions_free = place + 1
 
 
 @compiled
-def _confirmations_wanted(pool: Arrays, sized: int) -> int:
+def _confirmations_wanted(pool: PoolArrays, sized: int) -> int:
     """Return the number of confirmations that make a suspicion shortest in a list of this length."""
     wanted = pool.setting[0].wanted
     return int(wanted) if sized - 2 >= wanted else 0

@@ -13,39 +13,39 @@ from lab.sim.constants import Timing
 
 ABSENT, ALIVE, SUSPECT, DEAD, LEFT = range(5)
 """These are the states of a view, and the kinds of messages about it. ABSENT means never known, or forgotten."""
-STATE_BITS, SETTLED, INC_SHIFT = 7, 8, 4
+STATE_BITS, CONFIRMED_BIT, INCARNATION_SHIFT = 7, 8, 4
 """A view is one number: the state in the low bits, one bit if a suspicion needs no more confirmations, then the incarnation."""
 PING, ACK, NACK, INDIRECT = 5, 6, 7, 8
 """These kinds of messages can be the head of a packet."""
 
 NONE = -1
-LEVELS = 33
+TRANSMIT_COUNTS_MAX = 33
 """A broadcast queue has this many transmission counts. Their limit is 4 x ceil(log10(n + 1)), so 32 is enough for 10^8 members."""
-WHEEL_MS = 1 << 19
+TIMER_WHEEL_MS = 1 << 19
 """The timer wheel covers 524 s. With 41,000 members, a push/pull is due every 360 s, and the longest suspicion lasts 111 s."""
-LINES = 260
+PACKET_ROWS_MAX = 260
 """A packet under construction has a line for its head and for up to 255 messages."""
-BLOCK = 16
+QUEUE_BLOCK_SIZE = 16
 """Members take places in `queued` in blocks of this size (512 bytes), and reuse free ones first. A member of a calm pool has about this
 many messages queued, so they stay in the processor's cache."""
 
 
-def _record(kind: Any, names: str) -> np.dtype[np.void]:
+def _record_dtype(kind: Any, names: str) -> np.dtype[np.void]:
     return np.dtype([(name, kind) for name in names.split()], align=True)
 
 
-PAIR = _record(np.int32, "changed_ms message suspicion serf")
+PAIR_DTYPE = _record_dtype(np.int32, "changed_ms message suspicion serf")
 """A pair holds what one member knows of another in addition to the view: when the state changed, 1 + the place of the queued message
 about it, 1 + the place of the running suspicion against it (0 if there is none), and the state that serf lists."""
-QUEUED = _record(np.int32, "number inc next previous subject accuser kind level")
+QUEUED_MESSAGE_DTYPE = _record_dtype(np.int32, "number inc next previous subject accuser kind level")
 """A queued message has its number in the order of queuing, its content, how often it was sent (`level`), and its neighbours in the list."""
-TIMER = _record(np.int32, "due_ms next previous")
-RELAY = _record(np.int64, "relay serial done")
-SUSPECTING, SUSPECTED, SIZED, CONFIRMED, ACCUSERS = range(5)
+TIMER_DTYPE = _record_dtype(np.int32, "due_ms next previous")
+RELAY_DTYPE = _record_dtype(np.int64, "relay serial done")
+SUSPECTING, SUSPECTED, LIST_LENGTH, CONFIRMED, ACCUSERS = range(5)
 """These are the columns of a running suspicion: who suspects whom, the list's length at the start, confirmations, accusers. In a free
 place, SUSPECTING is the next free one."""
 
-MEMBER = _record(
+MEMBER_DTYPE = _record_dtype(
     np.int64,
     """
     running blocked waiting accepts key list_n queued_n inbox_n
@@ -67,35 +67,35 @@ lists them. `phase` and what follows: see probe.py.
 Counted: `packets` and `bytes` sent, `pings`, `exchanges` begun, `updates` (new incarnations heard), `false_positives` (healthy running
 members that it marked as failed), `resurrections` (ended processes that it took for alive again)."""
 
-CLOCK = _record(np.int64, "now timers_open busy_n script_at log_n places_made suspicions_made suspicions_free")
+CLOCK_DTYPE = _record_dtype(np.int64, "now timers_open busy_n script_at log_n places_made suspicions_made suspicions_free")
 """`timers_open`: this millisecond's timers have not all fired yet. `..._made`: places of a shared array that were ever used. `..._free`:
 1 + the place to reuse next."""
 
-SETTING = _record(np.int64, " ".join([*Timing.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "times"]))
+SETTING_DTYPE = _record_dtype(np.int64, " ".join([*Timing.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "times"]))
 """The setting holds the rules of constants.py as numbers. `wanted` confirmations make a suspicion shortest; `ThinnedPool` explains
 `times`."""
-TRANSMISSIONS, PUSH_PULL_MS, LONG_MS = range(3)
-"""The columns of `tables` are how often a message is sent, the push/pull period, and from LONG_MS on the length of a suspicion with 0, 1
-... confirmations."""
+TRANSMISSIONS, PUSH_PULL_MS, SUSPICION_MS = range(3)
+"""The columns of `tables` are how often a message is sent, the push/pull period, and from SUSPICION_MS on the length of a suspicion with
+0, 1 ... confirmations."""
 
 
-class Arrays(NamedTuple):
+class PoolArrays(NamedTuple):
     """Holds all of a pool's state.
 
     Args:
-        heard: (M, M) int32, each member's view of each name: incarnation, SETTLED, state.
-        pairs: (M, M) PAIR.
+        heard: (M, M) int32, each member's view of each name: incarnation, CONFIRMED_BIT, state.
+        pairs: (M, M) PAIR_DTYPE.
         order: (M, M) int32, the member list in probing order; the first `list_n` count.
-        queued: (Q,) QUEUED, the messages of all queues.
+        queued: (Q,) QUEUED_MESSAGE_DTYPE, the messages of all queues.
         suspicions: (S, ACCUSERS + A) int32, the running suspicions of all members.
-        members: (M,) MEMBER.
-        ends: (M, LEVELS, 2, 3) int32, of each list of the broadcast queue, the first message, the last one, and the one inserted last.
+        members: (M,) MEMBER_DTYPE.
+        ends: (M, TRANSMIT_COUNTS_MAX, 2, 3) int32, the first, the last and the last inserted message of each list of the broadcast queue.
             There is a list for each number of transmissions, and one each for alive and for shorter messages.
-        timers: (T,) TIMER, see wheel.py.
-        slots: (WHEEL_MS,) int32, first timer of each ms.
-        relays: (M, INDIRECT_NODES_MAX) RELAY, of the member's current probe.
+        timers: (T,) TIMER_DTYPE, see wheel.py.
+        slots: (TIMER_WHEEL_MS,) int32, first timer of each ms.
+        relays: (M, INDIRECT_NODES_MAX) RELAY_DTYPE, of the member's current probe.
         inbox: (M, I, 6) int32, ring buffer of what waits in the socket: kind, four arguments, bytes to release.
-        packets: (2, LINES, 6) int64, packets under construction; line 0 is the head: kind, sender, origin, relay, serial.
+        packets: (2, PACKET_ROWS_MAX, 6) int64, packets under construction; line 0 is the head: kind, sender, origin, relay, serial.
         packet_n: (2,) int64, their lines, the head included.
         chosen: (gossip_nodes,) int64, targets of a round of gossip.
         tables: (M + 1, 3 + A) int64 by list length, see TRANSMISSIONS and following.
@@ -104,9 +104,9 @@ class Arrays(NamedTuple):
         busy: (M,) int64, members with something in their socket.
         script: (S, 4) int64, what is done to members, ordered by time: ms, action, member, argument.
         log: (L, 4) int64, the observers' notes: ms, observer, subject, event.
-        clock: (1,) CLOCK.
+        clock: (1,) CLOCK_DTYPE.
         chance: (1,) uint64, state of the random numbers.
-        setting: (1,) SETTING.
+        setting: (1,) SETTING_DTYPE.
     """
 
     heard: NDArray[np.int32]

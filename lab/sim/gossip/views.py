@@ -2,11 +2,11 @@
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.rng import random_below
-from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, INC_SHIFT, NONE, SETTLED, STATE_BITS, SUSPECT, Arrays
+from lab.sim.gossip.state import ABSENT, ALIVE, CONFIRMED_BIT, DEAD, INCARNATION_SHIFT, NONE, STATE_BITS, SUSPECT, PoolArrays
 
 
 @compiled
-def state_of(pool: Arrays, member: int, subject: int) -> int:
+def state_of(pool: PoolArrays, member: int, subject: int) -> int:
     """Return the state of the view: ABSENT, ALIVE, SUSPECT or DEAD."""
     return int(pool.heard[member, subject]) & STATE_BITS
 
@@ -16,18 +16,18 @@ def changes_view(heard: int, kind: int, inc: int) -> bool:
     """Return whether a message would change the view `heard`, or confirm a pending suspicion. Most do not, as each update reaches each
     member a dozen times.
     """
-    state, heard_inc = heard & STATE_BITS, heard >> INC_SHIFT
+    state, heard_inc = heard & STATE_BITS, heard >> INCARNATION_SHIFT
     if kind == ALIVE:
         return state == ABSENT or inc > heard_inc
     if inc < heard_inc:
         return False
     if kind == SUSPECT:
-        return state == ALIVE or (state == SUSPECT and heard & SETTLED == 0)
+        return state == ALIVE or (state == SUSPECT and heard & CONFIRMED_BIT == 0)
     return state in (ALIVE, SUSPECT)
 
 
 @compiled
-def is_gossip_target(pool: Arrays, member: int, target: int) -> bool:
+def is_gossip_target(pool: PoolArrays, member: int, target: int) -> bool:
     """Return whether the member gossips to the target, which must be alive, suspect, or only recently dead."""
     if target == member:
         return False
@@ -39,22 +39,22 @@ def is_gossip_target(pool: Arrays, member: int, target: int) -> bool:
 
 
 @compiled
-def keys_match(pool: Arrays, member: int, other: int) -> bool:
+def keys_match(pool: PoolArrays, member: int, other: int) -> bool:
     """Return whether each of the two members accepts the other's gossip key."""
     mine, theirs = pool.members[member], pool.members[other]
     return bool((theirs.accepts >> mine.key) & 1 and (mine.accepts >> theirs.key) & 1)
 
 
 @compiled
-def set_view(pool: Arrays, member: int, subject: int, state: int, inc: int) -> None:
+def set_view(pool: PoolArrays, member: int, subject: int, state: int, inc: int) -> None:
     """Change what one member knows about the state of another."""
     if state_of(pool, member, subject) != state:
         pool.pairs[member, subject].changed_ms = pool.clock[0].now
-    pool.heard[member, subject] = inc << INC_SHIFT | state
+    pool.heard[member, subject] = inc << INCARNATION_SHIFT | state
 
 
 @compiled
-def add_to_list(pool: Arrays, member: int, subject: int) -> None:
+def add_to_probe_list(pool: PoolArrays, member: int, subject: int) -> None:
     """Insert a name at a random position of a member's probe list, so that a new member is probed soon on average.
 
     Source: memberlist state.go aliveNode, util.go randomOffset.
@@ -68,7 +68,7 @@ def add_to_list(pool: Arrays, member: int, subject: int) -> None:
 
 
 @compiled
-def reset_list(pool: Arrays, member: int) -> None:
+def reset_probe_list(pool: PoolArrays, member: int) -> None:
     """Remove long-dead members from a member's probe list after each pass, and shuffle the rest.
 
     Source: memberlist state.go:565 resetNodes, util.go moveDeadNodes and shuffleNodes.
@@ -89,7 +89,7 @@ def reset_list(pool: Arrays, member: int) -> None:
 
 
 @compiled
-def notify_serf(pool: Arrays, member: int, subject: int, event: int) -> None:
+def notify_serf(pool: PoolArrays, member: int, subject: int, event: int) -> None:
     """Tell serf that a member is alive (again), has failed (DEAD), or has left."""
     pair, owner, about = pool.pairs[member, subject], pool.members[member], pool.members[subject]
     if event == ALIVE and pair.serf == ALIVE:

@@ -15,7 +15,7 @@ from urllib.parse import quote
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
-from lab.experiments.load import location
+from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.runner.timeline import end_s
@@ -142,7 +142,9 @@ def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConso
 
 
 def _values_of(field: str, settings: Iterable[str]) -> Iterator[float]:
-    return (float(value) for name, _, value in (setting.partition("=") for setting in settings) if location(name) == location(field))
+    return (
+        float(value) for name, _, value in (setting.partition("=") for setting in settings) if parse_location(name) == parse_location(field)
+    )
 
 
 def on_containers(spec: SearchSpec, study: Study, runner: "ContainerRunner", console: LabConsole, publish: Publish) -> list[Search]:

@@ -7,7 +7,7 @@ from typing import Any
 from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ExperimentSource, load_experiment, location
+from lab.experiments.load import ExperimentSource, load_experiment, parse_location
 from lab.studies.edge.estimate import Axis
 from lab.studies.sweep.plan import Plan, PlannedRun, Variant, parse_variants
 
@@ -47,7 +47,7 @@ class SearchSpec:
                 f"use --vary {varied}", "it is not FIELD=FROM..TO with two positive numbers and two dots", "--vary outage_s=30s..5m"
             )
         spec = cls(replace(plan, varied=(field,)), source, Axis(ends[0], ends[1]))
-        if any(location(setting.partition("=")[0]) == location(field) for arm in spec.arms for setting in arm.settings):
+        if any(parse_location(setting.partition("=")[0]) == parse_location(field) for arm in spec.arms for setting in arm.settings):
             raise Refused(f"use --vary {varied}", f"an arm also sets {field}", "give each field once")
         experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
         spec = replace(spec, is_integer=isinstance(field_value(experiments[0].model_dump(), field), int))
@@ -97,7 +97,7 @@ def field_value(experiment: dict[str, Any], field: str) -> float:
         Refused: the field is not a number.
     """
     node: Any = experiment
-    for key in location(field):
+    for key in parse_location(field):
         node = node[key]
     if isinstance(node, int | float) and not isinstance(node, bool):
         return node

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.adapters import dask_cluster
 from lab.backends import parallel
-from lab.backends.simulator import ensure_compiled, jobs, simulate_for_sweep
+from lab.backends.simulator import create_jobs, ensure_compiled, simulate_for_sweep
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
 from lab.core.files import write_atomically
@@ -73,7 +73,7 @@ def simulate(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
     Raises:
         LabError: the run cannot be simulated.
     """
-    result = simulate_for_sweep(jobs({run: experiment})[run], run.variant.settings)
+    result = simulate_for_sweep(create_jobs({run: experiment})[run], run.variant.settings)
     if isinstance(result, LabError):
         raise result
     _store(folder, run, result)
@@ -101,9 +101,9 @@ def _next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
 def _as_finished(
     experiments: Mapping[PlannedRun, Experiment], scheduler: str | None
 ) -> Iterator[tuple[PlannedRun, SimulatedRun | LabError]]:
-    calls = {run: partial(simulate_for_sweep, job, run.variant.settings) for run, job in jobs(experiments).items()}
+    calls = {run: partial(simulate_for_sweep, job, run.variant.settings) for run, job in create_jobs(experiments).items()}
     if scheduler is None:
-        return parallel.as_finished(calls, TIMEOUT_S, "run the same command again to continue")
+        return parallel.results_as_completed(calls, TIMEOUT_S, "run the same command again to continue")
     return dask_cluster.run_jobs_on_dask(calls, scheduler, TIMEOUT_S)
 
 

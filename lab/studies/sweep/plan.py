@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from lab.core.errors import Refused
-from lab.experiments.load import location
+from lab.experiments.load import parse_location
 
 SLUG_MAX = 200
 """File names can have 255 bytes, including the number of the round and an extension."""
@@ -107,14 +107,14 @@ def parse_variants(varied: Sequence[str], arms: Sequence[str] = ()) -> list[Vari
         Refused: the syntax is wrong, a field is given twice, or two variants would share a folder.
     """
     parsed_arms = [_parse_arm(text) for text in arms] or [Variant(())]
-    used_fields = {location(setting.partition("=")[0]) for arm in parsed_arms for setting in arm.settings}
+    used_fields = {parse_location(setting.partition("=")[0]) for arm in parsed_arms for setting in arm.settings}
     axes: list[list[str]] = []
     for text in varied:
         field, equals, listed = text.partition("=")
         values = [value.strip() for value in _rejoin_brackets(listed.split(","), ",")]
-        if not equals or not field.strip() or not all(values) or location(field) in used_fields:
+        if not equals or not field.strip() or not all(values) or parse_location(field) in used_fields:
             raise Refused(f"use --vary {text}", "it is not FIELD=VALUE,VALUE with each field once", "--vary consul.version=1.2.2,1.2.3")
-        used_fields.add(location(field))
+        used_fields.add(parse_location(field))
         axes.append([f"{field}={value}" for value in values])
     variants = [replace(arm, varied=settings) for arm in parsed_arms for settings in itertools.product(*axes)]
     slugs = Counter(variant.slug for variant in variants)

@@ -8,7 +8,7 @@ import pytest
 
 from lab.checkers.judge import judge
 from lab.checkers.links.table import LINKS
-from lab.checkers.order import monotonic, out_of_order, with_lags
+from lab.checkers.order import fired_in_number_order, out_of_order_reasons, with_causes_and_lags
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict, schema_text
@@ -134,10 +134,10 @@ def test_a_link_is_in_order_after_any_of_its_causes_or_just_before() -> None:
     def fired(*moments: tuple[int, float]) -> list[LinkResult]:
         return [LINKS[link].result("fired", "", fired_at_s=at_s) for link, at_s in moments]
 
-    assert [len(out_of_order(fired((0, 50), (1, at_s)))) for at_s in (46, 44)] == [0, 1]
+    assert [len(out_of_order_reasons(fired((0, 50), (1, at_s)))) for at_s in (46, 44)] == [0, 1]
     chain = fired((2, 60), (3, 80), (4, 90), (6, 65))
-    assert (out_of_order(chain), monotonic(chain)) == ([], False)
-    assert [(link.after, link.lag_s) for link in with_lags(chain)] == [(None, None), (2, 20), (3, 10), (2, 5)]
+    assert (out_of_order_reasons(chain), fired_in_number_order(chain)) == ([], False)
+    assert [(link.after, link.lag_s) for link in with_causes_and_lags(chain)] == [(None, None), (2, 20), (3, 10), (2, 5)]
 
 
 def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:

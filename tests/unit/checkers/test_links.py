@@ -6,7 +6,7 @@ from lab.checkers.links.nodes_not_ready import join_names
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import SteadyRange
 from lab.core.formatting import NBSP
-from lab.experiments.links import FILES
+from lab.experiments.links import LINK_MODULES
 from lab.report.run.sentence import extra_sentences
 from tests import histories
 from tests.histories import APP_NODES, END, FLOOD, OUTAGE, RECOVERY, Shape, baseline, between, cascade, constant, contained, platform
@@ -206,7 +206,7 @@ def test_the_cpu_that_kubelet_and_runtime_got_is_told_as_a_share_of_their_use_at
 
 
 def test_a_link_has_the_number_by_which_experiments_name_it() -> None:
-    assert [link.number for link in LINKS.values()] == list(FILES)
+    assert [link.number for link in LINKS.values()] == list(LINK_MODULES)
 
 
 def test_a_long_list_of_nodes_is_truncated():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.checkers.requests import samples, summary
+from lab.checkers.requests import requests_as_samples, summarize_requests
 from lab.checkers.run_times import RunTimes
 from lab.core.requests import LoadRequest
 from tests.histories import FLOOD, OUTAGE, RECOVERY, baseline
@@ -18,9 +18,9 @@ def page(at_s: float, latency_ms: float | None = 5.0, *, failed: bool = False, p
 @pytest.mark.parametrize("unanswered_ms", [None, 1.0, 9000.0])
 def test_a_request_that_failed_is_the_slowest_however_fast_it_failed(unanswered_ms: float | None) -> None:
     rows = [page(RECOVERY + 1) for _ in range(60)] + [page(RECOVERY + 1, unanswered_ms, failed=True) for _ in range(40)]
-    found = summary(rows, HISTORY, WATCH).users["recovery"]
+    found = summarize_requests(rows, HISTORY, WATCH).users["recovery"]
     assert (found.n, found.failed, found.latency_ms_p50, found.latency_ms_p99) == (100, 40, 5.0, 10_000.0)
-    assert [event["value"] for event in samples(rows[-1:])] == [10_000.0, 1.0]
+    assert [event["value"] for event in requests_as_samples(rows[-1:])] == [10_000.0, 1.0]
 
 
 def test_users_are_counted_by_phase_whatever_profile_sends_their_requests() -> None:
@@ -30,7 +30,7 @@ def test_users_are_counted_by_phase_whatever_profile_sends_their_requests() -> N
         LoadRequest(FLOOD + 1, "flood", "log", 3000.0, failed=True),
         page(RECOVERY + 1),
     ]
-    found = summary(rows, HISTORY, WATCH)
+    found = summarize_requests(rows, HISTORY, WATCH)
     assert {name: (told.n, told.failed) for name, told in found.users.items()} == {
         "steady": (1, 0),
         "flood": (1, 0),

@@ -17,7 +17,7 @@ SHORT = ["steady_s=30", "outage_s=10", "flood_s=10", "recovery_s=60"]
 @pytest.fixture(autouse=True)
 def _own_cache_and_one_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
-    monkeypatch.setattr("lab.backends.parallel.as_finished", lambda jobs, *_: [(seed, job()) for seed, job in jobs.items()])
+    monkeypatch.setattr("lab.backends.parallel.results_as_completed", lambda jobs, *_: [(seed, job()) for seed, job in jobs.items()])
 
 
 def test_a_fit_is_kept_with_its_runs_and_a_comparison_says_which_runs_it_has_seen(lab: Lab) -> None:

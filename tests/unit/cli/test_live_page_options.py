@@ -26,7 +26,7 @@ def test_run_announces_its_page_before_it_touches_the_cluster(lab: Lab, monkeypa
         raise Refused("start the run", "there is no cluster", "")
 
     monkeypatch.setattr("lab.cli.run_commands.live_page", lambda: nullcontext(address))
-    monkeypatch.setattr("lab.backends.dispatch.run", refuse)
+    monkeypatch.setattr("lab.backends.dispatch.run_experiment", refuse)
     answer = lab("run", "cascade", *options)
     assert answer.out.splitlines()[0].endswith(first_line)
     assert "there is no cluster" in answer.text

@@ -12,7 +12,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, read_series, samples_after_steady
 from lab.cli.example_command import RECORDED
 from lab.experiments.fields import experiment_schema
-from lab.experiments.links import FILES
+from lab.experiments.links import LINK_MODULES
 from lab.history.history import History
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import FORMATS
@@ -45,7 +45,7 @@ LINK = Link(
 
 @pytest.fixture
 def added(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setitem(FILES, LINK.number, "disks_fill_up")
+    monkeypatch.setitem(LINK_MODULES, LINK.number, "disks_fill_up")
     monkeypatch.setitem(LINKS, LINK.number, LINK)
     experiment_schema.cache_clear()
     yield

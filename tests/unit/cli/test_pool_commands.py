@@ -8,14 +8,16 @@ import pytest
 from lab.sim import study, validate
 from lab.sim.chain.parameters import Costs
 from lab.sim.gossip import script
-from lab.sim.validate import Row
+from lab.sim.validate import Comparison
 from tests.command_line import Lab
 
 EXPLAINED, WHY = next(iter(validate.KNOWN_DEVIATIONS.items()))
 
 
 def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.backends.parallel.as_finished", lambda jobs, *_: [(name, job()) for name, job in reversed(jobs.items())])
+    monkeypatch.setattr(
+        "lab.backends.parallel.results_as_completed", lambda jobs, *_: [(name, job()) for name, job in reversed(jobs.items())]
+    )
     text = lab("pool", "--agents", "40", "--out", "pool.html").text
     heads, *rows = (line.split(" | ") for line in text.splitlines() if " | " in line)
     old, new, _, _, per_node, *_ = (dict(zip(heads[1:], row[1:], strict=True)) for row in rows)
@@ -28,8 +30,8 @@ def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(lab: Lab, monkeyp
 
 @pytest.mark.parametrize(("target", "code", "why"), [("coverage", 1, "NOT EXPLAINED"), (EXPLAINED, 0, WHY)])
 def test_a_row_that_does_not_pass_fails_unless_it_is_explained(target, code, why, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    rows = [Row("periods", 2.0, "SWIM", 1.8, 2.2, (1.9, 2.0, 2.1)), Row(target, 2.0, "derived", 1.8, 2.2, (3.0, 3.0))]
-    monkeypatch.setattr(validate, "SHORT_PARTS", {"some rows": lambda _: rows})
+    rows = [Comparison("periods", 2.0, "SWIM", 1.8, 2.2, (1.9, 2.0, 2.1)), Comparison(target, 2.0, "derived", 1.8, 2.2, (3.0, 3.0))]
+    monkeypatch.setattr(validate, "QUICK_COMPARISONS", {"some rows": lambda _: rows})
     answer = lab("validate", "--quick", "--out", "page.html")
     assert answer.code == code
     for words in ("SIMULATED", "periods | 2 | 2 | 1.752 .. 2.248 | 1.8 .. 2.2 | pass", "NOT passing, +50 %", f"{target}: {why}"):
@@ -40,6 +42,6 @@ def test_a_row_that_does_not_pass_fails_unless_it_is_explained(target, code, why
 
 
 def test_the_key_goes_to_the_managed_agents_and_to_none_that_was_replaced() -> None:
-    size, actions = study._script(study.PoolArm("cured", encrypted=True), 60, np.random.default_rng(1), Costs())
-    keyed, killed = (set(actions[actions[:, 1] == action, 2]) for action in (script.KEY, script.KILL))
+    size, actions = study._build_churn_script(study.PoolArm("cured", encrypted=True), 60, np.random.default_rng(1), Costs())
+    keyed, killed = (set(actions[actions[:, 1] == action, 2]) for action in (script.SET_KEY, script.KILL))
     assert (len(keyed), keyed & killed) == (size.members, set())

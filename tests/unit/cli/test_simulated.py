@@ -11,9 +11,9 @@ import numpy as np
 import pytest
 
 from lab.api import open_run
-from lab.backends.parallel import as_finished
-from lab.backends.sidecar_limit import sidecar_cores
-from lab.backends.simulator import digest, execute_job, jobs
+from lab.backends.parallel import results_as_completed
+from lab.backends.sidecar_limit import sidecar_limit_cores
+from lab.backends.simulator import create_jobs, execute_job, history_sha256
 from lab.core.series import NOT_SIMULATED, SERIES_HELP
 from lab.experiments.load import load_experiment
 from lab.history.history import History
@@ -37,7 +37,7 @@ def simulated(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
 
 def made(folder: Path, *changes: str) -> Path:
     """Simulate the same run in this process."""
-    execute_job(jobs({1: load_experiment("cascade", [*SHORT, *changes])})[1], folder)
+    execute_job(create_jobs({1: load_experiment("cascade", [*SHORT, *changes])})[1], folder)
     return folder
 
 
@@ -53,7 +53,7 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
     }
     page = (tmp_path / "run" / "report.html").read_text()
     assert "simulated: figures from a model" in page[: page.index("Hypothesis")]
-    assert digest(tmp_path / "run") == digest(made(tmp_path / "here")) == digest(made(tmp_path / "again"))
+    assert history_sha256(tmp_path / "run") == history_sha256(made(tmp_path / "here")) == history_sha256(made(tmp_path / "again"))
 
 
 def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -> None:
@@ -62,8 +62,8 @@ def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["seed-7", "seed-8"]
     assert "fired in 2 of 2" in ran.stdout
     assert "of 2 runs as expected" in ran.stdout
-    seventh, eighth = (digest(tmp_path / "runs" / name) for name in ("seed-7", "seed-8"))
-    assert seventh != eighth == digest(made(tmp_path / "here", "seed=8", "agents=3000"))
+    seventh, eighth = (history_sha256(tmp_path / "runs" / name) for name in ("seed-7", "seed-8"))
+    assert seventh != eighth == history_sha256(made(tmp_path / "here", "seed=8", "agents=3000"))
     verdict = json.loads((tmp_path / "runs" / "seed-7" / "verdict.json").read_text())
     assert verdict["links"][1]["peak"] == pytest.approx(3000 / 25 * open_run(made(tmp_path / "small")).links[1].peak, rel=0.1)
     assert "of 5 sampled nodes (of 600) starved" in verdict["links"][2]["reason"]
@@ -75,9 +75,9 @@ def test_a_cpu_limit_on_the_sidecars_is_the_one_component_that_is_simulated(cpu:
     remedy = Path("manifests/mitigations/sidecar-limit")
     (tmp_path / "kustomization.yml").write_text((remedy / "kustomization.yaml").read_text())
     (tmp_path / "logger.yaml").write_text((remedy / "logger.yaml").read_text().replace("cpu: 10m", f"cpu: {cpu}"))
-    assert sidecar_cores(str(tmp_path)) == cores
+    assert sidecar_limit_cores(str(tmp_path)) == cores
     (tmp_path / "logger.yaml").write_text((tmp_path / "logger.yaml").read_text() + "  minReadySeconds: 3\n")
-    assert sidecar_cores(str(tmp_path)) is None
+    assert sidecar_limit_cores(str(tmp_path)) is None
 
 
 def test_sidecars_with_that_limit_ship_fewer_lines(tmp_path: Path) -> None:
@@ -89,5 +89,5 @@ def test_sidecars_with_that_limit_ship_fewer_lines(tmp_path: Path) -> None:
 def test_a_job_that_fails_in_another_process_fails_here_and_leaves_no_process() -> None:
     before = set(multiprocessing.active_children())
     with pytest.raises(ValueError, match="four"):
-        list(as_finished({4: partial(int, "four")}, 600.0, "nothing"))
+        list(results_as_completed({4: partial(int, "four")}, 600.0, "nothing"))
     assert set(multiprocessing.active_children()) <= before

@@ -32,7 +32,7 @@ def rows(folder: Path) -> list[dict[str, str]]:
 
 def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     dask, here = tmp_path / "dask", tmp_path / "here"
-    monkeypatch.setattr(parallel, "as_finished", None)  # no process of this machine's pool
+    monkeypatch.setattr(parallel, "results_as_completed", None)  # no process of this machine's pool
     with local_cluster(workers=1) as cluster:
         answer = lab(*SWEEP, "--repeat", "1", *VARIED, "--out", str(dask), "--scheduler", cluster.scheduler_address)
     assert answer.code == 0, answer.text
@@ -41,14 +41,14 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
     known = {row["workload.pods"]: row["history_sha256"] for row in rows(dask)}
     for pods in ("10", "20"):
         experiment = load_experiment("cascade", [*SHORT, f"workload.pods={pods}", "seed=7"])
-        simulator.execute_job(simulator.jobs({1: experiment})[1], here / pods)
+        simulator.execute_job(simulator.create_jobs({1: experiment})[1], here / pods)
         assert known[pods] == hashlib.sha256((here / pods / "history.jsonl").read_bytes()).hexdigest()
         assert json.loads((dask / f"01-{pods}.json").read_text())["verdict"] == json.loads((here / pods / "verdict.json").read_text())
     assert known["10"] != known["20"]
 
 
 def test_a_worker_with_different_code_refuses_the_job() -> None:
-    job = simulator.jobs({1: load_experiment("cascade", SHORT)})[1]
+    job = simulator.create_jobs({1: load_experiment("cascade", SHORT)})[1]
     with pytest.raises(Refused, match="0123456789abcdef"):
         simulator.simulate_for_sweep(replace(job, code="0123456789abcdef"), ())
 
@@ -76,7 +76,7 @@ class FakeExecutor:
 @pytest.fixture
 def executor(monkeypatch: pytest.MonkeyPatch) -> FakeExecutor:
     fake = FakeExecutor()
-    monkeypatch.setattr(parallel, "as_finished", fake)
+    monkeypatch.setattr(parallel, "results_as_completed", fake)
     monkeypatch.setattr(in_simulator, "ensure_compiled", lambda _: None)
     return fake
 
@@ -103,7 +103,7 @@ def test_an_unknown_run_is_repeated_with_another_seed(
 
 def test_new_parameters_of_the_simulator_are_refused(executor: FakeExecutor, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     assert lab(*SWEEP, "--out", "here").code == 0
-    fit_class = type(simulator.newest(Path("no cache"))[0])
+    fit_class = type(simulator.current_calibration(Path("no cache"))[0])
     costs = fit_class.costs
     monkeypatch.setattr(fit_class, "costs", lambda fit: replace(costs(fit), logger_cores=0.123))
     assert "changed since the sweep started: the simulator's parameters" in lab(*SWEEP, "--out", "here").text

@@ -11,7 +11,7 @@ from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.clusters.existing import checks
 from lab.clusters.existing.capacity import pod_requests
 from lab.core.errors import Refused
-from lab.experiments.load import ExperimentSource, load_experiment, read
+from lab.experiments.load import ExperimentSource, load_experiment, read_source
 
 LAB_TAINT = {"key": "lab.role", "effect": "NoSchedule"}
 
@@ -110,12 +110,12 @@ def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, to
 @pytest.mark.parametrize(
     ("source", "changes", "expected"),
     [
-        (read("cascade"), [], ("held", [])),
-        (ExperimentSource("copy.yaml", read("cascade").text.replace("name: cascade", "name: mine")), [], ("held", [])),
-        (ExperimentSource("own.yaml", read("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")), [], ("deviated", [0, 1, 2, 3])),
-        (read("cascade"), ["expected.verdict=deviated", "expected.links=[3]"], ("deviated", [3])),
-        (read("gossip-poison"), [], ("deviated", [5])),
-        (read("flood-only"), [], ("deviated", [1])),
+        (read_source("cascade"), [], ("held", [])),
+        (ExperimentSource("copy.yaml", read_source("cascade").text.replace("name: cascade", "name: mine")), [], ("held", [])),
+        (ExperimentSource("own.yaml", read_source("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")), [], ("deviated", [0, 1, 2, 3])),
+        (read_source("cascade"), ["expected.verdict=deviated", "expected.links=[3]"], ("deviated", [3])),
+        (read_source("gossip-poison"), [], ("deviated", [5])),
+        (read_source("flood-only"), [], ("deviated", [1])),
     ],
 )
 def test_only_the_built_in_collapse_is_not_expected_of_an_existing_cluster(source, changes, expected):

@@ -9,27 +9,27 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.core.paths import project
-from lab.experiments.dump import SCHEMA_COMMENT, copy_with_overrides, schema_for, write_new
-from lab.experiments.load import EXPERIMENTS, SCHEMA, load_experiment
+from lab.experiments.dump import SCHEMA_COMMENT, copy_with_overrides, schema_path_for, write_new_file
+from lab.experiments.load import EXPERIMENTS, SCHEMA_PATH, load_experiment
 
 
 @pytest.mark.parametrize("base", sorted(EXPERIMENTS))
 def test_a_draft_copies_its_base_with_comments_and_matches_the_schema(tmp_path: Path, base: str) -> None:
     mine = tmp_path / "mine.yaml"
-    write_new(mine, copy_with_overrides(mine, base, []))
+    write_new_file(mine, copy_with_overrides(mine, base, []))
     found, known = load_experiment(str(mine)), load_experiment(base)
     assert (found.name, known.name) == ("mine", base)
-    assert mine.read_text().startswith(f"{SCHEMA_COMMENT}{SCHEMA}\n")
-    assert EXPERIMENTS[base].read_text().startswith(f"{SCHEMA_COMMENT}../{SCHEMA.name}\n")
-    jsonschema.Draft202012Validator(json.loads(SCHEMA.read_text())).validate(YAML(typ="safe").load(mine))
+    assert mine.read_text().startswith(f"{SCHEMA_COMMENT}{SCHEMA_PATH}\n")
+    assert EXPERIMENTS[base].read_text().startswith(f"{SCHEMA_COMMENT}../{SCHEMA_PATH.name}\n")
+    jsonschema.Draft202012Validator(json.loads(SCHEMA_PATH.read_text())).validate(YAML(typ="safe").load(mine))
     assert found.model_dump(exclude={"name"}) == known.model_dump(exclude={"name"})
     comments = [line.split("# ", 1)[1] for line in EXPERIMENTS[base].read_text().splitlines()[1:] if "# " in line]
     assert [comment for comment in comments if comment not in mine.read_text()] == []
 
 
 def test_the_schema_path_is_relative_within_the_checkout() -> None:
-    assert schema_for(project() / "mine.yaml") == "lab/experiments/experiment.schema.json"
-    assert schema_for(project() / "lab" / "experiments" / "x.yaml") == "experiment.schema.json"
+    assert schema_path_for(project() / "mine.yaml") == "lab/experiments/experiment.schema.json"
+    assert schema_path_for(project() / "lab" / "experiments" / "x.yaml") == "experiment.schema.json"
 
 
 def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.errors import Refused
-from lab.experiments.dump import copy_with_overrides, write_new
+from lab.experiments.dump import copy_with_overrides, write_new_file
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 
@@ -53,7 +53,7 @@ def test_an_invalid_value_is_one_error(override: str) -> None:
 
 def test_a_new_file_has_the_moved_values_and_only_its_differences_count_as_set(tmp_path: Path) -> None:
     mine = tmp_path / "mine.yaml"
-    write_new(mine, copy_with_overrides(mine, "cascade", ["outage_s=150"]))
+    write_new_file(mine, copy_with_overrides(mine, "cascade", ["outage_s=150"]))
     experiment = load_experiment(str(mine), ["shape.pinned=true"])
     assert experiment.faults[0].heal_at_s == 150
     assert experiment.user_set == {"name", "outage_s", "faults.0.heal_at_s", "shape.pinned"}

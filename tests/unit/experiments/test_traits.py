@@ -5,13 +5,13 @@ import pytest
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import Refused
 from lab.experiments.experiment import Workload
-from lab.experiments.fields import fields
+from lab.experiments.fields import all_fields
 from lab.experiments.load import load_experiment
-from lab.experiments.traits import calibration_key, settings
+from lab.experiments.traits import calibration_key, iter_settings
 
 
 def test_every_field_declares_its_traits() -> None:
-    assert [setting.path for setting in settings(load_experiment("cascade"))] == [field.path for field in fields()]
+    assert [setting.path for setting in iter_settings(load_experiment("cascade"))] == [field.path for field in all_fields()]
 
 
 def test_a_field_without_traits_is_an_error() -> None:

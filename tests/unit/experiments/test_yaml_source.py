@@ -17,7 +17,7 @@ from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
-from lab.experiments.yaml_source import decode
+from lab.experiments.yaml_source import decode_text
 
 CASCADE = EXPERIMENTS["cascade"].read_text()
 
@@ -154,7 +154,7 @@ WHERE = st.lists(NAMES | st.integers(0, 3).map(str), min_size=1, max_size=3).map
 def answers(text: str, *changes: str) -> None:
     """Load the text, which must give an experiment or a refusal."""
     with contextlib.suppress(Refused):
-        load_experiment(ExperimentSource("generated", decode(text.encode("utf-8", "surrogatepass"), "read it")), changes)
+        load_experiment(ExperimentSource("generated", decode_text(text.encode("utf-8", "surrogatepass"), "read it")), changes)
 
 
 @seed(1)

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from lab.backends.sidecar_limit import sidecar_cores
+from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.platform import components
@@ -64,9 +64,9 @@ def test_a_mistake_is_refused_with_advice_and_never_simulated(tmp_path, monkeypa
     with pytest.raises(Refused, match=message):
         components.validate(overlay)
     with pytest.raises(Refused, match=message):
-        sidecar_cores(str(tmp_path))
+        sidecar_limit_cores(str(tmp_path))
     monkeypatch.setattr(components, "can_render", lambda: False)
-    assert sidecar_cores(str(tmp_path)) is None
+    assert sidecar_limit_cores(str(tmp_path)) is None
 
 
 def test_a_patch_that_only_reorders_the_containers_is_refused(tmp_path):
@@ -89,10 +89,10 @@ def test_an_image_that_kind_nodes_would_have_to_pull_is_refused(tmp_path, image,
 def test_the_simulator_finds_a_limit_in_a_json_patch(tmp_path):
     operations = [{"op": "add", "path": "/spec/template/spec/containers/1/resources/limits/cpu", "value": "20m"}]
     component(tmp_path, patches=[{"patch": json.dumps(operations), "target": {"kind": "Deployment", "name": "app"}}])
-    assert sidecar_cores(str(tmp_path)) == 0.02
+    assert sidecar_limit_cores(str(tmp_path)) == 0.02
 
 
 @pytest.mark.parametrize("has_kubectl", [True, False])
 def test_the_simulator_finds_a_plain_limit_with_and_without_kubectl(monkeypatch, has_kubectl):
     monkeypatch.setattr(components, "can_render", lambda: has_kubectl)
-    assert sidecar_cores("manifests/mitigations/sidecar-limit") == 0.01
+    assert sidecar_limit_cores("manifests/mitigations/sidecar-limit") == 0.01

@@ -14,7 +14,7 @@ from lab.clusters.kind.config import neighbour_config
 from lab.core import paths
 from lab.experiments.experiment import Workload
 from lab.experiments.neighbour import Neighbour
-from lab.experiments.vault import INSTANCES
+from lab.experiments.vault import INSTANCE_COUNTS
 from lab.images import versions
 from lab.platform import components, neighbour
 from lab.platform.overlays import Overlay
@@ -81,7 +81,7 @@ def test_raft_vault_does_not_use_consul_and_is_otherwise_unchanged(more: dict) -
     objects, usual = render(Overlay(vault="raft", **more)), render(Overlay(**more))
     spec, before = (entry["StatefulSet", "vault"]["spec"] for entry in (objects, usual))
     (vault,), (old,) = (entry["template"]["spec"]["containers"] for entry in (spec, before))
-    assert (vault["image"], spec["replicas"]) == (f"cascade-lab/vault:{versions.VAULT_RAFT}", INSTANCES["raft"])
+    assert (vault["image"], spec["replicas"]) == (f"cascade-lab/vault:{versions.VAULT_RAFT}", INSTANCE_COUNTS["raft"])
     assert {name for name in old if vault[name] != old[name]} == {"image", "env", "volumeMounts"}
     assert "consul" not in f"{objects['ConfigMap', 'vault-config']['data']} {vault}".lower()
     assert objects.keys() ^ usual.keys() == {("Service", "vault-2-external")}
@@ -92,7 +92,7 @@ def test_raft_voters_join_by_pod_name_and_store_data_in_the_pod() -> None:
     config, pod = objects["ConfigMap", "vault-config"]["data"]["server.hcl"], objects["StatefulSet", "vault"]["spec"]["template"]["spec"]
     service = objects["StatefulSet", "vault"]["spec"]["serviceName"]
     named = [line.split('"')[1] for line in config.splitlines() if "leader_api_addr" in line]
-    assert named == [f"http://vault-{number}.{service}:8200" for number in range(INSTANCES["raft"])]
+    assert named == [f"http://vault-{number}.{service}:8200" for number in range(INSTANCE_COUNTS["raft"])]
     assert objects["Service", service]["spec"]["publishNotReadyAddresses"] is True
     place = next(entry["mountPath"] for entry in pod["containers"][0]["volumeMounts"] if entry["name"] == "data")
     assert f'path = "{place}"' in config
