@@ -14,7 +14,7 @@ from lab.live.console import LabConsole
 from lab.report.folder import read
 from lab.report.run import shippers
 from lab.report.run.control import control_of
-from lab.report.run.page import render
+from lab.report.run.page import render_report
 from lab.report.run.sentence import extra_sentences, summarize_run
 
 
@@ -54,7 +54,7 @@ def judge_and_report(folder: Path) -> Judged:
     """
     run = judge(folder)
     write_verdict(run)
-    _write_run_file(folder / "report.html", render(run.history, run.verdict, control_of(folder, run.history)), run)
+    _write_run_file(folder / "report.html", render_report(run.history, run.verdict, control_of(folder, run.history)), run)
     return run
 
 

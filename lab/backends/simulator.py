@@ -33,7 +33,7 @@ from lab.experiments.experiment import Experiment
 from lab.history.causes import CauseTracker
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.live.console import LabConsole
-from lab.report.sweep.repeats import summary
+from lab.report.sweep.repeats import summarize_repeats
 from lab.report.sweep.tables import SimulatedRun
 from lab.runner.folder import make_folder, run_folder, write_experiment
 from lab.sim import COMPILE_TIME_TEXT, compiled
@@ -96,7 +96,7 @@ def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, rep
         runs = {folder / f"seed-{seed}": experiment.model_copy(update={"seed": seed}) for seed in seeds}
         calls = {place: partial(_verdict_of_job, job, place) for place, job in create_jobs(runs).items()}
         verdicts = run_on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_TIMEOUT_S, FEWER_AGENTS_HINT)
-        for line in (SIMULATED_NOTICE, *summary(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
+        for line in (SIMULATED_NOTICE, *summarize_repeats(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
             console.line(line)
         return verdicts
 

@@ -20,7 +20,7 @@ from lab.live.console import terminal
 from lab.report.diff import page as comparison
 from lab.report.diff.sides import side
 from lab.report.exports.stored import StoredRun
-from lab.report.exports.table import FORMATS, Format
+from lab.report.exports.table import EXPORTERS_BY_FORMAT, ExportFormat
 from lab.report.folder import read
 from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
@@ -90,7 +90,7 @@ def diff(
 )
 def export(
     run: RunFolder,
-    form: Annotated[Format, typer.Option("--format", help="output format", show_default=False)],
+    form: Annotated[ExportFormat, typer.Option("--format", help="output format", show_default=False)],
     out: Annotated[Path | None, path_option("folder for the files; default: RUN/FORMAT")] = None,
 ) -> None:
     """Export a stored run to another format.
@@ -101,7 +101,7 @@ def export(
     history, verdict = read(run)
     path = run / HISTORY_FILE
     made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
-    files = FORMATS[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
+    files = EXPORTERS_BY_FORMAT[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
     folder = out or run / form
     for name, content in files.items():
         write_output(folder / name, content)

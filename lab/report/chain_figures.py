@@ -8,7 +8,7 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
-from lab.report.sweep.order_statistics import Median
+from lab.report.sweep.order_statistics import MedianWithInterval
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,39 +28,39 @@ class Figure:
     of: Callable[[Verdict], float | None]
 
 
-def formatted(value: float | None, unit: str) -> str:
+def format_figure(value: float | None, unit: str) -> str:
     """Format a value. Infinity is shown as "not seen"."""
     return "not seen" if value is not None and math.isinf(value) else number(value, unit)
 
 
-def formatted_median(median: Median | None, unit: str) -> str:
+def format_median(median: MedianWithInterval | None, unit: str) -> str:
     """Format the median with its interval, or alone if all values are equal; a dash if there is none."""
     if median is None:
         return number(None)
-    middle = formatted(median.middle, unit)
-    return middle if median.low == median.high else f"{middle} ({formatted(median.low, unit)} to {formatted(median.high, unit)})"
+    middle = format_figure(median.middle, unit)
+    return middle if median.low == median.high else f"{middle} ({format_figure(median.low, unit)} to {format_figure(median.high, unit)})"
 
 
-def field_of(part: Any, path: str) -> Any:
+def field_at_path(part: Any, path: str) -> Any:
     """Return the field at a dotted path such as `evidence.pool.waves`, or None if any part of the path is None."""
     for name in path.split("."):
         part = None if part is None else part.get(name) if isinstance(part, dict) else getattr(part, name)
     return part
 
 
-def _claim(title: str, name: str, unit: str = "") -> Figure:
-    return Figure(title, name, unit, partial(field_of, path=f"evidence.claims.{name}"))
+def _claim_figure(title: str, name: str, unit: str = "") -> Figure:
+    return Figure(title, name, unit, partial(field_at_path, path=f"evidence.claims.{name}"))
 
 
-def _failed(verdict: Verdict) -> float | None:
-    users = field_of(verdict, "requests.users.after_steady")
+def _failed_requests_share(verdict: Verdict) -> float | None:
+    users = field_at_path(verdict, "requests.users.after_steady")
     return users.failed / users.n if users and users.n else None
 
 
-_latency = partial(field_of, path="requests.users.after_steady.latency_ms_p99")
+_request_latency_ms_p99 = partial(field_at_path, path="requests.users.after_steady.latency_ms_p99")
 
 
-def _behind(verdict: Verdict) -> float | None:
+def _logs_behind_s(verdict: Verdict) -> float | None:
     logs = verdict.link(1)
     if logs.status not in {"fired", "quiet"}:
         return None
@@ -69,38 +69,40 @@ def _behind(verdict: Verdict) -> float | None:
     return math.inf if logs.recovered_at_s is None else logs.recovered_at_s - logs.fired_at_s
 
 
-def _undelivered(verdict: Verdict) -> float | None:
+def _undelivered_lines_share(verdict: Verdict) -> float | None:
     logs = verdict.logs
     return (logs.written - logs.delivered) / logs.written if logs and logs.written else None
 
 
-def _services(verdict: Verdict) -> float | None:
+def _system_services_share_min(verdict: Verdict) -> float | None:
     return min(verdict.link(2).evidence.get("system_services_share", {}).values(), default=None)
 
 
-CLAIMS = (
-    _claim("nodes NotReady after the release", "nodes_not_ready_after_release"),
-    _claim("pods evicted", "pods_evicted_share", "share"),
-    _claim("read p99 over its steady value", "agent_read_p99_ratio", "x"),
-    _claim("departures (also replacements) vs. pool", "members_gone_share", "share"),
+INCIDENT_FIGURES = (
+    _claim_figure("nodes NotReady after the release", "nodes_not_ready_after_release"),
+    _claim_figure("pods evicted", "pods_evicted_share", "share"),
+    _claim_figure("read p99 over its steady value", "agent_read_p99_ratio", "x"),
+    _claim_figure("departures (also replacements) vs. pool", "members_gone_share", "share"),
 )
 """These figures show how well a run reproduces the incident."""
 
 
-CLAIMS_IN_FULL = (
-    *CLAIMS[:2],
-    _claim("read p99 at agents, steady", "agent_read_ms_p99_steady", "answer ms"),
-    _claim("read p99 at agents, after the release", "agent_read_ms_p99_after_release", "answer ms"),
-    CLAIMS[3],
+INCIDENT_FIGURES_WITH_LATENCIES = (
+    *INCIDENT_FIGURES[:2],
+    _claim_figure("read p99 at agents, steady", "agent_read_ms_p99_steady", "answer ms"),
+    _claim_figure("read p99 at agents, after the release", "agent_read_ms_p99_after_release", "answer ms"),
+    INCIDENT_FIGURES[3],
 )
-"""This variant of `CLAIMS` has both latencies instead of their ratio."""
+"""This variant of `INCIDENT_FIGURES` has both latencies instead of their ratio."""
 COST_FIGURES = (
-    Figure("users' requests after the steady phase: failed", "requests_failed_share", "share", _failed),
-    Figure("users' requests after the steady phase: p99", "requests_ms_p99", "answer ms", _latency),
-    Figure("logs behind for", "logs_behind_s", "s", _behind),
-    Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered),
+    Figure("users' requests after the steady phase: failed", "requests_failed_share", "share", _failed_requests_share),
+    Figure("users' requests after the steady phase: p99", "requests_ms_p99", "answer ms", _request_latency_ms_p99),
+    Figure("logs behind for", "logs_behind_s", "s", _logs_behind_s),
+    Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered_lines_share),
 )
 """A remedy could make these figures worse."""
-SYSTEM_CPU_FIGURE = Figure("CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _services)
+SYSTEM_CPU_FIGURE = Figure(
+    "CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _system_services_share_min
+)
 """This figure is a ratio, so it can be compared between hosts."""
-FIGURES = (*CLAIMS, SYSTEM_CPU_FIGURE, *COST_FIGURES)
+FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES)

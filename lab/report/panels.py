@@ -26,17 +26,17 @@ from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
 from lab.report.thin import Column, column, downsample
 
-Style = Literal["line", "dash", "area", "dots", "rings"]
+LineStyle = Literal["line", "dash", "area", "dots", "rings"]
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class ChartLine:
     """A line is one series of a chart. `tone` names its colour in the style sheet; `own` has a stacked area's unstacked values."""
 
     label: str
     tone: str
     points: Series
-    style: Style = "line"
+    style: LineStyle = "line"
     own: Series | None = None
     windowed: bool = False
     """Each point of a windowed line depends on earlier samples, so it cannot be computed from a batch of new ones."""
@@ -49,20 +49,20 @@ class Panel:
     id: str
     title: str
     unit: str
-    lines: Sequence[Line]
+    lines: Sequence[ChartLine]
     note: str = ""
     log: bool = False
     bound: tuple[float, str] | None = None
     tall: bool = False
 
 
-NODE_TONES = ("n1", "n2", "n3", "n4", "n5", "n6")
+NODE_COLOURS = ("n1", "n2", "n3", "n4", "n5", "n6")
 """App nodes get these colours in order of name. The control plane and the core node are grey."""
 
 
-BOUNDS = {"lease_gap_s": (LEASE_S, "lease duration"), "kubelet_list_age_s": (180.0, "not Ready")}
+THRESHOLD_LINES = {"lease_gap_s": (LEASE_S, "lease duration"), "kubelet_list_age_s": (180.0, "not Ready")}
 """The charts of these series show the kubelet's thresholds."""
-BOUNDS_ON_EXISTING_CLUSTER = {"lease_gap_s": (40.0, "default lease duration")}
+THRESHOLD_LINES_ON_EXISTING_CLUSTER = {"lease_gap_s": (40.0, "default lease duration")}
 
 
 LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-out."
@@ -71,35 +71,35 @@ LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-ou
 def node_colour(node: str, nodes: Sequence[str]) -> str:
     """Return the colour of a node, which is the same in every chart."""
     app = sorted(name for name in nodes if not name.endswith(("-control-plane", "-worker")))
-    return NODE_TONES[app.index(node) % len(NODE_TONES)] if node in app else "grey"
+    return NODE_COLOURS[app.index(node) % len(NODE_COLOURS)] if node in app else "grey"
 
 
-def _stroke(node: str) -> Style:
+def _node_line_style(node: str) -> LineStyle:
     """Return a dashed style for the control plane, because it has the same colour as the core node."""
     return "dash" if node.endswith("-control-plane") else "line"
 
 
-def panels(history: History) -> list[Panel]:
+def build_panels(history: History) -> list[Panel]:
     """Return all charts and lines with samples, from cause to effect."""
     charts = [
-        *_logs(history),
-        *_shippers(history),
-        *_nodes(history),
-        _pods(history),
-        *_gossip(history),
-        *_consul(history),
-        *_platform(history),
+        *_log_panels(history),
+        *_shipper_panels(history),
+        *_node_panels(history),
+        _pod_state_panel(history),
+        *_gossip_panels(history),
+        *_consul_panels(history),
+        *_platform_panels(history),
     ]
     sampled = [replace(panel, lines=[line for line in panel.lines if line.points]) for panel in charts]
     return [panel for panel in sampled if panel.lines]
 
 
-def figures(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
+def legend_rows(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
     """Return the steady range and the peak of each line as text, for readers who cannot see the chart."""
-    return [legend(line, panel.unit, times) for line in panel.lines]
+    return [legend_row(line, panel.unit, times) for line in panel.lines]
 
 
-def legend(line: Line, unit: str, times: RunTimes | None) -> dict[str, str]:
+def legend_row(line: ChartLine, unit: str, times: RunTimes | None) -> dict[str, str]:
     """Return one row of `figures`."""
     shown = line.points if line.own is None else line.own
     steady = format_range(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
@@ -128,10 +128,10 @@ def embedded_chart_data(panel: Panel, begin_s: float, end_s: float, origin_s: fl
     }
 
 
-def new_points(batch: History, origin_s: float) -> dict[str, dict[str, Column]]:
+def points_to_append(batch: History, origin_s: float) -> dict[str, dict[str, Column]]:
     """Return the points of a batch of new samples by chart and line. The live page appends them to its charts."""
     points: dict[str, dict[str, Column]] = {}
-    for panel in panels(batch):
+    for panel in build_panels(batch):
         for line in panel.lines:
             if not line.windowed:
                 at_s, values = column(line.points if line.own is None else line.own)
@@ -139,17 +139,17 @@ def new_points(batch: History, origin_s: float) -> dict[str, dict[str, Column]]:
     return points
 
 
-def line_of(history: History, name: str, label: str, tone: str, style: Style = "line") -> Line:
+def series_line(history: History, name: str, label: str, tone: str, style: LineStyle = "line") -> ChartLine:
     """Return one line with the samples of all targets of a series, in order of time."""
-    return Line(label, tone, read_series(history, name), style)
+    return ChartLine(label, tone, read_series(history, name), style)
 
 
-def _per_target(history: History, name: str, prefix: str = "") -> list[Line]:
+def _lines_per_target(history: History, name: str, prefix: str = "") -> list[ChartLine]:
     targets = by_target(read_series(history, name))
-    return [Line(prefix + target, tone, targets[target]) for target, tone in zip(targets, NODE_TONES, strict=False)]
+    return [ChartLine(prefix + target, tone, targets[target]) for target, tone in zip(targets, NODE_COLOURS, strict=False)]
 
 
-def _per_node(history: History, panel_id: str, title: str, unit: str, series: str, note: str = "") -> Panel:
+def _per_node_panel(history: History, panel_id: str, title: str, unit: str, series: str, note: str = "") -> Panel:
     """Return a chart with a line for each node. Latencies are drawn as dots on a logarithmic scale."""
     is_latency = series in TIMED_OUT_MS
     sampled: dict[str, list[Sample]] = by_target(
@@ -159,12 +159,12 @@ def _per_node(history: History, panel_id: str, title: str, unit: str, series: st
         sampled, note = cut, f"{note} Counted in bursts in this run, so peaks are cut at that of the node."
     nodes = sorted({event["node"] for event in history.events_of("node")} | set(sampled))
     lines = [
-        Line(short_node(node), node_colour(node, nodes), points, "dots" if is_latency else _stroke(node))
+        ChartLine(short_node(node), node_colour(node, nodes), points, "dots" if is_latency else _node_line_style(node))
         for node, points in sampled.items()
     ]
     note = f"{note} Timed-out calls are shown at their time-out.".strip() if is_latency else note
     lines.sort(key=lambda line: (line.tone != "grey", line.label))
-    bounds = BOUNDS_ON_EXISTING_CLUSTER if "server" in (history.header.get("host") or {}) else BOUNDS
+    bounds = THRESHOLD_LINES_ON_EXISTING_CLUSTER if "server" in (history.header.get("host") or {}) else THRESHOLD_LINES
     return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=bounds.get(series))
 
 
@@ -174,28 +174,39 @@ def _clip_to_node_peak(history: History, cores: dict[str, list[Sample]]) -> dict
     return {node: [replace(p, value=most[node]) if (p.value or 0) > most[node] else p for p in points] for node, points in cores.items()}
 
 
-def _latency_lines(history: History, name: str, label: str) -> list[Line]:
+def _latency_lines(history: History, name: str, label: str) -> list[ChartLine]:
     """Return a dot for each answer, and a ring at the time-out for each request without one."""
     requests = attempted_samples(history, name)
     failed = [Sample(point.at_s, TIMED_OUT_MS[name]) for point in requests if point.value is None]
-    return [Line(label, "n1", [point for point in requests if point.value is not None], "dots"), Line("failed", "bad", failed, "rings")]
+    return [
+        ChartLine(label, "n1", [point for point in requests if point.value is not None], "dots"),
+        ChartLine("failed", "bad", failed, "rings"),
+    ]
 
 
-def _logs(history: History) -> list[Panel]:
-    backlog = [Line("all nodes", "flood", total_backlog(history)), line_of(history, "log_backlog_bytes_max", "largest in a pod", "grey")]
+def _log_panels(history: History) -> list[Panel]:
+    backlog = [
+        ChartLine("all nodes", "flood", total_backlog(history)),
+        series_line(history, "log_backlog_bytes_max", "largest in a pod", "grey"),
+    ]
     return [
         Panel(
-            "kafka", "Kafka's answer", "ms", [line_of(history, "kafka_answer_ms", "metadata request", "ink")], "Gaps: no answer.", log=True
+            "kafka",
+            "Kafka's answer",
+            "ms",
+            [series_line(history, "kafka_answer_ms", "metadata request", "ink")],
+            "Gaps: no answer.",
+            log=True,
         ),
-        Panel("shipped", "Log lines to Kafka", "lines/s", [line_of(history, "shipped_lines_per_s", "per second", "flood")]),
+        Panel("shipped", "Log lines to Kafka", "lines/s", [series_line(history, "shipped_lines_per_s", "per second", "flood")]),
         Panel("backlog", "Log backlog", "B", backlog, "Written, but not at Kafka yet."),
     ]
 
 
-def _shippers(history: History) -> Iterator[Panel]:
+def _shipper_panels(history: History) -> Iterator[Panel]:
     """Yield the charts with a line for each shipper. A DaemonSet has the colour of its sidecar, and is dashed."""
     sidecars = list(dict.fromkeys(name.removesuffix("-daemonset") for name in sorted(history.targets("shipper_cpu_cores"))))
-    tones = dict(zip(sidecars, itertools.cycle((*NODE_TONES, "ink", "grey"))))
+    tones = dict(zip(sidecars, itertools.cycle((*NODE_COLOURS, "ink", "grey"))))
     for series, title, unit, note in (
         ("shipper_undelivered_lines", "Undelivered lines", "lines", "What remains at the end is lost."),
         ("shipper_memory_bytes", "Memory of the shippers", "B", "The largest container."),
@@ -203,16 +214,16 @@ def _shippers(history: History) -> Iterator[Panel]:
         ("shipper_cpu_cores", "CPU of the shippers", "cores", "All containers together."),
     ):
         lines = [
-            Line(name, tones.get(name.removesuffix("-daemonset"), "ink"), points, "dash" if name.endswith("-daemonset") else "line")
+            ChartLine(name, tones.get(name.removesuffix("-daemonset"), "ink"), points, "dash" if name.endswith("-daemonset") else "line")
             for name, points in by_target(read_series(history, series)).items()
         ]
         yield Panel(series.replace("_", "-"), title, unit, lines, note, tall=True)
 
 
-def _nodes(history: History) -> list[Panel]:
+def _node_panels(history: History) -> list[Panel]:
     charts = (
         ("cpu", "CPU of the nodes", "cores", "node_cpu_cores", "The core node (on kind: worker) runs Kafka, Consul and Vault."),
-        ("services", "CPU of kubelet, runtime and system services", "cores", "system_services_cpu_cores", _services_note(history)),
+        ("services", "CPU of kubelet, runtime and system services", "cores", "system_services_cpu_cores", _system_services_note(history)),
         ("loggers", "CPU of the loggers", "cores", "sidecar_cpu_cores", "Sum of all pods on a node."),
         ("throttled", "Throttled", "share", "node_throttled_ratio", "Share of scheduler periods in which the node was CPU-throttled."),
         (
@@ -229,10 +240,10 @@ def _nodes(history: History) -> list[Panel]:
         ("late", "Pods that cannot stop", "pods", "pods_not_stopped", "Still running half a minute after they should have ended."),
         ("unborn", "Pods that cannot start", "pods", "pods_not_started", "Not running half a minute after they were created."),
     )
-    return [_per_node(history, *chart) for chart in charts]
+    return [_per_node_panel(history, *chart) for chart in charts]
 
 
-def _services_note(history: History) -> str:
+def _system_services_note(history: History) -> str:
     times = RunTimes.from_history(history)
     shares = system_cpu_shares(history, times) if times else {}
     got = ", ".join(f"{short_node(node)} {number(share, 'share')}" for node, share in sorted(shares.items()))
@@ -240,19 +251,19 @@ def _services_note(history: History) -> str:
     return f"What a node uses less what its pods use.{least}"
 
 
-def _pods(history: History) -> Panel:
+def _pod_state_panel(history: History) -> Panel:
     names = (("pods_running", "running", "good"), ("pods_pending", "pending", "wait"), ("pods_terminating", "terminating", "bad"))
     below: list[Sample] = []
     lines = []
     for name, label, tone in names:
         own = read_series(history, name)
-        below = _stacked(own, below)
-        lines.append(Line(label, tone, below, "area", own))
-    evictions = line_of(history, "evictions_total", "evicted so far", "ink")
+        below = _stack_samples(own, below)
+        lines.append(ChartLine(label, tone, below, "area", own))
+    evictions = series_line(history, "evictions_total", "evicted so far", "ink")
     return Panel("pods", "Pods by state", "pods", [*reversed(lines), evictions], "Stacked.", tall=True)
 
 
-def _stacked(points: Series, below: Series) -> list[Sample]:
+def _stack_samples(points: Series, below: Series) -> list[Sample]:
     floor = {round(point.at_s, 2): point.value for point in below}
     return [
         Sample(p.at_s, None if p.value is None or (base := floor.get(round(p.at_s, 2), 0.0)) is None else p.value + base, p.reason)
@@ -260,28 +271,28 @@ def _stacked(points: Series, below: Series) -> list[Sample]:
     ]
 
 
-def _gossip(history: History) -> list[Panel]:
+def _gossip_panels(history: History) -> list[Panel]:
     members = [
-        line_of(history, "members_alive", "alive", "good"),
-        line_of(history, "members_failed", "failed", "bad"),
-        line_of(history, "members_left", "left", "wait"),
-        line_of(history, "gossip_false_positives", "marked as failed, but running", "ink", "dash"),
-        line_of(history, "gossip_missing", "running, but not known as alive", "n2", "dash"),
-        line_of(history, "gossip_phantoms", "returned, but dead", "n4", "dash"),
+        series_line(history, "members_alive", "alive", "good"),
+        series_line(history, "members_failed", "failed", "bad"),
+        series_line(history, "members_left", "left", "wait"),
+        series_line(history, "gossip_false_positives", "marked as failed, but running", "ink", "dash"),
+        series_line(history, "gossip_missing", "running, but not known as alive", "n2", "dash"),
+        series_line(history, "gossip_phantoms", "returned, but dead", "n4", "dash"),
     ]
     views = [
-        line_of(history, "gossip_fp", "at a random agent", "bad", "dots"),
-        line_of(history, "gossip_fp_minus", "at a healthy agent", "good", "dots"),
+        series_line(history, "gossip_fp", "at a random agent", "bad", "dots"),
+        series_line(history, "gossip_fp_minus", "at a healthy agent", "good", "dots"),
     ]
-    scores = _per_target(history, "memberlist_health_score", "health score, ")[:2]
+    scores = _lines_per_target(history, "memberlist_health_score", "health score, ")[:2]
     times = RunTimes.from_history(history)
     dropped = "Since the start of a node's pods. An agent's queue has 1,024 messages; more are dropped."
-    health = [*scores, line_of(history, "serf_queue_intent", "queued intents", "ink")]
-    churn = Line("of the steady pool", "bad", churn_share(history, times) if times else [])
+    health = [*scores, series_line(history, "serf_queue_intent", "queued intents", "ink")]
+    churn = ChartLine("of the steady pool", "bad", churn_share(history, times) if times else [])
     return [
         Panel("members", "Gossip pool", "members", members, tall=True),
         Panel("churn", "Gossip churn", "share", [churn], "Members that failed, left or joined within 20 s."),
-        Panel("joins", "Joins", "per s", [line_of(history, "joins_per_s", "members joining", "good")]),
+        Panel("joins", "Joins", "per s", [series_line(history, "joins_per_s", "members joining", "good")]),
         Panel(
             "views",
             "Wrongly marked as failed",
@@ -289,35 +300,35 @@ def _gossip(history: History) -> list[Panel]:
             views,
             "Running members that one agent sees as failed.",
         ),
-        _per_node(history, "handoff", "Dropped gossip messages", "messages", "gossip_handoff_dropped", dropped),
-        Panel("returns", "Returned members", "", [line_of(history, "members_returned", "times since the start", "ink")]),
+        _per_node_panel(history, "handoff", "Dropped gossip messages", "messages", "gossip_handoff_dropped", dropped),
+        Panel("returns", "Returned members", "", [series_line(history, "members_returned", "times since the start", "ink")]),
         Panel("gossip", "Gossip's own health", "", health, "Score 0 is healthy, 7 is worst."),
     ]
 
 
-def _consul(history: History) -> list[Panel]:
+def _consul_panels(history: History) -> list[Panel]:
     lines = [
         *_latency_lines(history, "agent_read_ms", "each read"),
-        Line("p99 over 20 s", "ink", sliding_p99(latencies_ms(history, "agent_read_ms")), windowed=True),
+        ChartLine("p99 over 20 s", "ink", sliding_p99(latencies_ms(history, "agent_read_ms")), windowed=True),
     ]
     servers = [
-        Line("consistent read", "n1", latencies_ms(history, "consul_read_ms")),
-        Line("write", "n2", latencies_ms(history, "consul_write_ms")),
+        ChartLine("consistent read", "n1", latencies_ms(history, "consul_read_ms")),
+        ChartLine("write", "n2", latencies_ms(history, "consul_write_ms")),
     ]
     return [
         Panel("agents", "Consul at the pods' agents", "ms", lines, LATENCY_NOTE, log=True, tall=True),
         Panel("servers", "Consul at the servers", "ms", servers, LATENCY_NOTE, log=True),
-        Panel("leader", "Changes of Consul's leader", "", [line_of(history, "leader_changes", "since the start", "ink")]),
+        Panel("leader", "Changes of Consul's leader", "", [series_line(history, "leader_changes", "since the start", "ink")]),
     ]
 
 
-def _platform(history: History) -> list[Panel]:
+def _platform_panels(history: History) -> list[Panel]:
     """Return the charts of Vault, the load balancer and the deploys."""
-    codes = _per_target(history, "vault_health_code")[:2]
+    codes = _lines_per_target(history, "vault_health_code")[:2]
     answers = latencies_ms(history, "lb_answer_ms")
     backends = [
-        line_of(history, "lb_backends_live", "healthy", "good"),
-        line_of(history, "lb_config_differs", "different from the catalog", "bad"),
+        series_line(history, "lb_backends_live", "healthy", "good"),
+        series_line(history, "lb_config_differs", "different from the catalog", "bad"),
     ]
     return [
         Panel("vault", "Vault", "", codes, "Health: 200 is active, 429 standby, 503 sealed. Gaps: no answer."),
@@ -333,11 +344,15 @@ def _platform(history: History) -> list[Panel]:
             "config",
             "Age of the balancer's backends",
             "s",
-            [line_of(history, "lb_config_age_s", "since they last matched the catalog", "ink")],
+            [series_line(history, "lb_config_age_s", "since they last matched the catalog", "ink")],
         ),
         Panel("backends", "Backends of the load balancer", "backends", backends),
-        Panel("answers", "Requests through the load balancer", "ms", [Line("a page", "n1", answers, "dots")], LATENCY_NOTE, log=True),
-        Panel("renders", "Renderings of the balancer's configuration", "", [line_of(history, "lb_rerenders", "since the start", "ink")]),
-        Panel("deploys", "Canary deploys", "ms", [line_of(history, "deploy_ms", "until the first answer", "n1", "dots")], "Gaps: failed."),
-        Panel("failed", "Failed deploys", "", _per_target(history, "deploys_failed", "at "), "Since the start, by step."),
+        Panel("answers", "Requests through the load balancer", "ms", [ChartLine("a page", "n1", answers, "dots")], LATENCY_NOTE, log=True),
+        Panel(
+            "renders", "Renderings of the balancer's configuration", "", [series_line(history, "lb_rerenders", "since the start", "ink")]
+        ),
+        Panel(
+            "deploys", "Canary deploys", "ms", [series_line(history, "deploy_ms", "until the first answer", "n1", "dots")], "Gaps: failed."
+        ),
+        Panel("failed", "Failed deploys", "", _lines_per_target(history, "deploys_failed", "at "), "Since the start, by step."),
     ]

@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from lab.report.run.page import render
+from lab.report.run.page import render_report
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, open_page, write_file
 
@@ -15,7 +15,7 @@ pytestmark = NEEDS_CHROMIUM
 def test_an_hour_is_a_small_page_that_is_drawn_in_time(browser, tmp_path: Path) -> None:
     history, verdict = histories.hour().judged()
     begun_s = time.process_time()
-    page = write_file(tmp_path / "report.html", render(history, verdict))
+    page = write_file(tmp_path / "report.html", render_report(history, verdict))
     assert time.process_time() - begun_s <= RENDERED_S_MAX
     assert len(history.events) > 150_000
     assert page.stat().st_size <= BYTES_MAX

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.report.run.page import render
+from lab.report.run.page import render_report
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
 
@@ -15,7 +15,7 @@ pytestmark = NEEDS_CHROMIUM
 
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return write_file(tmp_path_factory.mktemp("report") / "report.html", render(*histories.cascade().judged()))
+    return write_file(tmp_path_factory.mktemp("report") / "report.html", render_report(*histories.cascade().judged()))
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def test_charts_draw_without_console_errors_requests_or_accessibility_violations
 
 def test_a_long_word_breaks_on_a_phone(browser, tmp_path: Path) -> None:
     story = histories.baseline().asking(title="Donaudampfschifffahrt" * 9, hypothesis="x" * 200)
-    page = write_file(tmp_path / "report.html", render(*story.judged()))
+    page = write_file(tmp_path / "report.html", render_report(*story.judged()))
     with open_page(browser, page.as_uri(), (390, "light")) as opened:
         assert opened.evaluate("document.documentElement.scrollWidth <= innerWidth")
 

@@ -13,7 +13,7 @@ from prometheus_client.openmetrics.parser import text_string_to_metric_families
 from lab.core.paths import cache
 from lab.experiments.load import load_experiment
 from lab.report.exports.stored import StoredRun
-from lab.report.exports.table import FORMATS
+from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from tests import histories
 
 HERE = Path(__file__).parent
@@ -32,7 +32,7 @@ def cascade() -> StoredRun:
 
 
 def write(run: StoredRun, form: str, folder: Path) -> Path:
-    for name, content in FORMATS[form](run).items():  # type: ignore[index]
+    for name, content in EXPORTERS_BY_FORMAT[form](run).items():  # type: ignore[index]
         (folder / name).write_bytes(content)
     return folder
 
@@ -44,7 +44,7 @@ def ran(*command: object, cwd: Path, **more: object) -> subprocess.CompletedProc
 def test_junit_is_valid_for_jenkins(stored: StoredRun) -> None:
     etree = pytest.importorskip("lxml.etree", reason="uv sync --group formats")
     schema = etree.XMLSchema(etree.parse(HERE / "junit-10.xsd"))
-    report = etree.fromstring(FORMATS["junit"](stored)["junit.xml"])
+    report = etree.fromstring(EXPORTERS_BY_FORMAT["junit"](stored)["junit.xml"])
     assert schema.validate(report), schema.error_log
     report[0].set("tests_", "1")
     assert not schema.validate(report)
@@ -69,7 +69,7 @@ def test_prometheus_backfills_the_series(cascade: StoredRun, tmp_path: Path) -> 
 
 
 def test_the_parser_of_prometheus_client_reads_back_what_was_written(cascade: StoredRun) -> None:
-    files = FORMATS["openmetrics"](cascade)
+    files = EXPORTERS_BY_FORMAT["openmetrics"](cascade)
     families = {family.name: family for family in text_string_to_metric_families(files["series.txt"].decode())}
     counter = families["cascade_lab_evictions"]
     assert (counter.type, counter.samples[-1].value) == ("counter", 40.0)
@@ -139,7 +139,7 @@ def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: StoredRu
     (tmp_path / "own.json").write_text(json.dumps(experiment), encoding="utf-8")
     assert chaos(tmp_path, "run", "own.json").returncode == 0
     theirs = json.loads((tmp_path / "journal.json").read_text(encoding="utf-8"))
-    ours = json.loads(FORMATS["chaostoolkit"](stored)["journal.json"])
+    ours = json.loads(EXPORTERS_BY_FORMAT["chaostoolkit"](stored)["journal.json"])
     assert set(theirs) - set(ours) <= {"chaoslib-version"}
     assert set(ours) <= set(theirs)
     assert set(ours["run"][0]) == set(theirs["run"][0])

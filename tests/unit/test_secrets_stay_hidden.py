@@ -16,7 +16,7 @@ from lab.history.recorder import Recorder
 from lab.platform.gossip_key import gossip_file
 from lab.probes.deploys import DeployProbe, IssuedToken
 from lab.probes.vault import VaultLogins, VaultProbe
-from lab.report.run.page import render
+from lab.report.run.page import render_report
 from lab.runner.sampling import ProbeSampler
 from tests import histories
 from tests.fakes import FakeClock
@@ -90,7 +90,7 @@ def test_no_secret_is_in_the_history_the_verdict_or_the_report_of_a_run(tmp_path
         story.add(100.0, "sample", **{name: line[name] for name in line if name not in ("seq", "at_s", "kind", "cause")})
     history: History = story.history()
     found = judge(history, histories.requests())
-    for text in (path.read_text(encoding="utf-8"), found.to_json(), render(history, found)):
+    for text in (path.read_text(encoding="utf-8"), found.to_json(), render_report(history, found)):
         assert MARK not in text
 
 

@@ -8,10 +8,10 @@ from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
 from lab.core.formatting import number
 from lab.history.event_fields import COUNT_FIELDS
-from lab.report.chain_figures import CLAIMS_IN_FULL
+from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 from lab.report.diff.sides import Side, common_axis, overlay_charts
 from lab.report.run import chain
-from lab.report.run.page import settings
+from lab.report.run.page import settings_by_group
 from lab.report.run.sentence import summarize_run
 from lab.report.template import fill
 
@@ -103,7 +103,7 @@ def _line(cells: Sequence[str], widths: Sequence[int]) -> str:
 
 
 def _settings(run: Side) -> dict[str, str]:
-    every = {f"{group}.{name}": value for group, rows in settings(run.history) for name, value in rows}
+    every = {f"{group}.{name}": value for group, rows in settings_by_group(run.history) for name, value in rows}
     return {
         name: value
         for name, value in every.items()
@@ -143,7 +143,7 @@ def _peak_of(result: LinkResult) -> str:
 
 
 def _claims(run: Side) -> dict[str, str]:
-    return {figure.title: number(figure.of(run.verdict), figure.unit) for figure in CLAIMS_IN_FULL}
+    return {figure.title: number(figure.of(run.verdict), figure.unit) for figure in INCIDENT_FIGURES_WITH_LATENCIES}
 
 
 def _logs(run: Side) -> dict[str, str]:

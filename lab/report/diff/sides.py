@@ -10,7 +10,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import short_node
 from lab.history.history import History, Sample
-from lab.report.panels import Line, Panel, legend, panels
+from lab.report.panels import ChartLine, Panel, build_panels, legend_row
 from lab.report.run.chain import TimeAxis
 from lab.report.run.sentence import is_simulated
 
@@ -78,12 +78,12 @@ def overlay_charts(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, st
 
     The lines of all nodes are combined to their maximum. Single samples are skipped if there is a line with their percentile.
     """
-    charts: dict[tuple[str, str], tuple[Panel, list[Line], list[dict[str, str]]]] = {}
+    charts: dict[tuple[str, str], tuple[Panel, list[ChartLine], list[dict[str, str]]]] = {}
     for run, tone in zip(sides, TONES, strict=True):
         for key, (panel, points) in _lines_of(run).items():
             _, lines, words = charts.setdefault(key, (panel, [], []))
-            lines.append(Line(run.label, tone, [Sample(point.at_s - run.origin_s, point.value) for point in points]))
-            words.append(legend(Line(run.label, tone, points), panel.unit, run.times))
+            lines.append(ChartLine(run.label, tone, [Sample(point.at_s - run.origin_s, point.value) for point in points]))
+            words.append(legend_row(ChartLine(run.label, tone, points), panel.unit, run.times))
     named = []
     for (panel_id, label), (panel, lines, words) in charts.items():
         labels = [name for other_id, name in charts if other_id == panel_id]
@@ -97,7 +97,7 @@ def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
     """Return the chart and the points of each line of the run, keyed by chart and line name."""
     nodes = {short_node(event["node"]) for event in run.history.events_of("node")}
     lines: dict[tuple[str, str], tuple[Panel, Series]] = {}
-    for panel in panels(run.history):
+    for panel in build_panels(run.history):
         if all(line.label in nodes for line in panel.lines):
             frame = replace(panel, note=f"{panel.note} Maximum of all nodes.".strip())
             lines[panel.id, "nodes"] = (frame, bucket_maxima([line.points for line in panel.lines]))

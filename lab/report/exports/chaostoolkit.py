@@ -8,50 +8,54 @@ import json
 from typing import Any
 
 from lab.history.history import Event
-from lab.report.exports.stored import Files, StoredRun
+from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.run.sentence import summarize_run
 
-MARGIN_S = 600.0
+SETUP_AND_HEAL_ALLOWANCE_S = 600.0
 """Setup and healing get this time in addition to the phases. It is enough to recreate the cluster on a slow machine."""
 
 
-def chaostoolkit(run: StoredRun) -> Files:
+def export_chaostoolkit(run: StoredRun) -> ExportedFiles:
     """Return `experiment.json`, `journal.json`, and the lab's experiment file, which the first one uses."""
-    experiment = experiment_of(run)
+    experiment = build_experiment(run)
     return {
-        "experiment.json": _text(experiment),
-        "journal.json": _text(journal_of(run, experiment)),
-        file_name(run): _text(run.experiment),
+        "experiment.json": _json_bytes(experiment),
+        "journal.json": _json_bytes(build_journal(run, experiment)),
+        experiment_file_name(run): _json_bytes(run.experiment),
     }
 
 
-def file_name(run: StoredRun) -> str:
+def experiment_file_name(run: StoredRun) -> str:
     """Return the name of the lab's experiment file. It is JSON, which is valid YAML."""
     return f"{run.verdict.experiment}.yaml"
 
 
-def experiment_of(run: StoredRun) -> dict[str, Any]:
+def build_experiment(run: StoredRun) -> dict[str, Any]:
     """Return the experiment in Chaos Toolkit's open specification, version 1.0.0."""
     spec = run.experiment
     phases_s = sum(float(spec.get(name, 0)) for name in ("steady_s", "outage_s", "flood_s", "recovery_s"))
     return {
         "version": "1.0.0",
         "title": spec["title"],
-        "description": f"{spec['hypothesis']} Executed by the Cascade Lab; run it in the folder of {file_name(run)}.",
+        "description": f"{spec['hypothesis']} Executed by the Cascade Lab; run it in the folder of {experiment_file_name(run)}.",
         "tags": ["cascade-lab", spec["name"], *sorted({fault["fault"] for fault in spec.get("faults", ())})],
         "steady-state-hypothesis": {"title": "No fault of the lab is active on this machine", "probes": [_no_fault_probe()]},
-        "method": [_activity("action", f"run {run.verdict.experiment}", ["run", file_name(run)], phases_s + MARGIN_S)],
-        "rollbacks": [_activity("action", "heal all faults", ["heal"], MARGIN_S)],
+        "method": [
+            _lab_command_activity(
+                "action", f"run {run.verdict.experiment}", ["run", experiment_file_name(run)], phases_s + SETUP_AND_HEAL_ALLOWANCE_S
+            )
+        ],
+        "rollbacks": [_lab_command_activity("action", "heal all faults", ["heal"], SETUP_AND_HEAL_ALLOWANCE_S)],
     }
 
 
-def journal_of(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
+def build_journal(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
     """Return the journal that `chaos run` would have written. Simulated runs are marked in its output."""
     healed = not _open_faults(run)
     probe = experiment["steady-state-hypothesis"]["probes"][0]
     end_s = run.history.end_s
-    before = {**_entry(run, probe, 0.0, 0.0, {"open_faults": []}), "tolerance_met": True}
-    after = {**_entry(run, probe, end_s, end_s, {"open_faults": _open_faults(run)}), "tolerance_met": healed}
+    before = {**_journal_entry(run, probe, 0.0, 0.0, {"open_faults": []}), "tolerance_met": True}
+    after = {**_journal_entry(run, probe, end_s, end_s, {"open_faults": _open_faults(run)}), "tolerance_met": healed}
     states = {
         "before": {"steady_state_met": True, "probes": [before]},
         "after": {"steady_state_met": healed, "probes": [after]},
@@ -64,7 +68,7 @@ def journal_of(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
         "verdict": run.verdict.verdict,
         "world": run.world,
     }
-    entry = _entry(run, experiment["method"][0], 0.0, end_s, output)
+    entry = _journal_entry(run, experiment["method"][0], 0.0, end_s, output)
     entry["status"] = "succeeded" if run.verdict.status == "completed" else "failed"
     return {
         "platform": str((run.history.header.get("host") or {}).get("kernel", "unknown")),
@@ -75,25 +79,25 @@ def journal_of(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
         "steady_states": states,
         "run": [entry],
         "rollbacks": [],
-        **_period(run, 0.0, end_s),
+        **_journal_time_fields(run, 0.0, end_s),
     }
 
 
 def _no_fault_probe() -> dict[str, Any]:
-    probe = _activity("probe", "no fault is active", ["status", "--json"], 60.0)
+    probe = _lab_command_activity("probe", "no fault is active", ["status", "--json"], 60.0)
     return {**probe, "tolerance": {"type": "regex", "pattern": '"open_faults":\\s*\\[\\]', "target": "stdout"}}
 
 
-def _activity(kind: str, name: str, arguments: list[str], timeout_s: float) -> dict[str, Any]:
+def _lab_command_activity(kind: str, name: str, arguments: list[str], timeout_s: float) -> dict[str, Any]:
     provider = {"type": "process", "path": "lab", "arguments": " ".join(arguments), "timeout": int(timeout_s)}
     return {"type": kind, "name": name, "provider": provider}
 
 
-def _entry(run: StoredRun, activity: dict[str, Any], begin_s: float, end_s: float, output: object) -> dict[str, Any]:
-    return {"activity": activity, "output": output, "status": "succeeded", **_period(run, begin_s, end_s)}
+def _journal_entry(run: StoredRun, activity: dict[str, Any], begin_s: float, end_s: float, output: object) -> dict[str, Any]:
+    return {"activity": activity, "output": output, "status": "succeeded", **_journal_time_fields(run, begin_s, end_s)}
 
 
-def _period(run: StoredRun, begin_s: float, end_s: float) -> dict[str, Any]:
+def _journal_time_fields(run: StoredRun, begin_s: float, end_s: float) -> dict[str, Any]:
     return {"start": run.utc(begin_s).isoformat(), "end": run.utc(end_s).isoformat(), "duration": round(end_s - begin_s, 3)}
 
 
@@ -108,5 +112,5 @@ def _exit_code(run: StoredRun) -> int:
     return 0 if run.verdict.as_expected else 3 if run.verdict.verdict == "unknown" else 1
 
 
-def _text(value: object) -> bytes:
+def _json_bytes(value: object) -> bytes:
     return (json.dumps(value, indent=2, ensure_ascii=False) + "\n").encode()

@@ -9,7 +9,7 @@ from typing import Literal
 from lab.checkers.limits import LimitResult
 from lab.checkers.result import LinkResult
 from lab.checkers.shippers import ShipperResult
-from lab.report.exports.stored import Files, StoredRun
+from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.run.sentence import summarize_run
 
 Outcome = Literal["passed", "failure", "error", "skipped"]
@@ -25,14 +25,18 @@ class Case:
     time_s: float = 0.0
 
 
-def junit(run: StoredRun) -> Files:
+def export_junit(run: StoredRun) -> ExportedFiles:
     """Return `junit.xml`, which is valid against the schema of Jenkins' xunit plugin (junit-10.xsd)."""
     started = run.started.replace(tzinfo=None).isoformat(timespec="seconds")
-    times = {"time": _time(run.history.end_s), "timestamp": started}
-    return {"junit.xml": document(run.verdict.experiment, all_cases(run), _facts(run), summarize_run(run.history, run.verdict), times)}
+    times = {"time": _format_seconds(run.history.end_s), "timestamp": started}
+    return {
+        "junit.xml": render_junit_xml(
+            run.verdict.experiment, build_test_cases(run), _suite_properties(run), summarize_run(run.history, run.verdict), times
+        )
+    }
 
 
-def document(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], summary: str, times: Mapping[str, str]) -> bytes:
+def render_junit_xml(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], summary: str, times: Mapping[str, str]) -> bytes:
     """Return a JUnit file with one test suite.
 
     Args:
@@ -51,20 +55,20 @@ def document(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], s
     for key, value in facts.items():
         ET.SubElement(properties, "property", {"name": key, "value": value})
     for case in cases:
-        element = ET.SubElement(suite, "testcase", {"classname": name, "name": case.name, "time": _time(case.time_s)})
+        element = ET.SubElement(suite, "testcase", {"classname": name, "name": case.name, "time": _format_seconds(case.time_s)})
         if case.outcome == "passed":
             ET.SubElement(element, "system-out").text = case.message
         else:
             ET.SubElement(element, case.outcome, {"message": case.message})
     ET.SubElement(suite, "system-out").text = summary
     for part in root.iter():
-        part.text = part.text and _printable(part.text)
-        part.attrib.update({name: _printable(value) for name, value in part.items()})
+        part.text = part.text and _strip_invalid_xml_characters(part.text)
+        part.attrib.update({name: _strip_invalid_xml_characters(value) for name, value in part.items()})
     ET.indent(root)
     return bytes(ET.tostring(root, encoding="utf-8", xml_declaration=True)) + b"\n"
 
 
-def all_cases(run: StoredRun) -> list[Case]:
+def build_test_cases(run: StoredRun) -> list[Case]:
     """Return the test cases of the links, the limits and the run itself."""
     verdict = run.verdict
     reasons = "; ".join(verdict.reasons)
@@ -73,8 +77,8 @@ def all_cases(run: StoredRun) -> list[Case]:
     return [
         *(_link_case(result, verdict.expected.verdict, verdict.expected.links) for result in verdict.links),
         *(_limit_case(result) for result in verdict.limits),
-        _order_case(verdict.evidence.out_of_order),
-        _lines_case(run),
+        _link_order_case(verdict.evidence.out_of_order),
+        _log_accounting_case(run),
         *(_shipper_case(result) for result in verdict.shippers),
         Case("the run is as expected", outcome, f"{answer}: {reasons}"),
     ]
@@ -95,11 +99,11 @@ def _limit_case(result: LimitResult) -> Case:
     return Case(f"limit {result.name}", outcomes[result.status], result.reason)
 
 
-def _order_case(wrong: list[str]) -> Case:
+def _link_order_case(wrong: list[str]) -> Case:
     return Case("links fire in order of cause", "failure" if wrong else "passed", "; ".join(wrong) or "each after one of its causes")
 
 
-def _lines_case(run: StoredRun) -> Case:
+def _log_accounting_case(run: StoredRun) -> Case:
     name = "every log line is accounted for"
     logs = run.verdict.logs
     if logs is None:
@@ -117,7 +121,7 @@ def _shipper_case(result: ShipperResult) -> Case:
     return Case(f"the lines of the shipper {result.shipper} are counted", "passed", counts)
 
 
-def _facts(run: StoredRun) -> dict[str, str]:
+def _suite_properties(run: StoredRun) -> dict[str, str]:
     header = run.history.header
     versions = {f"version.{name}": str(value) for name, value in (header.get("versions") or {}).items()}
     git = header.get("git") or {}
@@ -126,10 +130,10 @@ def _facts(run: StoredRun) -> dict[str, str]:
     return {**facts, "status": run.verdict.status, "verdict": run.verdict.verdict, **versions}
 
 
-def _time(seconds: float) -> str:
+def _format_seconds(seconds: float) -> str:
     return f"{seconds:.3f}"
 
 
-def _printable(text: str) -> str:
+def _strip_invalid_xml_characters(text: str) -> str:
     """Remove the characters that XML 1.0 does not allow: most control characters, and halves of surrogate pairs."""
     return re.sub(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]", "", text)

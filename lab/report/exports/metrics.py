@@ -6,14 +6,14 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
 
-PREFIX = "cascade_lab_"
+METRIC_NAME_PREFIX = "cascade_lab_"
 
 _UNIT_SUFFIXES = (("_per_s", "_per_second", 1.0), ("_ms", "_seconds", 1e-3), ("_s", "_seconds", 1.0))
 """Each entry maps the suffix of a series to that of the metric and a factor. The first match counts."""
 
 
 @dataclass(frozen=True, slots=True)
-class Metric:
+class MetricDefinition:
     """Describes the metric of a series: `value * factor` is in the base unit at the end of its name."""
 
     name: str
@@ -28,12 +28,12 @@ class Metric:
         return kind(self.name, self.help, labels=["experiment", "run", "world", "target"], unit=self.unit)
 
 
-def metric_of(series: str) -> Metric:
+def metric_for_series(series: str) -> MetricDefinition:
     """Return the metric of a series; series without a help text are exported too."""
     meaning = {**SERIES_HELP, **REQUEST_SERIES_HELP}.get(series, f"The series {series} of the lab.")
     if series.endswith("_total"):
-        return Metric(PREFIX + series.removesuffix("_total"), 1.0, counter=True, unit="", help=meaning)
+        return MetricDefinition(METRIC_NAME_PREFIX + series.removesuffix("_total"), 1.0, counter=True, unit="", help=meaning)
     ending, suffix, factor = next(((e, w, f) for e, w, f in _UNIT_SUFFIXES if series.endswith(e)), ("", "", 1.0))
-    name = PREFIX + series.removesuffix(ending) + suffix
+    name = METRIC_NAME_PREFIX + series.removesuffix(ending) + suffix
     unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
-    return Metric(name, factor, counter=False, unit=unit, help=meaning)
+    return MetricDefinition(name, factor, counter=False, unit=unit, help=meaning)

@@ -13,78 +13,80 @@ from prometheus_client.registry import Collector
 
 from lab.checkers.series import by_target, read_series
 from lab.history.event_fields import COUNT_FIELDS
-from lab.report.exports.metrics import PREFIX, metric_of
-from lab.report.exports.stored import Files, StoredRun
+from lab.report.exports.metrics import METRIC_NAME_PREFIX, metric_for_series
+from lab.report.exports.stored import ExportedFiles, StoredRun
 
 
-def openmetrics(run: StoredRun) -> Files:
+def export_openmetrics(run: StoredRun) -> ExportedFiles:
     """Return `summary.txt` and `series.txt`."""
-    return {"summary.txt": openmetrics_text(summary(run)), "series.txt": openmetrics_text(series(run))}
+    return {"summary.txt": openmetrics_text(summary_metrics(run)), "series.txt": openmetrics_text(series_metrics(run))}
 
 
 def openmetrics_text(families: Iterable[Metric]) -> bytes:
     """Serialize the metrics as OpenMetrics 1.0."""
-    return generate_latest(_Families(families))  # type: ignore[arg-type,no-any-return,no-untyped-call,unused-ignore]
+    return generate_latest(_StaticCollector(families))  # type: ignore[arg-type,no-any-return,no-untyped-call,unused-ignore]
 
 
 def prometheus_text(families: Iterable[Metric]) -> bytes:
     """Serialize the metrics in the older text format of Prometheus, which all versions and tools can read."""
-    return generate_classic(_Families(families))
+    return generate_classic(_StaticCollector(families))
 
 
-def gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], float | None]]) -> GaugeMetricFamily:
+def build_gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], float | None]]) -> GaugeMetricFamily:
     """Return a gauge. Samples without a value are skipped, because missing is not zero."""
     present = [(labels, value) for labels, value in samples if value is not None]
     unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
-    family = GaugeMetricFamily(PREFIX + name, meaning, labels=list(present[0][0]) if present else [], unit=unit)
+    family = GaugeMetricFamily(METRIC_NAME_PREFIX + name, meaning, labels=list(present[0][0]) if present else [], unit=unit)
     for labels, value in present:
         family.add_metric(list(labels.values()), value)
     return family
 
 
-def summary(run: StoredRun) -> Iterator[Metric]:
+def summary_metrics(run: StoredRun) -> Iterator[Metric]:
     """Yield the result of the run as metrics. Times are seconds on the run clock."""
     verdict = run.verdict
     run_labels = {"experiment": verdict.experiment, "run": run.name, "world": run.world}
     facts = {**run_labels, "verdict": verdict.verdict, "expected": verdict.expected.verdict, "status": verdict.status}
-    yield gauge("run_info", "The run and its verdict.", [(facts, 1.0)])
-    yield gauge("run_as_expected", "1 if the result of the run is as expected.", [(run_labels, float(verdict.as_expected))])
-    yield gauge("run_duration_seconds", "Length of the run.", [(run_labels, run.history.end_s)])
+    yield build_gauge("run_info", "The run and its verdict.", [(facts, 1.0)])
+    yield build_gauge("run_as_expected", "1 if the result of the run is as expected.", [(run_labels, float(verdict.as_expected))])
+    yield build_gauge("run_duration_seconds", "Length of the run.", [(run_labels, run.history.end_s)])
     links = [({**run_labels, "link": str(result.link), "title": result.title}, result) for result in verdict.links]
     clear = [(labels, result) for labels, result in links if result.status in {"fired", "quiet"}]
-    yield gauge("link_fired", "1 if the link fired, 0 if it stayed quiet.", [(tags, float(r.status == "fired")) for tags, r in clear])
+    yield build_gauge("link_fired", "1 if the link fired, 0 if it stayed quiet.", [(tags, float(r.status == "fired")) for tags, r in clear])
     for name, meaning in (
         ("fired_at", "When the link fired."),
         ("lag", "Time since the link that caused it."),
         ("recovered_at", "Time from which on the link had recovered."),
     ):
-        yield gauge(f"link_{name}_seconds", meaning, [(labels, getattr(result, f"{name}_s")) for labels, result in links])
+        yield build_gauge(f"link_{name}_seconds", meaning, [(labels, getattr(result, f"{name}_s")) for labels, result in links])
     peaks = [({**labels, "unit": result.unit}, result.peak) for labels, result in links]
-    yield gauge("link_peak", "Largest value of the link's measure, in the unit of its label.", peaks)
+    yield build_gauge("link_peak", "Largest value of the link's measure, in the unit of its label.", peaks)
     limits = [({**run_labels, "limit": limit.name, "series": limit.series}, limit) for limit in verdict.limits]
     judged = [(labels, float(limit.status == "broken")) for labels, limit in limits if limit.status != "unknown"]
-    yield gauge("limit_broken", "1 if the limit was broken, 0 if it was kept.", judged)
-    yield gauge("limit_value", "What the limit is on, in the unit of its series.", [(labels, limit.value) for labels, limit in limits])
+    yield build_gauge("limit_broken", "1 if the limit was broken, 0 if it was kept.", judged)
+    yield build_gauge(
+        "limit_value", "What the limit is on, in the unit of its series.", [(labels, limit.value) for labels, limit in limits]
+    )
     if verdict.logs is not None:
         fates = [({**run_labels, "fate": fate}, float(getattr(verdict.logs, fate))) for fate in COUNT_FIELDS["accounting"]]
-        yield gauge("log_lines", "Where the log lines went.", fates)
+        yield build_gauge("log_lines", "Where the log lines went.", fates)
     if verdict.shippers:
         fates = [
             ({**run_labels, "shipper": result.shipper, "fate": fate}, float(getattr(result, fate)))
             for result in verdict.shippers
             for fate in ("written", "delivered", "lost", "backlog", "duplicates")
         ]
-        yield gauge("shipper_lines", "Where the log lines of each shipper went.", fates)
+        yield build_gauge("shipper_lines", "Where the log lines of each shipper went.", fates)
         times = [({**run_labels, "shipper": result.shipper}, result.catch_up_s) for result in verdict.shippers]
-        yield gauge("shipper_catch_up_seconds", "Time from Kafka's return until the shipper's backlog had arrived.", times)
-    yield from _requests(run, run_labels)
+        yield build_gauge("shipper_catch_up_seconds", "Time from Kafka's return until the shipper's backlog had arrived.", times)
+    yield from _request_metrics(run, run_labels)
 
 
-def series(run: StoredRun) -> Iterator[Metric]:
+def series_metrics(run: StoredRun) -> Iterator[Metric]:
     """Yield every sample with a value, with its time in UTC. Equal times are moved by a millisecond, because times must rise."""
     started_ms = round(run.started.timestamp() * 1000)
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
-        metric = metric_of(name)
+        metric = metric_for_series(name)
         family = metric.family()
         for target, points in by_target(read_series(run.history, name)).items():
             labels, at_ms = [run.verdict.experiment, run.name, run.world, target], 0
@@ -95,7 +97,7 @@ def series(run: StoredRun) -> Iterator[Metric]:
         yield family
 
 
-class _Families(Collector):
+class _StaticCollector(Collector):
     """Wraps metric families in the collector that `generate_latest` needs."""
 
     def __init__(self, families: Iterable[Metric]) -> None:
@@ -105,7 +107,7 @@ class _Families(Collector):
         return self._families
 
 
-def _requests(run: StoredRun, run_labels: Mapping[str, str]) -> Iterator[Metric]:
+def _request_metrics(run: StoredRun, run_labels: Mapping[str, str]) -> Iterator[Metric]:
     requests = run.verdict.requests
     if requests is None:
         return
@@ -114,11 +116,11 @@ def _requests(run: StoredRun, run_labels: Mapping[str, str]) -> Iterator[Metric]
         labelled = [({**run_labels, label: name}, group) for name, group in groups.items()]
         counts = [({**labels, "outcome": "failed"}, float(group.failed)) for labels, group in labelled]
         counts += [({**labels, "outcome": "answered"}, float(group.n - group.failed)) for labels, group in labelled]
-        yield gauge(f"{prefix}requests", f"Number {what}.", counts)
+        yield build_gauge(f"{prefix}requests", f"Number {what}.", counts)
         for share in ("p50", "p99"):
-            tails = [(labels, _seconds(getattr(group, f"latency_ms_{share}"))) for labels, group in labelled]
-            yield gauge(f"{prefix}request_latency_{share}_seconds", f"The {share} {what}; 10 s is no answer.", tails)
+            tails = [(labels, _ms_to_seconds(getattr(group, f"latency_ms_{share}"))) for labels, group in labelled]
+            yield build_gauge(f"{prefix}request_latency_{share}_seconds", f"The {share} {what}; 10 s is no answer.", tails)
 
 
-def _seconds(value_ms: float | None) -> float | None:
+def _ms_to_seconds(value_ms: float | None) -> float | None:
     return None if value_ms is None else value_ms / 1000

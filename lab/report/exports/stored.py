@@ -9,10 +9,10 @@ from lab.checkers.verdict import Verdict
 from lab.history.history import Event, History
 from lab.report.run.sentence import is_simulated
 
-Files = dict[str, bytes]
+ExportedFiles = dict[str, bytes]
 """An export returns the content of each file by name."""
 
-EPOCH = datetime.fromtimestamp(0, UTC)
+UNIX_EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class StoredRun:
     name: str
     history: History
     verdict: Verdict
-    made: datetime = EPOCH
+    made: datetime = UNIX_EPOCH
 
     @property
     def experiment(self) -> dict[str, Any]:

@@ -3,18 +3,18 @@
 from collections.abc import Callable, Mapping
 from typing import Literal
 
-from lab.report.exports.chaostoolkit import chaostoolkit
-from lab.report.exports.columns import csv_files, parquet
-from lab.report.exports.junit import junit
-from lab.report.exports.openmetrics import openmetrics
-from lab.report.exports.stored import Files, StoredRun
+from lab.report.exports.chaostoolkit import export_chaostoolkit
+from lab.report.exports.columns import export_csv, export_parquet
+from lab.report.exports.junit import export_junit
+from lab.report.exports.openmetrics import export_openmetrics
+from lab.report.exports.stored import ExportedFiles, StoredRun
 
-Format = Literal["junit", "openmetrics", "parquet", "csv", "chaostoolkit"]
+ExportFormat = Literal["junit", "openmetrics", "parquet", "csv", "chaostoolkit"]
 
-FORMATS: Mapping[Format, Callable[[StoredRun], Files]] = {
-    "junit": junit,
-    "openmetrics": openmetrics,
-    "parquet": parquet,
-    "csv": csv_files,
-    "chaostoolkit": chaostoolkit,
+EXPORTERS_BY_FORMAT: Mapping[ExportFormat, Callable[[StoredRun], ExportedFiles]] = {
+    "junit": export_junit,
+    "openmetrics": export_openmetrics,
+    "parquet": export_parquet,
+    "csv": export_csv,
+    "chaostoolkit": export_chaostoolkit,
 }

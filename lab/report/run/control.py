@@ -12,7 +12,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError
 from lab.core.stored import subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
-from lab.report.chain_figures import FIGURES, formatted
+from lab.report.chain_figures import FIGURES, format_figure
 from lab.report.folder import read
 from lab.report.serve.run_index import display_name, read_header
 
@@ -35,7 +35,7 @@ class Control:
         """Return the headline figures of a run and of its control."""
         pairs = [(figure, figure.of(verdict), figure.of(self.verdict)) for figure in FIGURES]
         figures = [
-            (figure.title, formatted(own, figure.unit), formatted(other, figure.unit))
+            (figure.title, format_figure(own, figure.unit), format_figure(other, figure.unit))
             for figure, own, other in pairs
             if (own, other) != (None, None)
         ]

@@ -14,7 +14,7 @@ from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe
-from lab.report.panels import NODE_TONES, Line, Panel, figures, panels
+from lab.report.panels import NODE_COLOURS, ChartLine, Panel, build_panels, legend_rows
 from lab.report.run import chain, kube_log, machine, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import board
@@ -23,12 +23,12 @@ from lab.report.run.sentence import extra_sentences, summarize_run
 from lab.report.run.state import RunState, RunTracker
 from lab.report.template import fill
 
-_SHOWN_ELSEWHERE = ("experiment", "fidelity", "cause")
-SHORT_TILES = ("nodes NotReady", "of the pods evicted", "Consul read p99", "gossip churn")
+_FIELDS_NOT_IN_SETTINGS_TABLE = ("experiment", "fidelity", "cause")
+SHORT_KEY_FIGURE_LABELS = ("nodes NotReady", "of the pods evicted", "Consul read p99", "gossip churn")
 """The large screen has these labels for the figures of `tiles`."""
 
 
-def render(history: History, verdict: Verdict, control: Control | None = None) -> str:
+def render_report(history: History, verdict: Verdict, control: Control | None = None) -> str:
     """Render the page deterministically. `control` is the same run without its faults, if there is one.
 
     Raises:
@@ -37,10 +37,10 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
     times = RunTimes.from_history(history)
     time = chain.axis(history, times)
     neighbour = verdict.evidence.neighbour
-    charts, neighbour_charts = panels(history), _neighbour_panels(history) if neighbour else []
-    timeline = _timeline(history, verdict.links, time)
+    charts, neighbour_charts = build_panels(history), _neighbour_panels(history) if neighbour else []
+    timeline = _timeline_context(history, verdict.links, time)
     log = kube_log.rows(history, time)
-    sentence, key_figures = summarize_run(history, verdict), tiles(verdict)
+    sentence, key_figures = summarize_run(history, verdict), key_figure_tiles(verdict)
     return fill(
         "page.html.j2",
         chain.chart_data(time, chain.TIME_AXIS_LABEL, timeline["shades"], [*charts, *neighbour_charts]),
@@ -55,7 +55,7 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
         result={
             "verdict": verdict,
             "sentence": sentence,
-            "figures": list(zip((tile[0] for tile in key_figures), SHORT_TILES, strict=False)),
+            "figures": list(zip((tile[0] for tile in key_figures), SHORT_KEY_FIGURE_LABELS, strict=False)),
         },
         shippers=shippers.rows(verdict.shippers, time),
         control=control,
@@ -63,15 +63,18 @@ def render(history: History, verdict: Verdict, control: Control | None = None) -
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
         event_marks=kube_log.marks(log, time),
-        charts=[(panel, figures(panel, times)) for panel in charts],
+        charts=[(panel, legend_rows(panel, times)) for panel in charts],
         neighbour=neighbour,
-        neighbour_charts=[(panel, figures(panel, times)) for panel in neighbour_charts],
-        neighbour_links=[_row(result, neighbour.links, (), time) for result in neighbour.links] if neighbour else [],
-        links=[_row(result, verdict.links, causes.explain_link(history, verdict, result.link).path, time) for result in verdict.links],
+        neighbour_charts=[(panel, legend_rows(panel, times)) for panel in neighbour_charts],
+        neighbour_links=[_link_table_row(result, neighbour.links, (), time) for result in neighbour.links] if neighbour else [],
+        links=[
+            _link_table_row(result, verdict.links, causes.explain_link(history, verdict, result.link).path, time)
+            for result in verdict.links
+        ],
         caveat=causes.CAVEAT,
-        logs=log_parts(verdict),
+        logs=log_accounting_shares(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
-        settings=settings(history),
+        settings=settings_by_group(history),
         machine=machine.sentences(history),
         fidelity=[verdict.fidelity] if isinstance(verdict.fidelity, str) else verdict.fidelity,
     )
@@ -96,7 +99,7 @@ class PartialRun:
     @cached_property
     def context(self) -> dict[str, Any]:
         """Return the template variables of the parts that change every second."""
-        timeline = _timeline(self.history, self.links, self.axis, self.state.at_s) if self.axis else None
+        timeline = _timeline_context(self.history, self.links, self.axis, self.state.at_s) if self.axis else None
         if timeline and self.axis:
             phases, end_s = self.state.plan()
             ends = [*(begin_s for _, begin_s in phases[1:]), end_s]
@@ -110,9 +113,9 @@ class PartialRun:
         return self.context["timeline"]["shades"] if self.axis else []
 
 
-def render_live(run: PartialRun, version: str) -> str:
+def render_live_report(run: PartialRun, version: str) -> str:
     """Render the same page for a run in progress. The parts that need a verdict are left out."""
-    charts = panels(run.history) if run.axis else []
+    charts = build_panels(run.history) if run.axis else []
     header: Event | dict[str, Any] = run.history.first_event("run") or {}
     times = RunTimes.from_history(run.history)
     # A browser can update its page in place for as long as the layout stays the same.
@@ -122,7 +125,7 @@ def render_live(run: PartialRun, version: str) -> str:
         chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), chain.TIME_AXIS_LABEL, run.shades, charts),
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
-        charts=[(panel, figures(panel, times)) for panel in charts],
+        charts=[(panel, legend_rows(panel, times)) for panel in charts],
         **dict.fromkeys(("result", "tiles", "shippers", "control", "log", "event_marks")),
         **run.context,
     )
@@ -133,7 +136,7 @@ def render_live_parts(run: PartialRun) -> str:
     return fill("live_parts.html.j2", None, **run.context)
 
 
-def _timeline(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
+def _timeline_context(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
     """Return the graphics that are drawn without a script. `until_s` is the present time of a run in progress."""
     return {
         "clock": chain.TIME_AXIS_LABEL,
@@ -161,14 +164,14 @@ def _neighbour_panels(history: History) -> list[Panel]:
     Its app node is named like the first cluster's core node, so it needs a colour other than grey.
     """
 
-    def coloured(line: Line) -> Line:
-        return replace(line, tone=NODE_TONES[0]) if line.label.endswith("-worker") else line
+    def coloured(line: ChartLine) -> ChartLine:
+        return replace(line, tone=NODE_COLOURS[0]) if line.label.endswith("-worker") else line
 
-    charts = panels(neighbour_history(history))
+    charts = build_panels(neighbour_history(history))
     return [replace(panel, id=f"neighbour-{panel.id}", lines=[coloured(line) for line in panel.lines]) for panel in charts]
 
 
-def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
+def key_figure_tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
     """Return the key figures, each with its value, its meaning and the minimum for a cascade."""
     claims = verdict.evidence.claims
     if claims is None:
@@ -187,7 +190,7 @@ def tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
     ]
 
 
-def log_parts(verdict: Verdict) -> list[dict[str, Any]]:
+def log_accounting_shares(verdict: Verdict) -> list[dict[str, Any]]:
     """Return where the log lines went, as shares of all written lines."""
     if verdict.logs is None:
         return []
@@ -202,7 +205,7 @@ def log_parts(verdict: Verdict) -> list[dict[str, Any]]:
     return [{"label": label, "count": count, "tone": tone, "width": round(100 * count / total, 3)} for label, count, tone in counts]
 
 
-def settings(history: History) -> list[tuple[str, list[tuple[str, str]]]]:
+def settings_by_group(history: History) -> list[tuple[str, list[tuple[str, str]]]]:
     """Return all settings and facts of the first event, by group, with nested names joined by dots.
 
     The CPU caps are from the preparation phase, which overrides the first event.
@@ -210,19 +213,19 @@ def settings(history: History) -> list[tuple[str, list[tuple[str, str]]]]:
     header = history.header
     prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
     facts = {**header.fields, **({"settings": prepared[-1]} if prepared else {})}
-    others = {name: value for name, value in sorted(facts.items()) if name not in _SHOWN_ELSEWHERE}
+    others = {name: value for name, value in sorted(facts.items()) if name not in _FIELDS_NOT_IN_SETTINGS_TABLE}
     groups = {"experiment": header["experiment"]} | {name: value for name, value in others.items() if isinstance(value, Mapping)}
     single = {name: value for name, value in others.items() if name not in groups}
-    return [(name, _flat(group)) for name, group in (groups | ({"run": single} if single else {})).items()]
+    return [(name, _flatten_settings(group)) for name, group in (groups | ({"run": single} if single else {})).items()]
 
 
-def _flat(value: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:
+def _flatten_settings(value: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:
     rows: list[tuple[str, str]] = []
     for name, inner in value.items():
         if isinstance(inner, Mapping):
-            rows += _flat(inner, f"{prefix}{name}.")
+            rows += _flatten_settings(inner, f"{prefix}{name}.")
         elif isinstance(inner, Sequence) and not isinstance(inner, str) and any(isinstance(item, Mapping) for item in inner):
-            rows += _flat({str(place): item for place, item in enumerate(inner)}, f"{prefix}{name}.")
+            rows += _flatten_settings({str(place): item for place, item in enumerate(inner)}, f"{prefix}{name}.")
         elif isinstance(inner, Sequence) and not isinstance(inner, str):
             rows.append((prefix + name, ", ".join(map(str, inner)) or "none"))
         else:
@@ -230,7 +233,7 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> list[tuple[str, str]]:
     return rows
 
 
-def _row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event], time: chain.TimeAxis) -> dict[str, Any]:
+def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event], time: chain.TimeAxis) -> dict[str, Any]:
     def when(at_s: float | None) -> str:
         return formatting.seconds(None if at_s is None else at_s - time.origin_s)
 

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 from prometheus_client.core import CounterMetricFamily, Metric
 
 from lab.history.history import Event
-from lab.report.exports.metrics import metric_of
-from lab.report.exports.openmetrics import gauge
+from lab.report.exports.metrics import metric_for_series
+from lab.report.exports.openmetrics import build_gauge
 
 
 class LiveMetrics:
@@ -49,20 +49,20 @@ class LiveMetrics:
     def families(self) -> Iterator[Metric]:
         """Yield all metrics. A finished run only reports that it is not active."""
         own = self._own
-        yield gauge("run_active", "1 while the run is active.", [(own, float(not self.ended))])
+        yield build_gauge("run_active", "1 while the run is active.", [(own, float(not self.ended))])
         if self.ended:
             return
-        yield gauge("run_clock_seconds", "The clock of the run at its latest event.", [(own, self._at_s)])
-        yield gauge("run_phase", "1 for the current phase of the run.", [({**own, "phase": self._phase}, 1.0)])
+        yield build_gauge("run_clock_seconds", "The clock of the run at its latest event.", [(own, self._at_s)])
+        yield build_gauge("run_phase", "1 for the current phase of the run.", [({**own, "phase": self._phase}, 1.0)])
         nodes = [({**own, "node": node}, float(ready == "True")) for node, ready in sorted(self._nodes.items())]
-        yield gauge("node_ready", "1 if the node is Ready.", nodes)
+        yield build_gauge("node_ready", "1 if the node is Ready.", nodes)
         faults = [({**own, "fault": fault, "target": target}, float(is_open)) for (fault, target), is_open in sorted(self._faults.items())]
-        yield gauge("fault_open", "1 while the fault is active.", faults)
+        yield build_gauge("fault_open", "1 while the fault is active.", faults)
         yield from self._series(own)
 
     def _series(self, own: dict[str, str]) -> Iterator[Metric]:
         for name, by_target in sorted(self._values.items()):
-            metric = metric_of(name)
+            metric = metric_for_series(name)
             family = metric.family()
             for target, value in sorted(by_target.items()):
                 if value is not None:
@@ -76,4 +76,4 @@ class LiveMetrics:
 
 def none_running() -> Iterator[Metric]:
     """Yield the metrics while no run is active."""
-    yield gauge("run_active", "1 while the run is active.", [({"experiment": "", "run": "", "world": ""}, 0.0)])
+    yield build_gauge("run_active", "1 while the run is active.", [({"experiment": "", "run": "", "world": ""}, 0.0)])

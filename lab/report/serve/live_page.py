@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from lab.history.history import History
-from lab.report.panels import new_points
+from lab.report.panels import points_to_append
 from lab.report.run import page
 from lab.report.serve.growing_run import GrowingRun
 
@@ -107,7 +107,7 @@ class LivePage:
     def _render(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()
         self._version = f"{now_s:.3f}"
-        html = page.render_live(view, self._version)
+        html = page.render_live_report(view, self._version)
         self._page, self._page_json = html.encode(errors="replace"), json.dumps(html).encode()
         self._axis, self._charted_events, self._batches = view.axis, len(view.history.events), []
         self._render_at_s = now_s + (time.thread_time() - started_s) / (RENDERING_CPU_SHARE * self._run.cpu_factor)
@@ -120,5 +120,5 @@ class LivePage:
             end -= 1
         if samples := [event for event in events[self._charted_events : end] if event.kind == "sample"]:
             batch = History([view.history.header, *samples])
-            self._batches.append(json.dumps(new_points(batch, view.history.origin_s), separators=(",", ":")))
+            self._batches.append(json.dumps(points_to_append(batch, view.history.origin_s), separators=(",", ":")))
         self._charted_events = end

@@ -123,7 +123,7 @@ def _stored_file(folder: Path, file: str) -> bytes:
     if file != "report.html":
         raise Refused(f"show {file}", f"the run {display_name(folder.name)} has no such file", "choose one from the list")
     history, verdict = read(folder)
-    return page.render(history, verdict, control_of(folder, history)).encode()
+    return page.render_report(history, verdict, control_of(folder, history)).encode()
 
 
 def _speed(query: Mapping[str, str]) -> float:

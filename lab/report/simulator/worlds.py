@@ -13,7 +13,7 @@ from lab.checkers.series import present_values, read_series
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.history.history import History
-from lab.report.chain_figures import CLAIMS_IN_FULL
+from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 
 TOLERANCE = 0.30
 """Times of fired links should agree within this share."""
@@ -125,7 +125,7 @@ def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float |
     for link in run.verdict.links:
         if link.link != metastable.LINK_NUMBER:
             yield (f"link {link.link}, peak of {link.measure}", link.unit, False), link.peak
-    for figure in CLAIMS_IN_FULL:
+    for figure in INCIDENT_FIGURES_WITH_LATENCIES:
         yield (figure.title, figure.unit, False), figure.of(run.verdict)
 
 

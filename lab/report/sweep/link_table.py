@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
-from lab.report.chain_figures import FIGURES, formatted_median
-from lab.report.sweep.order_statistics import median
+from lab.report.chain_figures import FIGURES, format_median
+from lab.report.sweep.order_statistics import median_with_interval
 
-Runs = Mapping[tuple[str, ...], Sequence[Verdict]]
+VerdictsByVariant = Mapping[tuple[str, ...], Sequence[Verdict]]
 CAPTION = (
     "Runs whose verdict is unknown count in no column but their own. Held: runs in which the hypothesis held. As expected: runs with the "
     "result that the experiment expects; a remedy that works changes it. Each link: runs in which it fired, of those that can tell, and "
@@ -19,12 +19,12 @@ CAPTION = (
 )
 
 
-def conclusive(verdicts: Iterable[Verdict]) -> list[Verdict]:
+def conclusive_verdicts(verdicts: Iterable[Verdict]) -> list[Verdict]:
     """Return the verdicts that count. A run whose verdict is unknown proves nothing, whatever its links say."""
     return [verdict for verdict in verdicts if verdict.verdict != "unknown"]
 
 
-def table(fields: Sequence[str], runs: Runs) -> list[str]:
+def markdown_table(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
     """Return the lines of the table in Markdown.
 
     Args:
@@ -32,20 +32,20 @@ def table(fields: Sequence[str], runs: Runs) -> list[str]:
         runs: the verdicts of each variant, keyed by its values.
     """
     every = [verdict for verdicts in runs.values() for verdict in verdicts]
-    counted = conclusive(every)
+    counted = conclusive_verdicts(every)
     links, limits = link_titles(every), limit_names(every)
     known_figures = [figure for figure in FIGURES if any(figure.of(verdict) is not None for verdict in counted)]
 
     def cells(finished: Sequence[Verdict]) -> dict[str, str]:
-        verdicts = conclusive(finished)
+        verdicts = conclusive_verdicts(finished)
         return {
             "runs": str(len(verdicts)),
             **({"unknown, not counted": str(len(finished) - len(verdicts))} if len(counted) < len(every) else {}),
-            "held": format_held(verdicts),
+            "held": format_held_count(verdicts),
             "as expected": str(sum(verdict.as_expected for verdict in verdicts)),
             **{f"{link} {title}": _format_link([verdict.link(link) for verdict in verdicts]) for link, title in links.items()},
             **{figure.title: _format_median([figure.of(verdict) for verdict in verdicts], figure.unit) for figure in known_figures},
-            **{f"limit {name}: broken": format_count(*count_broken(name, verdicts)) for name in limits},
+            **{f"limit {name}: broken": format_count(*count_runs_breaking_limit(name, verdicts)) for name in limits},
         }
 
     titles = [*fields, *cells([])]
@@ -53,7 +53,7 @@ def table(fields: Sequence[str], runs: Runs) -> list[str]:
     return [markdown_row(row) for row in rows]
 
 
-def figures(verdict: Verdict) -> dict[str, str]:
+def csv_columns(verdict: Verdict) -> dict[str, str]:
     """Return the CSV columns of one run. An unknown figure is empty, and a state that outlasted the run is `inf`."""
     links = {f"link_{link.link}": link.status for link in verdict.links}
     times = {f"link_{link.link}_at_s": _csv_number(link.fired_at_s) for link in verdict.links}
@@ -62,7 +62,7 @@ def figures(verdict: Verdict) -> dict[str, str]:
     return {"verdict": verdict.verdict, "as_expected": str(verdict.as_expected).lower(), **links, **times, **numbers, **limits}
 
 
-def format_held(verdicts: Sequence[Verdict]) -> str:
+def format_held_count(verdicts: Sequence[Verdict]) -> str:
     """Say in how many of these conclusive runs the hypothesis held."""
     return format_count(sum(verdict.verdict == "held" for verdict in verdicts), len(verdicts))
 
@@ -72,7 +72,7 @@ def link_titles(verdicts: Iterable[Verdict]) -> dict[int, str]:
     return {link.link: link.title for verdict in verdicts for link in verdict.links}
 
 
-def count_fired(links: Sequence[LinkResult]) -> tuple[int, int]:
+def count_runs_firing_link(links: Sequence[LinkResult]) -> tuple[int, int]:
     """Return the number of runs in which a link fired, and the number of runs that can tell."""
     return sum(link.status == "fired" for link in links), sum(link.status in {"fired", "quiet"} for link in links)
 
@@ -82,7 +82,7 @@ def limit_names(verdicts: Iterable[Verdict]) -> list[str]:
     return list(dict.fromkeys(limit.name for verdict in verdicts for limit in verdict.limits))
 
 
-def count_broken(name: str, verdicts: Iterable[Verdict]) -> tuple[int, int]:
+def count_runs_breaking_limit(name: str, verdicts: Iterable[Verdict]) -> tuple[int, int]:
     """Return the number of runs that broke the limit, and the number of runs that can tell."""
     statuses = [limit.status for verdict in verdicts for limit in verdict.limits if limit.name == name and limit.status != "unknown"]
     return statuses.count("broken"), len(statuses)
@@ -95,11 +95,11 @@ def format_count(count: int, total: int) -> str:
 
 def _format_link(links: Sequence[LinkResult]) -> str:
     times = [link.fired_at_s for link in links if link.fired_at_s is not None]
-    return format_count(*count_fired(links)) + (f", {_format_median(times, 's')}" if times else "")
+    return format_count(*count_runs_firing_link(links)) + (f", {_format_median(times, 's')}" if times else "")
 
 
 def _format_median(values: Sequence[float | None], unit: str) -> str:
-    return formatted_median(median([value for value in values if value is not None]), unit)
+    return format_median(median_with_interval([value for value in values if value is not None]), unit)
 
 
 def _csv_number(value: float | None) -> str:

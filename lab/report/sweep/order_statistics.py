@@ -10,7 +10,7 @@ CONFIDENCE_LEVEL = 0.9
 
 
 @dataclass(frozen=True, slots=True)
-class Median:
+class MedianWithInterval:
     """Holds the median of a figure over several runs, with its confidence interval.
 
     Args:
@@ -28,7 +28,7 @@ class Median:
     runs: int
 
 
-def median(values: Sequence[float]) -> Median | None:
+def median_with_interval(values: Sequence[float]) -> MedianWithInterval | None:
     """Return the median with the narrowest interval between two values that reaches `CONFIDENCE_LEVEL`, or None without values.
 
     The number of values below the true median is binomial with p = 0.5 for any distribution. Use infinity for a value that is only known to
@@ -39,10 +39,10 @@ def median(values: Sequence[float]) -> Median | None:
     if not values:
         return None
     ordered, runs = sorted(values), len(values)
-    cut = max((k for k in range(1, (runs + 1) // 2 + 1) if level(runs, k) >= CONFIDENCE_LEVEL), default=1)
-    return Median(statistics.median(ordered), ordered[cut - 1], ordered[runs - cut], level(runs, cut), runs)
+    cut = max((k for k in range(1, (runs + 1) // 2 + 1) if interval_confidence(runs, k) >= CONFIDENCE_LEVEL), default=1)
+    return MedianWithInterval(statistics.median(ordered), ordered[cut - 1], ordered[runs - cut], interval_confidence(runs, cut), runs)
 
 
-def level(runs: int, cut: int) -> float:
+def interval_confidence(runs: int, cut: int) -> float:
     """Return the probability that the true median is between the `cut`-th smallest and the `cut`-th largest of `runs` values."""
     return max(0.0, 1 - 2 * sum(math.comb(runs, below) for below in range(cut)) / 2.0**runs)

@@ -8,10 +8,17 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
-from lab.report.chain_figures import FIGURES, Figure, formatted, formatted_median
-from lab.report.sweep.link_table import count_broken, count_fired, format_count, format_held, limit_names, link_titles
-from lab.report.sweep.order_statistics import median
-from lab.report.sweep.pool_table import COLUMNS, figure_of
+from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
+from lab.report.sweep.link_table import (
+    count_runs_breaking_limit,
+    count_runs_firing_link,
+    format_count,
+    format_held_count,
+    limit_names,
+    link_titles,
+)
+from lab.report.sweep.order_statistics import median_with_interval
+from lab.report.sweep.pool_table import COLUMNS, pool_figure
 from lab.report.template import fill
 
 
@@ -24,10 +31,12 @@ class PlottedRun:
     href: str | None = None
 
 
-Runs = Mapping[tuple[str, ...], Sequence[PlottedRun]]
+PlottedRunsByVariant = Mapping[tuple[str, ...], Sequence[PlottedRun]]
 
 
-def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], runs: Runs, *, simulated: bool = False) -> str:
+def render_page(
+    experiment: str, changes: Sequence[str], fields: Sequence[str], runs: PlottedRunsByVariant, *, simulated: bool = False
+) -> str:
     """Return the page as HTML. The same input gives the same bytes. Runs whose verdict is unknown are only counted.
 
     Args:
@@ -42,7 +51,7 @@ def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], 
     verdicts = [(", ".join(values) or "all runs", [run.verdict for run in arm_runs]) for values, arm_runs in runs.items()]
     every = [verdict for _, arm_runs in verdicts for verdict in arm_runs]
     links, limits = link_titles(every), limit_names(every)
-    plots = [drawn for figure in all_figures() if (drawn := plot(figure, runs)) is not None]
+    plots = [drawn for figure in all_figures() if (drawn := lay_out_plot(figure, runs)) is not None]
     return fill(
         "sweep.html.j2",
         None,
@@ -51,7 +60,7 @@ def render_page(experiment: str, changes: Sequence[str], fields: Sequence[str], 
         fields=", ".join(fields),
         links=links,
         limits=limits,
-        chain=[(arm, len(results), format_held(results), _cells(results, links, limits)) for arm, results in verdicts],
+        chain=[(arm, len(results), format_held_count(results), _link_and_limit_cells(results, links, limits)) for arm, results in verdicts],
         plots=plots,
         total=len(every),
         unknown=finished - len(every),
@@ -66,7 +75,7 @@ def all_figures() -> list[Figure]:
     return [*FIGURES, *pool_figures]
 
 
-def plot(figure: Figure, runs: Runs) -> dict[str, Any] | None:
+def lay_out_plot(figure: Figure, runs: PlottedRunsByVariant) -> dict[str, Any] | None:
     """Lay out the plot of a figure, or return None if the figure is unknown or 0 in all runs."""
     values = {arm: [(run, value) for run in arm_runs if (value := figure.of(run.verdict)) is not None] for arm, arm_runs in runs.items()}
     finite = [value for arm_runs in values.values() for _, value in arm_runs if not math.isinf(value)]
@@ -74,25 +83,25 @@ def plot(figure: Figure, runs: Runs) -> dict[str, Any] | None:
     if not censored and not any(finite):
         return None
     maximum = max(finite, default=0.0) or 1.0
-    rows = [_row(", ".join(arm) or "all runs", arm_runs, maximum, figure.unit) for arm, arm_runs in values.items()]
+    rows = [_variant_plot_row(", ".join(arm) or "all runs", arm_runs, maximum, figure.unit) for arm, arm_runs in values.items()]
     return {"title": figure.title, "maximum": number(maximum, figure.unit), "rows": rows}
 
 
-def _row(arm: str, runs: Sequence[tuple[PlottedRun, float]], maximum: float, unit: str) -> dict[str, Any]:
+def _variant_plot_row(arm: str, runs: Sequence[tuple[PlottedRun, float]], maximum: float, unit: str) -> dict[str, Any]:
     """Lay out one variant in a plot: a dot for each run, the median, and its interval as start and width."""
     dots = [
-        {"x": _x_percent(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {formatted(value, unit)}", "href": run.href}
+        {"x": _x_percent(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {format_figure(value, unit)}", "href": run.href}
         for run, value in runs
     ]
-    mid = median([value for _, value in runs])
+    mid = median_with_interval([value for _, value in runs])
     band = mid and (_x_percent(mid.low, maximum), round(_x_percent(mid.high, maximum) - _x_percent(mid.low, maximum), 2))
-    return {"arm": arm, "dots": dots, "band": band, "middle": mid and _x_percent(mid.middle, maximum), "label": formatted_median(mid, unit)}
+    return {"arm": arm, "dots": dots, "band": band, "middle": mid and _x_percent(mid.middle, maximum), "label": format_median(mid, unit)}
 
 
-def _cells(verdicts: Sequence[Verdict], links: Iterable[int], limits: Iterable[str]) -> list[dict[str, Any]]:
+def _link_and_limit_cells(verdicts: Sequence[Verdict], links: Iterable[int], limits: Iterable[str]) -> list[dict[str, Any]]:
     """Count how often each link fired and each limit was broken. `share` is None if no run can tell."""
-    counts = [count_fired([verdict.link(link) for verdict in verdicts]) for link in links]
-    counts += [count_broken(name, verdicts) for name in limits]
+    counts = [count_runs_firing_link([verdict.link(link) for verdict in verdicts]) for link in links]
+    counts += [count_runs_breaking_limit(name, verdicts) for name in limits]
     return [{"label": format_count(count, clear), "share": count / clear if clear else None} for count, clear in counts]
 
 
@@ -102,4 +111,4 @@ def _x_percent(value: float, maximum: float) -> float:
 
 
 def _pool_figure(path: str, verdict: Verdict) -> float | None:
-    return figure_of(verdict.evidence.pool, path)
+    return pool_figure(verdict.evidence.pool, path)

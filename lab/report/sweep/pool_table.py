@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.verdict import Evidence
-from lab.report.chain_figures import field_of
+from lab.report.chain_figures import field_at_path
 from lab.report.sweep.link_table import markdown_row
-from lab.report.sweep.order_statistics import Median, median
+from lab.report.sweep.order_statistics import MedianWithInterval, median_with_interval
 
-Runs = Mapping[tuple[str, ...], Sequence[Evidence]]
+EvidenceByVariant = Mapping[tuple[str, ...], Sequence[Evidence]]
 
 
 COLUMNS = (
@@ -48,55 +48,57 @@ CAPTION = (
 NEIGHBOUR_HEADING = "**The neighbour**, a cluster without faults, as its own agents see their pool:"
 
 
-def tables(fields: Sequence[str], runs: Runs) -> list[str]:
+def markdown_tables(fields: Sequence[str], runs: EvidenceByVariant) -> list[str]:
     """Return the lines of the table, and of a second one if the runs had a neighbour.
 
     Args:
         fields: names of the varied fields.
         runs: the evidence of each variant's runs, keyed by its values.
     """
-    lines = _table(fields, {values: [run.pool for run in arm] for values, arm in runs.items()})
+    lines = _markdown_table(fields, {values: [run.pool for run in arm] for values, arm in runs.items()})
     neighbours = {values: found for values, arm in runs.items() if (found := [run.neighbour for run in arm if run.neighbour])}
     if neighbours:
         titles = [*fields, "condition", "times its running agents were marked as failed"]
         pools = {(*values, *_neighbour_cells(arm)): [run.after_the_kills for run in arm] for values, arm in neighbours.items()}
-        lines += ["", NEIGHBOUR_HEADING, "", *_table(titles, pools)]
+        lines += ["", NEIGHBOUR_HEADING, "", *_markdown_table(titles, pools)]
     return lines
 
 
-def figures(evidence: Evidence) -> dict[str, str]:
+def csv_columns(evidence: Evidence) -> dict[str, str]:
     """Return the CSV columns of one run. An unknown figure is empty, and a state that outlasted the run is `inf`."""
     neighbour = evidence.neighbour
-    neighbour_pool = _csv_columns(neighbour.after_the_kills if neighbour else None)
+    neighbour_pool = _pool_csv_columns(neighbour.after_the_kills if neighbour else None)
     return {
-        **_csv_columns(evidence.pool),
+        **_pool_csv_columns(evidence.pool),
         "neighbour": neighbour.condition if neighbour else "",
         "neighbour_held_for_failed": str(neighbour.held_for_failed) if neighbour else "",
         **{f"neighbour_{name}": value for name, value in neighbour_pool.items()},
     }
 
 
-def figure_of(pool: Pool | None, path: str) -> float | None:
+def pool_figure(pool: Pool | None, path: str) -> float | None:
     """Return one figure of `COLUMNS`. It is None if it is unknown, and infinity if the state outlasted the run."""
-    return math.inf if pool and path == "calm_after_s" and pool.calm_after_s is None else field_of(pool, path)
+    return math.inf if pool and path == "calm_after_s" and pool.calm_after_s is None else field_at_path(pool, path)
 
 
-def _cell(path: str, pools: Sequence[Pool]) -> str:
-    return _format_median(_median(path, pools), _median("restless_until_s", pools))
+def _median_cell(path: str, pools: Sequence[Pool]) -> str:
+    return _format_median(_median_over_pools(path, pools), _median_over_pools("restless_until_s", pools))
 
 
-def _median(path: str, pools: Sequence[Pool]) -> Median | None:
-    return median([value for pool in pools if (value := figure_of(pool, path)) is not None])
+def _median_over_pools(path: str, pools: Sequence[Pool]) -> MedianWithInterval | None:
+    return median_with_interval([value for pool in pools if (value := pool_figure(pool, path)) is not None])
 
 
-def _table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[str]:
+def _markdown_table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[str]:
     titles = [*fields, "runs", "level", *(title for title, _, _ in COLUMNS)]
     lines = [markdown_row(titles), markdown_row(["---"] * len(titles))]
     for values, arm in runs.items():
         pools = [pool for pool in arm if pool is not None]
-        calm = _median("calm_after_s", pools)
+        calm = _median_over_pools("calm_after_s", pools)
         lines.append(
-            markdown_row([*values, str(len(pools)), f"{calm.level:.0%}" if calm else "-", *(_cell(path, pools) for _, _, path in COLUMNS)])
+            markdown_row(
+                [*values, str(len(pools)), f"{calm.level:.0%}" if calm else "-", *(_median_cell(path, pools) for _, _, path in COLUMNS)]
+            )
         )
     return lines
 
@@ -105,15 +107,15 @@ def _neighbour_cells(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
     """Say how many neighbours were poisoned, calm or unknown, and how often their agents were marked as failed."""
     counts = Counter(neighbour.condition for neighbour in neighbours)
     conditions = ", ".join(f"{condition} {count} of {len(neighbours)}" for condition, count in counts.most_common())
-    return conditions, _format_median(median([neighbour.held_for_failed for neighbour in neighbours]))
+    return conditions, _format_median(median_with_interval([neighbour.held_for_failed for neighbour in neighbours]))
 
 
-def _csv_columns(pool: Pool | None) -> dict[str, str]:
-    by_name = {name: figure_of(pool, path) for _, name, path in COLUMNS}
+def _pool_csv_columns(pool: Pool | None) -> dict[str, str]:
+    by_name = {name: pool_figure(pool, path) for _, name, path in COLUMNS}
     return {name: "" if value is None else f"{value:g}" for name, value in by_name.items()}
 
 
-def _format_median(figure: Median | None, lower_bound: Median | None = None) -> str:
+def _format_median(figure: MedianWithInterval | None, lower_bound: MedianWithInterval | None = None) -> str:
     """Format the median; infinity is shown as more than its lower bound in `lower_bound`."""
     if figure is None:
         return "-"

@@ -6,13 +6,13 @@ from statistics import median
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
-from lab.report.chain_figures import CLAIMS
-from lab.report.sweep.link_table import conclusive
+from lab.report.chain_figures import INCIDENT_FIGURES
+from lab.report.sweep.link_table import conclusive_verdicts
 
 
-def summary(finished: Sequence[Verdict]) -> Iterator[str]:
+def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
     """Yield the lines of the summary. Times are medians over the runs in which the link fired, with their minimum and maximum."""
-    verdicts = conclusive(finished)
+    verdicts = conclusive_verdicts(finished)
     total = len(verdicts)
     if total < len(finished):
         yield f"  not counted: {len(finished) - total} of {len(finished)} runs, whose verdict is unknown"
@@ -22,7 +22,7 @@ def summary(finished: Sequence[Verdict]) -> Iterator[str]:
         times = [at_s for verdict in verdicts if (at_s := verdict.link(link.link).fired_at_s) is not None]
         when = f", at {median(times):.0f} s ({min(times):.0f} to {max(times):.0f})" if times else ""
         yield f"  link {link.link:<3}{link.title:<34}fired in {len(times)} of {total}{when}"
-    for claim in CLAIMS:
+    for claim in INCIDENT_FIGURES:
         measured = [value for verdict in verdicts if (value := claim.of(verdict)) is not None]
         if measured:
             low, middle, high = (number(value, claim.unit) for value in (min(measured), median(measured), max(measured)))

@@ -9,7 +9,7 @@ from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.report.sweep import link_table, pool_table
 
-SIMULATED = "SIMULATED: all figures are from a model, no containers ran."
+SIMULATED_NOTICE = "SIMULATED: all figures are from a model, no containers ran."
 
 
 class SimulatedRun(VerdictPart):
@@ -21,43 +21,45 @@ class SimulatedRun(VerdictPart):
     verdict: Verdict
 
 
-def markdown(fields: Sequence[str], runs: link_table.Runs) -> str:
+def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVariant) -> str:
     """Return the Markdown tables for runs on containers.
 
     Args:
         fields: names of the varied fields.
         runs: the verdicts of each variant, keyed by its values.
     """
-    parts = ["**The chain**", "", *link_table.table(fields, runs), "", link_table.CAPTION]
-    measured = {values: [run.evidence for run in link_table.conclusive(arm) if run.evidence.pool] for values, arm in runs.items()}
+    parts = ["**The chain**", "", *link_table.markdown_table(fields, runs), "", link_table.CAPTION]
+    measured = {values: [run.evidence for run in link_table.conclusive_verdicts(arm) if run.evidence.pool] for values, arm in runs.items()}
     if any(measured.values()):
-        parts += ["", "**The gossip pool**, after the last kill", "", *pool_table.tables(fields, measured), "", pool_table.CAPTION]
+        parts += ["", "**The gossip pool**, after the last kill", "", *pool_table.markdown_tables(fields, measured), "", pool_table.CAPTION]
     return "\n".join([*parts, ""])
 
 
-def simulated_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
+def simulated_runs_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return the Markdown table for simulated runs, marked as simulated."""
     verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
-    return "\n".join([*link_table.table(fields, verdicts), "", f"{SIMULATED} {link_table.CAPTION}", ""])
+    return "\n".join([*link_table.markdown_table(fields, verdicts), "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", ""])
 
 
-def as_csv(fields: Sequence[str], runs: link_table.Runs) -> str:
+def container_runs_csv(fields: Sequence[str], runs: link_table.VerdictsByVariant) -> str:
     """Return CSV text with one line per run on containers."""
-    return _csv(fields, runs, lambda verdict: _figures(verdict, pool_table.figures(verdict.evidence)))
+    return _render_csv(fields, runs, lambda verdict: _run_csv_columns(verdict, pool_table.csv_columns(verdict.evidence)))
 
 
-def simulated_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
+def simulated_runs_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return CSV text with one line per simulated run."""
-    return _csv(fields, runs, lambda run: {"seed": str(run.seed), "history_sha256": run.history_sha256, **_figures(run.verdict, {})})
+    return _render_csv(
+        fields, runs, lambda run: {"seed": str(run.seed), "history_sha256": run.history_sha256, **_run_csv_columns(run.verdict, {})}
+    )
 
 
-def _figures(verdict: Verdict, more: Mapping[str, str]) -> dict[str, str]:
+def _run_csv_columns(verdict: Verdict, more: Mapping[str, str]) -> dict[str, str]:
     """Return the CSV columns of one run. A run whose verdict is unknown has no figures, so that a spreadsheet cannot count them."""
-    columns = {**link_table.figures(verdict), **more}
+    columns = {**link_table.csv_columns(verdict), **more}
     return dict.fromkeys(columns, "") | {"verdict": "unknown"} if verdict.verdict == "unknown" else columns
 
 
-def _csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Any]], cells: Callable[[Any], dict[str, str]]) -> str:
+def _render_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Any]], cells: Callable[[Any], dict[str, str]]) -> str:
     """Return one line per run with the values of its variant and its `cells`. The text is empty without runs."""
     rows = [dict(zip(fields, values, strict=True)) | cells(run) for values, arm in runs.items() for run in arm]
     text = io.StringIO()

@@ -17,7 +17,7 @@ from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.report.sweep.page import PlottedRun
-from lab.report.sweep.tables import SimulatedRun, simulated_csv, simulated_markdown
+from lab.report.sweep.tables import SimulatedRun, simulated_runs_csv, simulated_runs_markdown
 from lab.studies.study import Study
 from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun
 from lab.studies.sweep.results import summary, write_results
@@ -119,5 +119,5 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRu
         if result := read_run(study.folder / f"{run.folder}.json"):
             finished[run.variant.values].append(result)
     plotted = {values: [PlottedRun(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
-    write_results(study, simulated_markdown(study.plan.columns, finished), simulated_csv(study.plan.columns, finished), plotted)
+    write_results(study, simulated_runs_markdown(study.plan.columns, finished), simulated_runs_csv(study.plan.columns, finished), plotted)
     return [run for row in finished.values() for run in row]

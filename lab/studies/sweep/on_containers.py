@@ -12,7 +12,7 @@ from lab.core.stored import open_stored
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
 from lab.report.sweep.page import PlottedRun
-from lab.report.sweep.tables import as_csv, markdown
+from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
 from lab.studies.containers import ContainerRunner, is_conclusive
 from lab.studies.study import Study, completed_verdict
@@ -66,8 +66,8 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
             plotted[run.variant.values].append(PlottedRun(f"round {run.round}", _shift_links(verdict, steady_start_s), href))
             if cap_cores is not None and verdict.verdict != "unknown":
                 caps.add(cap_cores)
-    table = markdown(study.plan.columns, {values: [run.verdict for run in row] for values, row in plotted.items()})
-    write_results(study, table + _describe_caps(sorted(caps)), as_csv(study.plan.columns, stored), plotted)
+    table = container_runs_markdown(study.plan.columns, {values: [run.verdict for run in row] for values, row in plotted.items()})
+    write_results(study, table + _describe_caps(sorted(caps)), container_runs_csv(study.plan.columns, stored), plotted)
 
 
 def _shift_links(verdict: Verdict, origin_s: float) -> Verdict:

@@ -10,11 +10,11 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.history.history import History
-from lab.report.exports.junit import all_cases
+from lab.report.exports.junit import build_test_cases
 from lab.report.exports.stored import StoredRun
-from lab.report.run.page import render
-from lab.report.sweep.repeats import summary
-from lab.report.sweep.tables import as_csv
+from lab.report.run.page import render_report
+from lab.report.sweep.repeats import summarize_repeats
+from lab.report.sweep.tables import container_runs_csv
 from tests.histories import FLOOD, RECOVERY, Story, baseline, between, constant
 
 P95 = {"name": "users' p95", "series": "request_latency_ms_p95", "max": 8.0, "during": "recovery"}
@@ -70,17 +70,17 @@ def test_a_broken_limit_fails_a_run_whose_hypothesis_held_by_its_name_everywhere
     history, verdict = judged(baseline(), P95, {"name": "pods", "series": "pods_running", "min": 50})
     assert (verdict.verdict, verdict.as_expected) == ("held", False)
     assert verdict.reasons[0].startswith("the limit users' p95 was broken: request_latency_ms_p95 was 11 in the recovery phase")
-    page = render(history, verdict)
+    page = render_report(history, verdict)
     assert "limit users&#39; p95: broken" in page
-    cases = {case.name: case.outcome for case in all_cases(StoredRun("x", history, verdict))}
+    cases = {case.name: case.outcome for case in build_test_cases(StoredRun("x", history, verdict))}
     assert (cases["limit users' p95"], cases["limit pods"], cases["the run is as expected"]) == ("failure", "passed", "failure")
 
 
 def test_several_runs_say_how_often_each_limit_was_broken() -> None:
     _, bad = judged(baseline(), P95)
     _, good = judged(baseline(), {**P95, "max": 11})
-    assert "  limit users' p95: broken in 2 of 3, kept in 1 of 3" in list(summary([bad, good, bad]))
-    row = next(csv.DictReader(io.StringIO(as_csv(["arm"], {("old",): [bad]}))))
+    assert "  limit users' p95: broken in 2 of 3, kept in 1 of 3" in list(summarize_repeats([bad, good, bad]))
+    row = next(csv.DictReader(io.StringIO(container_runs_csv(["arm"], {("old",): [bad]}))))
     assert row["limit users' p95"] == "broken"
 
 

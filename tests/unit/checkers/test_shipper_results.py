@@ -7,8 +7,8 @@ import pytest
 
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.exports.stored import StoredRun
-from lab.report.exports.table import FORMATS
-from lab.report.run.page import render
+from lab.report.exports.table import EXPORTERS_BY_FORMAT
+from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from tests.histories import END, FLOOD, OUTAGE, cascade, constant
 
@@ -80,10 +80,10 @@ def test_report_and_exports_have_the_lost_lines():
     files = {
         name: text.decode()
         for form in ("junit", "csv", "openmetrics")
-        for name, text in FORMATS[form](StoredRun("run", history, verdict)).items()
+        for name, text in EXPORTERS_BY_FORMAT[form](StoredRun("run", history, verdict)).items()
     }
     assert '<property name="lost_lines.fluent-bit" value="1234" />' in files["junit.xml"]
     assert [one["lost"] for one in csv.DictReader(io.StringIO(files["shippers.csv"]))] == ["0", "1234"]
     assert any('fate="lost"' in line and "fluent-bit" in line and line.endswith(" 1234.0") for line in files["summary.txt"].splitlines())
-    page = render(history, verdict)
+    page = render_report(history, verdict)
     assert ("<b>1,234 (" in page, page.count('<i class="gap"')) == (True, 1)

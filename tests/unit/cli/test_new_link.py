@@ -15,10 +15,10 @@ from lab.experiments.fields import experiment_schema
 from lab.experiments.links import LINK_MODULES
 from lab.history.history import History
 from lab.report.exports.stored import StoredRun
-from lab.report.exports.table import FORMATS
+from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.folder import read as read_run
-from lab.report.run.page import render
-from lab.report.sweep.link_table import table
+from lab.report.run.page import render_report
+from lab.report.sweep.link_table import markdown_table
 from tests import histories
 from tests.command_line import Lab
 from tests.histories import END, between, constant
@@ -76,12 +76,14 @@ def test_each_command_shows_the_new_link(lab: Lab, run: Path, command: str, expe
 
 def test_the_report_and_every_export_have_it(run: Path) -> None:
     history, verdict = read_run(run)
-    page = render(history, verdict)
+    page = render_report(history, verdict)
     assert '<a href="#link-99">Disks fill up</a>' in page
     assert 'id="link-99"><th scope="row"><b>99</b> Disks fill up</th>' in page
     stored = StoredRun("run", history, verdict)
     exported = {
-        form: any(b"Disks fill up" in file for file in export(stored).values()) for form, export in FORMATS.items() if form != "parquet"
+        form: any(b"Disks fill up" in file for file in export(stored).values())
+        for form, export in EXPORTERS_BY_FORMAT.items()
+        if form != "parquet"
     }
     assert all(exported.values()), exported  # parquet has no links
 
@@ -96,4 +98,4 @@ def test_an_older_run_keeps_its_verdict(name: str, tmp_path: Path, request: pyte
     assert before.verdict == ("held" if name == "held" else "deviated")
     assert verdict.link(99).status == "unmeasured"
     assert verdict.model_copy(update={"links": verdict.links[:-1]}) == before
-    assert table([], {(): [verdict, before]}) == table([], {(): [verdict, verdict]})
+    assert markdown_table([], {(): [verdict, before]}) == markdown_table([], {(): [verdict, verdict]})

@@ -6,7 +6,7 @@ from typing import Any
 from lab.checkers.judge import judge
 from lab.history.history import History
 from lab.report.run.control import control_of
-from lab.report.run.page import render
+from lab.report.run.page import render_report
 from tests import histories
 from tests.histories import baseline, cascade, contained
 
@@ -36,7 +36,7 @@ def test_the_control_is_the_nearest_run_with_the_same_workload_and_no_fault(tmp_
         ("links that fired", "0, 1, 2, 3, 4, 5, 6, 10", "none"),
         ("nodes NotReady after the release", "4", "0"),
     ]
-    assert "Its control, calm" in render(asked, verdict, found)
+    assert "Its control, calm" in render_report(asked, verdict, found)
 
 
 def test_a_run_with_other_measured_caps_is_no_control(tmp_path: Path) -> None:

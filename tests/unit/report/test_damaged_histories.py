@@ -16,7 +16,7 @@ from lab.live import watch
 from lab.report.diff import page as diff
 from lab.report.diff.sides import side
 from lab.report.exports.stored import StoredRun
-from lab.report.exports.table import FORMATS
+from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.folder import read
 from lab.report.run import page, why
 from lab.report.serve.live_metrics import LiveMetrics
@@ -76,14 +76,14 @@ def use(folder: Path) -> None:
     newest = LiveMetrics("run")
     newest.observe(history.events)
     list(newest.families())
-    page.render(history, verdict).encode()
+    page.render_report(history, verdict).encode()
     for result in verdict.links:
         if result.status == "fired":
             why.lines(why.explain_link(history, verdict, result.link), history.origin_s)
     sides = [side(letter, "run", history, verdict) for letter in "AB"]
     diff.lines(*sides)
     diff.render(*sides).encode()
-    for name, make in FORMATS.items():
+    for name, make in EXPORTERS_BY_FORMAT.items():
         if name != "parquet" or find_spec("pyarrow"):
             make(StoredRun("run", history, verdict))
 

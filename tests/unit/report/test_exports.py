@@ -12,13 +12,13 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.core.series import SERIES_HELP
-from lab.report.exports.chaostoolkit import chaostoolkit
-from lab.report.exports.columns import SERIES, csv_files
-from lab.report.exports.junit import junit
-from lab.report.exports.metrics import metric_of
-from lab.report.exports.openmetrics import openmetrics
+from lab.report.exports.chaostoolkit import export_chaostoolkit
+from lab.report.exports.columns import SERIES_COLUMNS, export_csv
+from lab.report.exports.junit import export_junit
+from lab.report.exports.metrics import metric_for_series
+from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
-from lab.report.exports.table import FORMATS
+from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from tests import histories
 from tests.histories import baseline, cascade, unknown
 
@@ -30,8 +30,8 @@ def stored(name: str) -> StoredRun:
 @pytest.mark.parametrize("form", ["junit", "openmetrics", "csv", "chaostoolkit"])
 def test_simulated_export_is_labelled_dated_and_reproducible(form: str) -> None:
     run = StoredRun("x", *unknown().opened(world="simulated", started_utc=None).judged(), datetime(2026, 1, 15, tzinfo=UTC))
-    files = FORMATS[form](run)
-    assert files == FORMATS[form](run)
+    files = EXPORTERS_BY_FORMAT[form](run)
+    assert files == EXPORTERS_BY_FORMAT[form](run)
     assert {name for name, content in files.items() if b"imulated" not in content} <= {"experiment.json", "baseline.yaml"}
     assert form == "csv" or re.search(rb"2026-01-15T00:00| 1768435", b"".join(files.values()))
 
@@ -45,7 +45,7 @@ def test_simulated_export_is_labelled_dated_and_reproducible(form: str) -> None:
     ],
 )
 def test_links_and_requirements_are_test_cases(story, whole: str, cases: dict[str, str]) -> None:
-    suite = ET.fromstring(junit(StoredRun("x", *story().judged()))["junit.xml"])[0]
+    suite = ET.fromstring(export_junit(StoredRun("x", *story().judged()))["junit.xml"])[0]
     outcomes = {case.get("name"): case[0].tag for case in suite.iter("testcase")}
     assert {**cases, "the run is as expected": whole}.items() <= outcomes.items()
     for name, path in (("errors", "*/error"), ("failures", "*/failure"), ("skipped", "*/skipped"), ("tests", "testcase")):
@@ -55,7 +55,7 @@ def test_links_and_requirements_are_test_cases(story, whole: str, cases: dict[st
 def test_characters_invalid_in_xml_are_removed() -> None:
     story = baseline().asking(limits=[{"name": "a\x00\ufffe <b>", "series": "joins_per_s", "max": 1}])
     story.add(300, "end", status="aborted", reason="said \x1b[31mred & <left>")
-    root = ET.fromstring(junit(StoredRun("run\x1b", *story.judged()))["junit.xml"])
+    root = ET.fromstring(export_junit(StoredRun("run\x1b", *story.judged()))["junit.xml"])
     assert "said [31mred & <left>" in root.find(".//error").get("message")
     assert "limit a <b>" in [case.get("name") for case in root.iter("testcase")]
 
@@ -72,7 +72,7 @@ def test_characters_invalid_in_xml_are_removed() -> None:
     ],
 )
 def test_metrics_have_base_units(series: str, name: str, factor: float) -> None:
-    assert (metric_of(series).name, metric_of(series).factor) == (name, factor)
+    assert (metric_for_series(series).name, metric_for_series(series).factor) == (name, factor)
 
 
 def test_every_series_of_a_run_is_explained() -> None:
@@ -80,7 +80,7 @@ def test_every_series_of_a_run_is_explained() -> None:
 
 
 def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:
-    lines = openmetrics(stored("cascade"))["series.txt"].decode().splitlines()
+    lines = export_openmetrics(stored("cascade"))["series.txt"].decode().splitlines()
     broker = [line for line in lines if line.startswith("cascade_lab_kafka_answer_seconds{")]
     asked = stored("cascade").history.samples("kafka_answer_ms")
     assert len(broker) == sum(sample.value is not None for sample in asked) < len(asked)
@@ -90,13 +90,13 @@ def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:
 
 def test_equal_timestamps_are_made_distinct() -> None:
     story = baseline().add(1.0, "sample", series="agent_read_ms", target="agents", value=3.0)
-    lines = openmetrics(StoredRun("x", *story.judged()))["series.txt"].decode().splitlines()
+    lines = export_openmetrics(StoredRun("x", *story.judged()))["series.txt"].decode().splitlines()
     reads = [float(line.rpartition(" ")[2]) for line in lines if line.startswith("cascade_lab_agent_read_seconds{")]
     assert reads == sorted(set(reads))
 
 
 def test_the_summary_has_each_metric_once_for_each_link() -> None:
-    lines = openmetrics(stored("cascade"))["summary.txt"].decode().splitlines()
+    lines = export_openmetrics(stored("cascade"))["summary.txt"].decode().splitlines()
     fired = [line for line in lines if line.startswith("cascade_lab_link_fired{")]
     assert len(fired) == 8
     assert all(line.endswith(" 1.0") for line in fired)
@@ -104,9 +104,9 @@ def test_the_summary_has_each_metric_once_for_each_link() -> None:
 
 
 def test_series_csv_has_every_sample() -> None:
-    files = csv_files(stored("cascade"))
+    files = export_csv(stored("cascade"))
     rows = list(csv.DictReader(io.StringIO(files["series.csv"].decode())))
-    assert tuple(rows[0]) == SERIES
+    assert tuple(rows[0]) == SERIES_COLUMNS
     assert len(rows) == sum(1 for _ in stored("cascade").samples())
     missing = next(row for row in rows if row["series"] == "kafka_answer_ms" and row["value"] == "")
     assert missing["reason"] == "timed out after 2 s"
@@ -115,18 +115,18 @@ def test_series_csv_has_every_sample() -> None:
 def test_missing_pyarrow_error_names_the_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     with pytest.raises(Refused, match="tools/bin/uv sync --frozen --inexact --extra export"):
-        FORMATS["parquet"](stored("baseline"))
+        EXPORTERS_BY_FORMAT["parquet"](stored("baseline"))
 
 
 def test_events_csv_has_a_description_and_cause_for_each_event() -> None:
-    rows = list(csv.DictReader(io.StringIO(csv_files(stored("cascade"))["events.csv"].decode())))
+    rows = list(csv.DictReader(io.StringIO(export_csv(stored("cascade"))["events.csv"].decode())))
     node = next(row for row in rows if row["kind"] == "node" and "lost" in row["what"])
     assert json.loads(node["fields"])["ready"] == "Unknown"
     assert int(node["cause"]) < int(node["seq"])
 
 
 def test_journal_has_times_activities_and_verdict() -> None:
-    files = chaostoolkit(stored("cascade"))
+    files = export_chaostoolkit(stored("cascade"))
     journal = json.loads(files["journal.json"])
     assert journal["experiment"] == json.loads(files["experiment.json"])
     assert (journal["status"], journal["deviated"]) == ("completed", False)
@@ -137,6 +137,6 @@ def test_journal_has_times_activities_and_verdict() -> None:
 
 def test_unhealed_fault_marks_the_journal_as_deviated() -> None:
     story = cascade().drop_kind("fault", change="healed").drop_kind("fault", change="closed")
-    journal = json.loads(chaostoolkit(StoredRun("x", *story.judged()))["journal.json"])
+    journal = json.loads(export_chaostoolkit(StoredRun("x", *story.judged()))["journal.json"])
     assert journal["deviated"] is True
     assert journal["steady_states"]["after"]["probes"][0]["output"] == {"open_faults": ["pause-broker on kafka"]}

@@ -1,7 +1,7 @@
 """Tests the report's section on the check before the fault."""
 
 from lab.checkers.judge import judge
-from lab.report.run.page import render
+from lab.report.run.page import render_report
 from tests.histories import baseline
 
 
@@ -11,7 +11,7 @@ def test_the_report_shows_the_kernel_the_real_limits_the_share_and_the_correctio
     settings = {"machine_check": check, "correction_reasons": ["the period is <longer>"]}
     history = baseline().add(0, "phase", phase="prepare", state="end", settings=settings).history()
     history.header.fields["host"] = {"cores": 8, "kernel": "6.8.0", "cgroup": "v2"}
-    page = render(history, judge(history, None))
+    page = render_report(history, judge(history, None))
     assert "8 cores, Linux 6.8.0 and cgroup v2." in page
     assert "worker2, worker3 was 0.11 cores per 0.75 s, pinned to one core." in page
     assert "kept 17% of their normal CPU" in page

@@ -13,9 +13,9 @@ from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.core.formatting import NBSP
 from lab.history.history import History, Sample
-from lab.report.panels import embedded_chart_data, figures, panels
+from lab.report.panels import build_panels, embedded_chart_data, legend_rows
 from lab.report.run import chain, kube_log
-from lab.report.run.page import render, settings
+from lab.report.run.page import render_report, settings_by_group
 from lab.report.run.sentence import summarize_run
 from lab.report.thin import column
 from tests import histories, neighbours
@@ -28,7 +28,7 @@ PAGE_BYTES_MAX = 2_000_000
 def rendered(name: str) -> tuple[History, Verdict, str]:
     """Provide a story with its verdict and its page."""
     history, verdict = getattr(histories, name)().judged()
-    return history, verdict, render(history, verdict)
+    return history, verdict, render_report(history, verdict)
 
 
 def drawn(page: str) -> dict:
@@ -41,8 +41,8 @@ def drawn(page: str) -> dict:
 @pytest.mark.parametrize("story", [platform, cascade, unknown, lambda: unknown().drop_kind("phase"), lambda: baseline().stop(0.1)])
 def test_any_run_has_a_small_page_that_needs_no_network_and_is_the_same_each_time(story) -> None:
     history, verdict = story().judged()
-    page = render(history, verdict)
-    assert page == render(history, verdict)
+    page = render_report(history, verdict)
+    assert page == render_report(history, verdict)
     assert len(page.encode()) < PAGE_BYTES_MAX
     assert not re.search(r"""(?:src|href)=["'](?!data:|#)|url\(|@import|neighbour""", page)
     assert {"fidelity-title"} <= set(re.findall(r'href="#([^"]+)"', page)) <= set(re.findall(r'id="([^"]+)"', page))
@@ -75,12 +75,12 @@ def test_one_sentence_says_what_happened(story, pattern: str) -> None:
 
 def test_foreign_text_is_escaped() -> None:
     story = baseline().asking(title="<script>alert(1)</script>").series("node_cpu_cores", "</script><b>", constant(1))
-    assert not re.search("<script>alert|</script><b>", render(*story.judged()))
+    assert not re.search("<script>alert|</script><b>", render_report(*story.judged()))
 
 
 def test_every_setting_is_on_the_page() -> None:
     history, _, page = rendered("cascade")
-    names = {name: dict(rows) for name, rows in settings(history)}
+    names = {name: dict(rows) for name, rows in settings_by_group(history)}
     assert names["experiment"]["faults.0.fault"] == "pause-broker"
     assert names["settings"]["caps.app_cap_cores"] == "0.22"
     assert names["run"]["command"] == "lab run cascade"
@@ -90,7 +90,7 @@ def test_every_setting_is_on_the_page() -> None:
 
 def test_settings_from_the_preparation_override_the_header() -> None:
     story = baseline().add(4, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": 0.31}})
-    assert dict(dict(settings(story.history()))["settings"]) == {"caps.app_cap_cores": "0.31"}
+    assert dict(dict(settings_by_group(story.history()))["settings"]) == {"caps.app_cap_cores": "0.31"}
 
 
 def test_fault_and_flood_are_shaded_where_they_were() -> None:
@@ -151,15 +151,15 @@ def test_of_very_many_nodes_the_first_have_a_strip_and_the_others_a_sentence(mon
 def test_chart_has_a_text_alternative() -> None:
     history, _, _ = rendered("cascade")
     times = RunTimes.from_history(history)
-    pods = next(panel for panel in panels(history) if panel.id == "pods")
-    rows = {row["label"]: row for row in figures(pods, times)}
+    pods = next(panel for panel in build_panels(history) if panel.id == "pods")
+    rows = {row["label"]: row for row in legend_rows(pods, times)}
     assert (rows["running"]["steady"], rows["running"]["peak"]) == ("50\u00a0pods", "50\u00a0pods")
     assert rows["terminating"]["peak"] == "40\u00a0pods"
 
 
 def test_stacked_areas_add_up() -> None:
     history, _, _ = rendered("cascade")
-    shown = embedded_chart_data(next(panel for panel in panels(history) if panel.id == "pods"), 5, 290)["lines"]
+    shown = embedded_chart_data(next(panel for panel in build_panels(history) if panel.id == "pods"), 5, 290)["lines"]
     place = shown[0]["x"].index(150.0)
     assert [line["y"][place] for line in shown[:3]] == [14 + 26 + 20, 14 + 26, 14]
 
@@ -209,7 +209,7 @@ def test_a_long_log_is_cut_and_the_page_says_so() -> None:
     for number in range(kube_log.ROWS_MAX + 7):
         story.add(60 + number / 50, "kube_event", reason="Unhealthy", object="Pod/app-00", message="x" * 300)
     history = story.history()
-    page = render(history, judge(history, None))
+    page = render_report(history, judge(history, None))
     assert f"The first {kube_log.ROWS_MAX} of {kube_log.ROWS_MAX + 7}" in page
     assert "x" * (kube_log.MESSAGE_MAX - 4) + " ..." in page
     assert len(page.encode()) < PAGE_BYTES_MAX
@@ -224,7 +224,7 @@ def test_what_led_to_each_link_is_on_the_page() -> None:
 def test_a_neighbour_has_a_part_of_the_page_with_its_own_charts_and_links() -> None:
     history = neighbours.churned(neighbours.story()).history()
     verdict = judge(history, histories.requests())
-    page = render(history, verdict)
+    page = render_report(history, verdict)
     assert "The neighbour, in the same pool: poisoned" in page
     assert "The neighbour, in the same pool, was poisoned; its running agents were marked as failed 0 times" in page
     assert re.findall(r'id="neighbour-link-(\d+)"', page) == ["2", "3", "5", "6"]
@@ -246,11 +246,11 @@ def test_a_neighbour_has_a_part_of_the_page_with_its_own_charts_and_links() -> N
 )
 def test_no_chart_makes_refused_requests_look_fast(series: str, chart: str) -> None:
     history = platform().drop(series).during(series, "any", (100, 150), None, 2, reason="connection refused").history()
-    rows = figures(next(panel for panel in panels(history) if panel.id == chart), RunTimes.from_history(history))
+    rows = legend_rows(next(panel for panel in build_panels(history) if panel.id == chart), RunTimes.from_history(history))
     assert rows[-1]["peak"] in {f"10{NBSP}s", f"2{NBSP}ms or no answer"}
 
 
 def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:
     story = baseline().series("node_cpu_cores", APP_NODES[0], constant(0.1)).during("sidecar_cpu_cores", APP_NODES[0], (99, 100), 0.26, 0)
-    loggers = next(panel for panel in panels(story.history()) if panel.id == "loggers")
+    loggers = next(panel for panel in build_panels(story.history()) if panel.id == "loggers")
     assert (peak_value(loggers.lines[0].points), "peaks are cut" in loggers.note) == (0.1, True)

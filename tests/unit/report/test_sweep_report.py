@@ -11,9 +11,9 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP
-from lab.report.sweep.page import PlottedRun, all_figures, plot, render_page
-from lab.report.sweep.repeats import summary
-from lab.report.sweep.tables import SimulatedRun, as_csv, markdown, simulated_csv, simulated_markdown
+from lab.report.sweep.page import PlottedRun, all_figures, lay_out_plot, render_page
+from lab.report.sweep.repeats import summarize_repeats
+from lab.report.sweep.tables import SimulatedRun, container_runs_csv, container_runs_markdown, simulated_runs_csv, simulated_runs_markdown
 from tests.histories import baseline, cascade, with_link
 from tests.pools import pool
 
@@ -34,9 +34,9 @@ def calm(after_s: float | None, neighbour: NeighbourVerdict | None = None, **fie
 def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
     """Return the columns of the last table by title, and those of the CSV file by name."""
     runs = {(str(number),): verdicts for number, verdicts in enumerate(arms)}
-    table = markdown(["arm"], runs).replace(NBSP, " ").split("\n\n")[-2]
+    table = container_runs_markdown(["arm"], runs).replace(NBSP, " ").split("\n\n")[-2]
     rows = [line[2:-2].split(" | ") for line in table.splitlines() if "---" not in line]
-    lines = list(csv.reader(io.StringIO(as_csv(["arm"], runs))))
+    lines = list(csv.reader(io.StringIO(container_runs_csv(["arm"], runs))))
     return {title: cells for part in (rows, lines) for title, *cells in zip(*part, strict=True)}
 
 
@@ -55,7 +55,7 @@ def test_an_unknown_run_is_in_no_pool_table_plot_or_summary() -> None:
     assert columns(runs)["calm after the last kill, s"] == ["10 (10 to 10)"]
     page = render_page("poison", [], [], {(): [PlottedRun(f"round {number}", run) for number, run in enumerate(runs, 1)]})
     assert ("round 1" in page, "round 2" in page, "1 not counted" in page) == (True, False, True)
-    assert all(line.endswith("fired in 0 of 1") for line in summary(runs) if "link 3" in line)
+    assert all(line.endswith("fired in 0 of 1") for line in summarize_repeats(runs) if "link 3" in line)
 
 
 def test_logs_are_behind_until_they_are_back_and_undelivered_if_lost_or_waiting() -> None:
@@ -88,23 +88,25 @@ def test_neighbours_have_a_table_of_their_own() -> None:
 
 def test_simulated_runs_are_labelled_and_have_a_digest() -> None:
     runs = {("30",): [SimulatedRun(settings=(), seed=7, history_sha256="abc", verdict=BASELINE)]}
-    assert "SIMULATED" in simulated_markdown(["pods"], runs)
-    assert re.match("pods,seed,history_sha256,verdict,.*\n30,7,abc,held,", simulated_csv(["pods"], runs))
+    assert "SIMULATED" in simulated_runs_markdown(["pods"], runs)
+    assert re.match("pods,seed,history_sha256,verdict,.*\n30,7,abc,held,", simulated_runs_csv(["pods"], runs))
 
 
 def test_no_name_of_an_arm_breaks_a_table_or_becomes_a_formula() -> None:
     arms = {(name,): [BASELINE] for name in ("a | b", "+1 pod", "=1+1\nx", "-1")}
-    assert all(row in markdown(["arm"], arms) for row in (r"| a \| b | 1 |", "| =1+1 x | 1 |"))
-    assert [row["arm"] for row in csv.DictReader(io.StringIO(as_csv(["arm"], arms)))] == ["a | b", "'+1 pod", "'=1+1\nx", "-1"]
+    assert all(row in container_runs_markdown(["arm"], arms) for row in (r"| a \| b | 1 |", "| =1+1 x | 1 |"))
+    assert [row["arm"] for row in csv.DictReader(io.StringIO(container_runs_csv(["arm"], arms)))] == ["a | b", "'+1 pod", "'=1+1\nx", "-1"]
 
 
 def test_a_run_is_drawn_at_its_value_and_a_censored_run_at_the_right_edge() -> None:
     arms = {("old",): (50, 10, 20, 30, 40), ("restless",): (10, None), ("new",): ()}
-    old, restless, new = plot(CALM, {arm: [PlottedRun("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})["rows"]
+    old, restless, new = lay_out_plot(CALM, {arm: [PlottedRun("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})[
+        "rows"
+    ]
     assert (old["middle"], old["band"], old["label"]) == (56.4, (18.8, 75.2), "30 (10 to 50)")
     assert [(dot["x"], dot["open"]) for dot in restless["dots"]] == [(18.8, False), (100, True)]
     assert (new["dots"], new["band"], new["label"]) == ([], None, "-")
-    assert plot(CALM, {(): [PlottedRun("run", calm(0)), PlottedRun("run", BASELINE)]}) is None
+    assert lay_out_plot(CALM, {(): [PlottedRun("run", calm(0)), PlottedRun("run", BASELINE)]}) is None
 
 
 @pytest.mark.parametrize("is_simulated", [False, True])

@@ -11,13 +11,13 @@ from lab.api import open_run
 from lab.report.chain_figures import FIGURES
 from lab.report.diff import page as diff
 from lab.report.diff.sides import side
-from lab.report.exports.columns import csv_files
-from lab.report.exports.openmetrics import openmetrics
+from lab.report.exports.columns import export_csv
+from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
 from lab.report.folder import read
-from lab.report.run.page import render
-from lab.report.sweep.page import PlottedRun, plot, render_page
-from lab.report.sweep.tables import as_csv, markdown
+from lab.report.run.page import render_report
+from lab.report.sweep.page import PlottedRun, lay_out_plot, render_page
+from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from tests import histories
 from tests.histories import END, OUTAGE, baseline
 
@@ -49,18 +49,18 @@ def p99_of(numbers: list[float]) -> float:
 
 def test_the_tables_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     runs = {(arm,): [run.verdict] for arm, run in judged.items()}
-    titles, _, *rows = [line.strip("| ").split(" | ") for line in markdown(["arm"], runs).splitlines()[2:7]]
+    titles, _, *rows = [line.strip("| ").split(" | ") for line in container_runs_markdown(["arm"], runs).splitlines()[2:7]]
     table = [dict(zip(titles, row, strict=True)) for row in rows]
     assert [row["users' requests after the steady phase: p99"] for row in table] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["users' requests after the steady phase: failed"] for row in table] == ["0\u00a0%", "0\u00a0%", "50\u00a0%"]
     assert [row["limit users wait: broken"] for row in table] == ["0 of 1", "0 of 1", "1 of 1"]
-    lines = list(csv.DictReader(io.StringIO(as_csv(["arm"], runs))))
+    lines = list(csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs))))
     assert [float(line["requests_ms_p99"]) for line in lines] == [5, 800, 10_000]
 
 
 def test_the_page_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     runs = {(arm,): [PlottedRun("round 1", run.verdict)] for arm, run in judged.items()}
-    found = plot(P99, runs)
+    found = lay_out_plot(P99, runs)
     assert [row["label"] for row in found["rows"]] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["dots"][0]["x"] for row in found["rows"]] == sorted(row["dots"][0]["x"] for row in found["rows"])
     assert "limit users wait: broken</th>" in render_page("baseline", [], ["arm"], runs)
@@ -72,12 +72,12 @@ def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stor
     assert cells["p99 after the steady phase"] == ("800\u00a0ms", ">10\u00a0s")
     assert cells["failed in the recovery phase"] == ("0 of 120", "60 of 120")
     assert cells["users wait"] == ("kept, 800\u00a0ms", "broken, >10\u00a0s")
-    page = render(judged["refusing"].history, judged["refusing"].verdict)
+    page = render_report(judged["refusing"].history, judged["refusing"].verdict)
     assert re.search(r"all after steady</th><td>240</td><td>120</td><td>5\W+ms</td><td>&gt;10\W+s</td>", page)
 
 
 def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, StoredRun]) -> None:
-    files = {arm: {**csv_files(run), **openmetrics(run)} for arm, run in judged.items()}
+    files = {arm: {**export_csv(run), **export_openmetrics(run)} for arm, run in judged.items()}
     seen = {}
     for arm, written in files.items():
         rows = csv.DictReader(io.StringIO(written["series.csv"].decode()))
