@@ -127,6 +127,7 @@ def _built_part(name: str) -> Part:
         _from_dockerfile("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
         _from_dockerfile("consul-template", 3, {"consul-template": golang.binary("consul-template")}, "Dockerfile"),
         _from_dockerfile("otel-collector", 3, {"otelcol-contrib": golang.binary("otelcol-contrib")}, "Dockerfile"),
+        _from_dockerfile("filebeat", 3, {"filebeat": golang.binary("filebeat")}, "Dockerfile"),
         _from_dockerfile(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary("fluentd-collector")}),
         *(_from_dockerfile(vault, 3, {"vault": golang.binary(vault)}, "Dockerfile") for vault in vaults),
         *(_from_dockerfile(part, expect_s, {}) for part, expect_s in SIMPLE_IMAGE_BUILD_S.items()),

@@ -65,7 +65,7 @@ def build(context: BuildContext, program: Program) -> list[Path]:
     shutil.copytree(project() / "images" / program.recipe, work_dir / "module")
     (work_dir / "out").mkdir()
     if slimmed_module := program.slimmed_module:
-        slim.copy_without_backends(module_folder(context, slimmed_module, work_dir / "module"), work_dir / "module" / "source")
+        slim.COPY_SLIMMED[slimmed_module](module_folder(context, slimmed_module, work_dir / "module"), work_dir / "module" / "source")
         shell.run(
             [str(go()), "mod", "edit", f"-replace={slimmed_module}=./source"], timeout_s=60, env=environment(), cwd=work_dir / "module"
         )

@@ -11,9 +11,9 @@ from lab.images import conda, golang, versions
 from lab.images.golang import Program
 from lab.images.needs import require_disk_space
 from lab.images.parts import BuildContext, Part, files_made, files_present
+from lab.images.slim import BEATS, VAULT
 
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubeadm", "kubectl")
-VAULT = "github.com/hashicorp/vault"
 
 
 def _kubernetes() -> Program:
@@ -50,6 +50,7 @@ PROGRAMS = (
     Program(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
     Program("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.
     Program("otel-collector", (".",), ("otelcol-contrib",), expect_s=260),
+    Program("filebeat", (".",), ("filebeat",), slimmed_module=BEATS, expect_s=150),
     Program("fluentd-collector", (".",), ("fluentd-collector",), expect_s=40),
 )
 

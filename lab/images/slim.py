@@ -1,9 +1,11 @@
-"""Removes the cloud and database backends from Vault's source. The lab uses none, and they take two thirds of the compile time."""
+"""Removes the parts of Vault and Filebeat that the lab never uses from a copy of their source. They take most of the compile time."""
 
 import re
 import shutil
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
+
+VAULT, BEATS = "github.com/hashicorp/vault", "github.com/elastic/beats/v7"
 
 KEPT_BACKENDS = frozenset(
     ["approle", "cert", "consul", "database", "file", "inmem", "kv", "pki", "plugin", "token", "totp", "transit", "userpass"]
@@ -24,13 +26,41 @@ BACKEND_LIST_FILES = ("command/commands.go", "command/agent.go", "helper/builtin
 SEALS = "command/server/seal"
 CLOUD_SEAL = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault):\n.*\n\n")
 
+UNUSED_BEATS_PLUGIN = re.compile(
+    r'^\t(?:_|m\d) "github\.com/elastic/beats/v7/\w+/'
+    r"(?:autodiscover[\w/]*|module/\w+|input/(?:mqtt|redis)"
+    r'|processors?/(?:add_(?:cloud|docker|kubernetes)_metadata|dns|script|translate_\w+))".*\n'
+    r"|^\tm\d\.InitializeModule\(\)\n",
+    re.MULTILINE,
+)
+"""This matches the lines that register a plugin which the lab does not use. Most of them need the client of Kubernetes or of a cloud."""
 
-def copy_without_backends(source: Path, target: Path) -> None:
-    """Copy Vault's module to a folder, without these backends."""
-    shutil.copytree(source, target, ignore=shutil.ignore_patterns("ui", "website", "*_test.go"), copy_function=shutil.copyfile)
+BEATS_PLUGIN_LIST_FILES = (
+    "filebeat/beater/filebeat.go",
+    "filebeat/include/list.go",
+    "libbeat/cmd/instance/imports_common.go",
+    "libbeat/cmd/instance/imports_docker.go",
+)
+
+
+def _copy_module(source: Path, target: Path, *ignored: str) -> None:
+    """Make a writable copy of a folder in Go's read-only module cache, without tests."""
+    shutil.copytree(source, target, ignore=shutil.ignore_patterns("*_test.go", *ignored), copy_function=shutil.copyfile)
     for folder in (target, *(entry for entry in target.rglob("*") if entry.is_dir())):
-        folder.chmod(0o755)  # The module cache is read-only.
-    (target / "go.mod").write_text("module github.com/hashicorp/vault\n")
+        folder.chmod(0o755)
+
+
+def copy_beats_without_plugins(source: Path, target: Path) -> None:
+    """Copy the module of Filebeat to a folder, without the plugins that `UNUSED_BEATS_PLUGIN` matches."""
+    _copy_module(source, target, "x-pack", "metricbeat", "packetbeat", "_meta", "tests", "testdata")
+    for name in BEATS_PLUGIN_LIST_FILES:
+        (target / name).write_text(UNUSED_BEATS_PLUGIN.sub("", target.joinpath(name).read_text()))
+
+
+def copy_vault_without_backends(source: Path, target: Path) -> None:
+    """Copy Vault's module to a folder, without the backends for clouds and databases."""
+    _copy_module(source, target, "ui", "website")
+    (target / "go.mod").write_text(f"module {VAULT}\n")
     for name in BACKEND_LIST_FILES:
         (target / name).write_text(strip_backends(target.joinpath(name).read_text(), KEPT_BACKENDS))
     for entry in (target / SEALS).glob("server_seal_*.go"):
@@ -52,3 +82,7 @@ def strip_backends(text: str, used: Collection[str]) -> str:
 
     text = BACKEND.sub(keep, text)
     return re.sub(rf"^.*\b(?:{'|'.join(gone)})\.\w.*\n", "", text, flags=re.MULTILINE)
+
+
+COPY_SLIMMED: Mapping[str, Callable[[Path, Path], None]] = {VAULT: copy_vault_without_backends, BEATS: copy_beats_without_plugins}
+"""This maps each module to the function that makes its slimmed copy."""

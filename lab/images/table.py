@@ -118,6 +118,14 @@ ON_REQUEST: tuple[Image, ...] = (
         "Go modules, with only the components in images/otel-collector",
         "otel/opentelemetry-collector-contrib:0.165.0",
     ),
+    Image(
+        "filebeat",
+        "9.5.0",
+        ("debian", "go-filebeat"),
+        "app",
+        "Go modules from before the release, without the plugins for clouds, Docker and Kubernetes",
+        "docker.elastic.co/beats/filebeat:9.5.0",
+    ),
     Image("locust", "1", ("python",), "core", "Locust from PyPI, for an existing cluster"),
 )
 """Only some experiments need these images. They are built on first use, and loaded into the nodes of the running cluster."""

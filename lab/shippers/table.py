@@ -34,10 +34,18 @@ class Shipper:
 
 
 _SYSLOG_NG_STATE = ("--persist-file=$(STATE_DIR)/persist", "--pidfile=$(STATE_DIR)/pid", "--control=$(STATE_DIR)/control")
+_FILEBEAT_OPTIONS = ("-e", "--strict.perms=false", "--path.data=$(STATE_DIR)", "--path.logs=$(STATE_DIR)")
+"""Filebeat logs to stderr, accepts a config file of any owner, and writes only to its state folder, so it runs as any user."""
 
 STOCK = (
     Shipper(OWN),
     Shipper("rsyslog", "cascade-lab/rsyslog:1", ("/bin/sh", "/etc/shipper/ship.sh")),
+    Shipper(
+        "filebeat",
+        "cascade-lab/filebeat:9.5.0",
+        ("/usr/share/filebeat/filebeat", "-c", "$(CONFIG_FILE)", *_FILEBEAT_OPTIONS),
+        "default.yaml",
+    ),
     Shipper("fluent-bit", "fluent/fluent-bit:5.1.1", ("/fluent-bit/bin/fluent-bit", "--config=$(CONFIG_FILE)"), "default.yaml"),
     Shipper("otel-collector", "cascade-lab/otel-collector:0.165.0", ("/otelcol-contrib", "--config=$(CONFIG_FILE)"), "default.yaml"),
     Shipper(

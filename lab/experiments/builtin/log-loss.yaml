@@ -12,7 +12,7 @@ seed: 20190115
 #   --set faults.0.fault=stop-broker
 steady_s: 30
 outage_s: 390     # Most shippers drop lines after 300 s.
-recovery_s: 90    # The Collector waits up to 45 s between retries.
+recovery_s: 90    # Filebeat waits up to 60 s between retries.
 metastable_after_s: 60
 
 workload:
@@ -23,12 +23,16 @@ workload:
   shipper: rsyslog
   compared_shippers:
     - rsyslog
+    - filebeat
+    - filebeat-lossless
     - fluent-bit
     - fluent-bit-lossless
     - otel-collector
     - otel-collector-lossless
     - syslog-ng
     - syslog-ng-lossless
+    - filebeat-daemonset
+    - filebeat-lossless-daemonset
     - fluent-bit-daemonset
     - fluent-bit-lossless-daemonset
     - otel-collector-daemonset

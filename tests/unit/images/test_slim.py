@@ -1,6 +1,6 @@
-"""Cloud and database backends are removed from Vault's source."""
+"""Tests that unused backends and plugins are removed from the source of Vault and Filebeat."""
 
-from lab.images.slim import KEPT_BACKENDS, strip_backends
+from lab.images.slim import BEATS, BEATS_PLUGIN_LIST_FILES, KEPT_BACKENDS, copy_beats_without_plugins, strip_backends
 
 SOURCE = """\
 import (
@@ -28,3 +28,17 @@ def test_unused_backends_are_removed_with_all_their_references():
     assert "logicalKv" in left
     assert not [word for word in ("S3", "Gcp", "aws") if word in left]
     assert len(left.splitlines()) == len(SOURCE.splitlines()) - 6
+
+
+def test_filebeat_keeps_its_outputs_and_json_processors_but_cannot_ask_for_cloud_metadata(tmp_path):
+    kept = [f'\t_ "{BEATS}/libbeat/{name}" // A comment.\n' for name in ("processors/actions", "processors/dissect", "publisher/includes")]
+    removed = [
+        f'\t_ "{BEATS}/libbeat/processors/add_cloud_metadata"\n',
+        f'\tm0 "{BEATS}/filebeat/autodiscover"\n',
+        "\tm0.InitializeModule()\n",
+    ]
+    for name in BEATS_PLUGIN_LIST_FILES:
+        (tmp_path / "module" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "module" / name).write_text("".join(removed + kept))
+    copy_beats_without_plugins(tmp_path / "module", tmp_path / "copy")
+    assert {(tmp_path / "copy" / name).read_text() for name in BEATS_PLUGIN_LIST_FILES} == {"".join(kept)}

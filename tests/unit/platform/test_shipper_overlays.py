@@ -31,7 +31,7 @@ def test_log_loss_gives_each_shipper_its_own_topic_state_and_config_and_has_no_c
     objects = render("log-loss")
     everything = list(components.all_containers([objects["Deployment", "app"], objects["DaemonSet", "collector"]]))
     found = {variables(one)["LAB_SHIPPER"]: one for one in everything if "LAB_SHIPPER" in variables(one)}
-    assert len(found) == len({variables(one)["KAFKA_TOPIC"] for one in found.values()}) == 13
+    assert len(found) == len({variables(one)["KAFKA_TOPIC"] for one in found.values()}) == 17
     for name, container in found.items():
         assert {"name": f"state-{name}", "mountPath": variables(container)["STATE_DIR"]} in container["volumeMounts"]
         if config := SHIPPERS[name].config:
@@ -90,7 +90,7 @@ def test_missing_fluent_bit_image_is_left_out_of_a_comparison_but_refused_alone(
     monkeypatch.setattr(containers, "image_id", lambda _: None)
     monkeypatch.setattr(pull, "pulled_parts", frozenset)
     experiment, lines = shippers.without_unavailable(FakeProgress(), load_experiment("log-loss"))
-    assert (len(experiment.workload.shippers), len(lines)) == (9, 1)
+    assert (len(experiment.workload.shippers), len(lines)) == (13, 1)
     assert lines[0].endswith("docker pull fluent/fluent-bit:5.1.1")
     with pytest.raises(Refused, match="does not have the image"):
         shippers.provide(FakeProgress(), [SHIPPERS["fluent-bit"]])
