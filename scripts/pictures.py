@@ -19,9 +19,9 @@ from lab.core.paths import project
 from lab.report.serve.routes import Site
 from lab.report.serve.run_index import ListedRun, RunIndex
 
-WIDTH = 1040
-MARGIN = 12
-CHARTS = {
+PAGE_WIDTH_PX = 1040
+TOP_MARGIN_PX = 12
+CHARTS_BY_PICTURE = {
     "cascade": {
         "chain-logs": ("kafka", "shipped", "backlog"),
         "chain-nodes": ("throttled", "lease", "strips"),
@@ -31,9 +31,9 @@ CHARTS = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """Each picture of an experiment shows these charts of the report."""
-PAGES = {"sweep.html": ("remedies", "main > section")}
+STUDY_PAGE_PICTURES = {"sweep.html": ("remedies", "main > section")}
 """Each page of a study gives one picture, which ends with the named part."""
-KEEP = """(names) => {
+KEEP_ONLY_CHARTS_JS = """(names) => {
   const section = document.querySelector("section.zooms");
   for (const part of [...section.children]) {
     const wanted = part.matches("#ruler") || names.some((name) => part.id === `panel-${name}` || part.matches(`.${name}`));
@@ -46,7 +46,7 @@ RECORDING_BYTES_MAX = 1_000_000
 RECORDING_SPEED = 4
 """Each frame of the recording is this many seconds of the run."""
 FRAME_MS, LAST_FRAME_MS = 300, 4000
-SEEK = (
+SEEK_ANIMATIONS_JS = (
     "share => document.getAnimations().map((each) => { each.pause(); each.currentTime = share * each.effect.getTiming().duration; }).length"
 )
 
@@ -64,7 +64,7 @@ class SteppedClock(SystemClock):
         self._now_s += seconds
 
 
-def record(browser: Browser, run: Path, picture: Path) -> None:
+def record_replay_gif(browser: Browser, run: Path, picture: Path) -> None:
     """Record the large-screen mode of a replay as an animated GIF. The script answers the page's requests itself, one per frame."""
     site = Site(RunIndex(run.parent, SteppedClock()))
     page = browser.new_page(viewport={"width": 1120, "height": 630}, color_scheme="dark")
@@ -82,9 +82,9 @@ def record(browser: Browser, run: Path, picture: Path) -> None:
         if not polls:
             page.wait_for_timeout(20)
             continue
-        shares = (0.35, 0.6, 1) if page.evaluate(SEEK, 0) else (1,)  # Moving pods get two more frames.
+        shares = (0.35, 0.6, 1) if page.evaluate(SEEK_ANIMATIONS_JS, 0) else (1,)  # Moving pods get two more frames.
         for share in shares:
-            page.evaluate(SEEK, share)
+            page.evaluate(SEEK_ANIMATIONS_JS, share)
             frames.append((page.screenshot(), FRAME_MS if len(shares) == 1 else FRAME_MS // 2))
         answer(polls.pop())
     frames.append((page.screenshot(), LAST_FRAME_MS))
@@ -106,49 +106,49 @@ def _save_gif(frames: Sequence[tuple[bytes, int]], picture: Path) -> None:
         sys.exit(f"{picture} has {size:,} bytes, and the limit is {RECORDING_BYTES_MAX:,}. Raise RECORDING_SPEED.")
 
 
-def take_top(page: Page, report: str, picture: Path, down_to: str) -> None:
+def screenshot_page_top(page: Page, report: str, picture: Path, down_to: str) -> None:
     """Take the page from the top to the end of a part."""
     page.goto(report)
     page.wait_for_load_state("networkidle")
-    bottom = _bottom(page, down_to)
-    page.screenshot(path=picture, full_page=True, clip={"x": 0, "y": 0, "width": WIDTH, "height": bottom})
+    bottom = _element_bottom_px(page, down_to)
+    page.screenshot(path=picture, full_page=True, clip={"x": 0, "y": 0, "width": PAGE_WIDTH_PX, "height": bottom})
 
 
-def take_charts(page: Page, report: str, folder: Path, pictures: Mapping[str, Sequence[str]]) -> None:
+def screenshot_charts(page: Page, report: str, folder: Path, pictures: Mapping[str, Sequence[str]]) -> None:
     """Take one picture for each group of charts."""
     for name, charts in pictures.items():
         page.goto(report)
         page.wait_for_load_state("networkidle")
-        page.evaluate(KEEP, charts)
-        top = _top(page, "section.zooms") - MARGIN
-        size = {"x": 0, "y": top, "width": WIDTH, "height": _bottom(page, "section.zooms") - top}
+        page.evaluate(KEEP_ONLY_CHARTS_JS, charts)
+        top = _element_top_px(page, "section.zooms") - TOP_MARGIN_PX
+        size = {"x": 0, "y": top, "width": PAGE_WIDTH_PX, "height": _element_bottom_px(page, "section.zooms") - top}
         page.screenshot(path=folder / f"{name}.png", full_page=True, clip=size)
 
 
-def take_all(page: Page, folder: Path) -> None:
+def screenshot_folder(page: Page, folder: Path) -> None:
     """Take the pictures of what is in this folder."""
     docs = project() / "docs"
-    for name, (picture, down_to) in PAGES.items():
+    for name, (picture, down_to) in STUDY_PAGE_PICTURES.items():
         if (folder / name).exists():
-            take_top(page, (folder / name).as_uri(), docs / f"{picture}.png", down_to)
+            screenshot_page_top(page, (folder / name).as_uri(), docs / f"{picture}.png", down_to)
             return
     experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]
     report = (folder / "report.html").as_uri()
     if experiment == "cascade" and page.context.browser:
-        record(page.context.browser, folder, docs / "cascade.gif")
-    take_charts(page, report, docs, CHARTS[experiment])
+        record_replay_gif(page.context.browser, folder, docs / "cascade.gif")
+    screenshot_charts(page, report, docs, CHARTS_BY_PICTURE[experiment])
 
 
-def _top(page: Page, place: str) -> float:
+def _element_top_px(page: Page, place: str) -> float:
     return float(page.locator(place).first.evaluate("part => part.getBoundingClientRect().top + scrollY"))
 
 
-def _bottom(page: Page, place: str) -> float:
+def _element_bottom_px(page: Page, place: str) -> float:
     return float(page.locator(place).first.evaluate("part => part.getBoundingClientRect().bottom + scrollY"))
 
 
 if __name__ == "__main__":
     with sync_playwright() as running:
         browser = running.chromium.launch(executable_path=shutil.which("chromium"))
-        take_all(browser.new_page(viewport={"width": WIDTH, "height": 900}), Path(sys.argv[1]).resolve())
+        screenshot_folder(browser.new_page(viewport={"width": PAGE_WIDTH_PX, "height": 900}), Path(sys.argv[1]).resolve())
         browser.close()

@@ -14,7 +14,7 @@ from typing import Any
 
 import typer
 
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.core.paths import project
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
@@ -24,120 +24,124 @@ from lab.experiments.load import EXPERIMENTS
 from lab.faults.table import FAULTS, REMEDIES
 from lab.platform import fidelity
 
-PART = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 HELP_COLUMNS = 80
 """Help texts of this width fit into a page without scrolling."""
 
 
-def updated(text: str) -> str:
+def regenerate_parts(text: str) -> str:
     """Return the page with its generated parts updated."""
-    return PART.sub(lambda marker: f"{marker[1]}\n\n{part(marker[2], marker[3])}\n\n<!-- end -->", text)
+    return GENERATED_PART_PATTERN.sub(lambda marker: f"{marker[1]}\n\n{generate_part(marker[2], marker[3])}\n\n<!-- end -->", text)
 
 
-def part(name: str, argument: str = "") -> str:
+def generate_part(name: str, argument: str = "") -> str:
     """Return the Markdown of one generated part; an unknown name raises KeyError."""
-    return WITH_ARGUMENT[name](argument) if name in WITH_ARGUMENT else PARTS[name]()
+    return GENERATORS_WITH_ARGUMENT[name](argument) if name in GENERATORS_WITH_ARGUMENT else GENERATORS_WITHOUT_ARGUMENT[name]()
 
 
-def pages() -> list[Path]:
+def manual_pages() -> list[Path]:
     """Return the README and every page of the documentation."""
     return [project() / "README.md", *sorted((project() / "docs").rglob("*.md"))]
 
 
-def commands() -> Iterator[tuple[str, Any]]:
+def all_commands() -> Iterator[tuple[str, Any]]:
     """List `(path, command)` for `lab` and all of its commands, in the order of the help."""
-    return _commands("lab", typer.main.get_command(app))
+    return _walk_commands("lab", typer.main.get_command(app))
 
 
 def command_pages() -> str:
     """Return the help of every command, with headings."""
-    return "\n\n".join(f"## `{path}`\n\n```text\n{_help(path, command)}\n```" for path, command in commands())
+    return "\n\n".join(f"## `{path}`\n\n```text\n{_help_text(path, command)}\n```" for path, command in all_commands())
 
 
 def field_tables() -> str:
     """Return the tables of all fields, then of each fault, each remedy and limits."""
-    parts = [_table(all_fields())]
+    parts = [_field_table(all_fields())]
     for fault, spec in FAULTS.items():
         described = [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
-        parts.append(f"## `fault: {fault}`\n\n{spec.__doc__}\n\n{_table(described)}")
+        parts.append(f"## `fault: {fault}`\n\n{spec.__doc__}\n\n{_field_table(described)}")
     for remedy, model in REMEDIES.items():
         described = [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
-        parts.append(f"## `remedy: {remedy}`\n\n{model.__doc__}\n\n{_table(described)}")
-    parts.append(f"## Limits\n\n{Limit.__doc__}\n\n{_table(limit_fields())}\n\n{series_table()}")
+        parts.append(f"## `remedy: {remedy}`\n\n{model.__doc__}\n\n{_field_table(described)}")
+    parts.append(f"## Limits\n\n{Limit.__doc__}\n\n{_field_table(limit_fields())}\n\n{series_table()}")
     return "\n\n".join(parts)
 
 
 def series_table() -> str:
     """Return all series that limits can use."""
-    return _markdown(
+    return _markdown_table(
         ("series", "description"), [(f"`{name}`", description) for name, description in {**REQUEST_SERIES_HELP, **SERIES_HELP}.items()]
     )
 
 
-def source(path: str) -> str:
+def source_file_block(path: str) -> str:
     """Return a complete file of the project."""
     text = (project() / path).read_text(encoding="utf-8").rstrip()
     return f'```{Path(path).suffix.lstrip(".").replace("py", "python")} title="{path}"\n{text}\n```'
 
 
-def experiment(name: str) -> str:
+def experiment_block(name: str) -> str:
     """Return a built-in experiment without its comments."""
     lines = (re.sub(r"(^| +)#.*", "", line) for line in EXPERIMENTS[name].read_text(encoding="utf-8").splitlines())
     return "\n".join(["```yaml", *filter(None, lines), "```"])
 
 
-def output(command: str) -> str:
+def command_output_block(command: str) -> str:
     """Return what a command prints about the recorded run of `lab example`."""
     with TemporaryDirectory() as folder:
-        shutil.copytree(RECORDED, Path(folder) / "runs" / "example")
+        shutil.copytree(RECORDED_RUN_FOLDER, Path(folder) / "runs" / "example")
         argv = [sys.executable, "-X", "utf8", "-m", "lab.cli", *command.split()[1:]]
         ran = subprocess.run(argv, cwd=folder, capture_output=True, encoding="utf-8", check=True)
     return f"```text\n{ran.stdout.rstrip()}\n```"
 
 
-def _commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:
+def _walk_commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:
     yield path, command
     for name in command.list_commands(typer.Context(command)) if hasattr(command, "list_commands") else ():
-        yield from _commands(f"{path} {name}", command.get_command(typer.Context(command), name))
+        yield from _walk_commands(f"{path} {name}", command.get_command(typer.Context(command), name))
 
 
-def _help(path: str, command: Any) -> str:
+def _help_text(path: str, command: Any) -> str:
     context = command.make_context(path, [], resilient_parsing=True, terminal_width=HELP_COLUMNS, max_content_width=HELP_COLUMNS)
     return str(command.get_help(context)).rstrip()
 
 
-def _table(described: Iterable[FieldDoc]) -> str:
+def _field_table(described: Iterable[FieldDoc]) -> str:
     rows = [
         (f"`{field.path}`", field.allowed, f"`{field.default}`" if field.default else "required", field.description) for field in described
     ]
-    return _markdown(("field", "allowed", "default", "description"), rows)
+    return _markdown_table(("field", "allowed", "default", "description"), rows)
 
 
-def _verdict() -> str:
+def _verdict_quotation() -> str:
     """Return the summary and the verdict of the recorded run, as a quotation that wraps on a narrow screen."""
-    _, summary, *rest = output("lab judge runs/example").splitlines()
+    _, summary, *rest = command_output_block("lab judge runs/example").splitlines()
     verdict = next(line for line in rest if line.startswith("verdict "))
     return f"> {summary}\n>\n> `{verdict}`"
 
 
-def _timers() -> str:
-    return _markdown(("timer", "lab (default)"), list(fidelity.SCALED_TIMERS.items()))
+def _timer_table() -> str:
+    return _markdown_table(("timer", "lab (default)"), list(fidelity.SCALED_TIMERS.items()))
 
 
-def _markdown(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+def _markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     lines = [head, ["---"] * len(head), *rows]
     return "\n".join(f"| {' | '.join(cell.replace('|', '&#124;') for cell in line)} |" for line in lines)
 
 
-WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {"source": source, "experiment": experiment, "output": output}
-PARTS: Mapping[str, Callable[[], str]] = {
+GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
+    "source": source_file_block,
+    "experiment": experiment_block,
+    "output": command_output_block,
+}
+GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "commands": command_pages,
     "fields": field_tables,
-    "timers": _timers,
-    "verdict": _verdict,
+    "timers": _timer_table,
+    "verdict": _verdict_quotation,
 }
 
 
 if __name__ == "__main__":
-    for page in pages():
-        page.write_text(updated(page.read_text(encoding="utf-8")), encoding="utf-8")
+    for page in manual_pages():
+        page.write_text(regenerate_parts(page.read_text(encoding="utf-8")), encoding="utf-8")

@@ -11,7 +11,7 @@ import typer
 from lab.backends.parallel import run_on_all_cores
 from lab.backends.simulator import ensure_compiled, history_sha256
 from lab.checkers.judge import judge
-from lab.cli.help import ABORT_EXIT_CODES, command
+from lab.cli.help import ABORT_EXIT_CODES, register_command
 from lab.cli.output import path_option, write_output
 from lab.core import paths
 from lab.core.errors import Refused
@@ -31,11 +31,11 @@ from lab.sim.fit.equations import Estimate, fit_costs
 from lab.sim.fit.observed import read_observations
 from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun, current_calibration
 
-READ_ALLOWED_S, SOLVE_ALLOWED_S, SIMULATE_ALLOWED_S = 300.0, 120.0, 3600.0
+READ_TIMEOUT_S, SOLVE_TIMEOUT_S, SIMULATE_TIMEOUT_S = 300.0, 120.0, 3600.0
 """These time limits are several times the duration on two cores."""
 
 
-@command(
+@register_command(
     "lab calibrate",
     "lab calibrate --pods 50",
     "lab calibrate --sim runs/20260101T120000Z-cascade runs/20260101T130000Z-baseline",
@@ -58,14 +58,14 @@ def calibrate(
     instead, and store them with their uncertainty.
     """
     if sim:
-        _fit(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
+        _fit_simulator(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
     elif runs or out:
         raise Refused("calibrate", "RUN and --out only work with --sim", "lab calibrate --sim RUN..., or lab calibrate without arguments")
     else:
-        _measure_node(pods, requests_per_s)
+        _measure_node_cpu(pods, requests_per_s)
 
 
-def _measure_node(pods: int, requests_per_s: float) -> None:
+def _measure_node_cpu(pods: int, requests_per_s: float) -> None:
     """Measure the steady CPU use of the nodes with the workload of `cascade`, and store it."""
     from lab.backends.kind import runner  # noqa: PLC0415
 
@@ -78,7 +78,7 @@ def _measure_node(pods: int, requests_per_s: float) -> None:
     )
 
 
-def experiment_of(folder: Path) -> Experiment:
+def read_experiment_without_seed(folder: Path) -> Experiment:
     """Return the experiment of a run without its seed, for comparing runs of the same experiment.
 
     Raises:
@@ -93,17 +93,17 @@ def experiment_of(folder: Path) -> Experiment:
         raise Refused(f"read the experiment {path}", str(error), "restore the file, or leave out this run") from error
 
 
-def _fit(folders: list[Path], out: Path, seeds: int) -> None:
+def _fit_simulator(folders: list[Path], out: Path, seeds: int) -> None:
     if not folders:
         raise Refused("fit the simulator", "no runs given", "lab calibrate --sim runs/A runs/B")
     if not find_spec("scipy"):
         raise Refused("fit the simulator", "SciPy is not installed", paths.package_install_command("--group fit", "scipy"))
     console = terminal()
-    with console.step("Reading the runs", READ_ALLOWED_S):
+    with console.step("Reading the runs", READ_TIMEOUT_S):
         folders = list(_conclusive_runs(console, folders))
         sources = [FittedRun(folder.resolve().name, history_sha256(folder)) for folder in folders]
         seen = [read_observations(folder) for folder in folders]
-    with console.step("Solving the equations of CPU, renewals and latencies", SOLVE_ALLOWED_S):
+    with console.step("Solving the equations of CPU, renewals and latencies", SOLVE_TIMEOUT_S):
         estimates = fit_costs(seen)
     estimates |= _fit_dynamics(console, folders, estimates, seeds)
     made = {name: version(name) for name in ("cascade-lab", "scipy", "numpy", "numba")}
@@ -118,19 +118,19 @@ def _fit(folders: list[Path], out: Path, seeds: int) -> None:
 def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str, Estimate], seeds: int) -> dict[str, Estimate]:
     """Fit the parameters that need simulations, using the runs with a fault."""
     ensure_compiled(console)
-    with_faults = [(folder, experiment) for folder in folders if (experiment := experiment_of(folder)).faults]
+    with_faults = [(folder, experiment) for folder in folders if (experiment := read_experiment_without_seed(folder)).faults]
     if not with_faults:
         console.line("no run has a fault, so the cost of replacements and the waiting time of agents keep their defaults")
         return {}
     first = with_faults[0][1]
     alike = [folder for folder, experiment in with_faults if experiment == first]
     costs = Calibration(estimates, [], {}).costs()
-    with console.step(f"Simulating {first.name} until it matches {len(alike)} runs", SIMULATE_ALLOWED_S) as step:
+    with console.step(f"Simulating {first.name} until it matches {len(alike)} runs", SIMULATE_TIMEOUT_S) as step:
         real = [sum_run_measures(History.read(folder / HISTORY_FILE)) for folder in alike]
         return fit_dynamics(real, first, costs, range(seeds), step.say)
 
 
-@command("lab compare-worlds runs/20260101T120000Z-cascade --out worlds.html", see=("lab calibrate", "lab validate", "lab run"))
+@register_command("lab compare-worlds runs/20260101T120000Z-cascade --out worlds.html", see=("lab calibrate", "lab validate", "lab run"))
 def compare_worlds(
     runs: Annotated[
         list[Path], typer.Argument(metavar="RUN", help="folders of runs on containers, all of the same experiment", show_default=False)
@@ -145,17 +145,17 @@ def compare_worlds(
     """
     console = terminal()
     calibration, place = current_calibration(paths.cache())
-    with console.step("Reading the runs", READ_ALLOWED_S):
-        experiment = experiment_of(runs[0])
-        if other := next((folder for folder in runs if experiment_of(folder) != experiment), None):
+    with console.step("Reading the runs", READ_TIMEOUT_S):
+        experiment = read_experiment_without_seed(runs[0])
+        if other := next((folder for folder in runs if read_experiment_without_seed(folder) != experiment), None):
             raise Refused(f"compare {runs[0]} and {other}", "they ran different experiments", "compare only runs of the same experiment")
         conclusive = _conclusive_runs(console, runs)
         runs, lab = list(conclusive), list(conclusive.values())
     ensure_compiled(console)
-    jobs = {seed: partial(_simulated, experiment.model_copy(update={"seed": seed}), calibration.costs()) for seed in range(seeds)}
-    sim = run_on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_ALLOWED_S, "fewer seeds: --seeds 5")
+    jobs = {seed: partial(_simulate_and_judge, experiment.model_copy(update={"seed": seed}), calibration.costs()) for seed in range(seeds)}
+    sim = run_on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_TIMEOUT_S, "fewer seeds: --seeds 5")
     comparison = worlds.compare(lab, list(sim.values()))
-    facts = _facts(runs, calibration, place, seeds)
+    facts = _describe_comparison_inputs(runs, calibration, place, seeds)
     for line in (*facts, *worlds.lines(comparison)):
         console.line(line)
     if out is not None:
@@ -171,7 +171,7 @@ def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, wor
     """
     runs = {}
     for folder in folders:
-        if (run := _stored(folder)).verdict.verdict == "unknown":
+        if (run := _read_container_run(folder)).verdict.verdict == "unknown":
             console.line(f"left out {folder}, because its verdict is unknown: {run.verdict.reasons[0]}")
         else:
             runs[folder] = run
@@ -180,20 +180,20 @@ def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, wor
     return runs
 
 
-def _stored(folder: Path) -> worlds.ComparedRun:
+def _read_container_run(folder: Path) -> worlds.ComparedRun:
     history, verdict = read(folder)
     if history.header.get("world") == "simulated":
         raise Refused(f"use {folder} as a run on containers", "it is a simulated run", "choose runs on containers")
     return worlds.ComparedRun(folder.resolve().name, history, verdict)
 
 
-def _simulated(experiment: Experiment, costs: Costs) -> worlds.ComparedRun:
+def _simulate_and_judge(experiment: Experiment, costs: Costs) -> worlds.ComparedRun:
     outcome = simulate(experiment, costs)
     history = History(outcome.events)
     return worlds.ComparedRun(f"seed {experiment.seed}", history, judge(history, parse_requests(outcome.requests)))
 
 
-def _facts(runs: list[Path], calibration: Calibration, place: Path, seeds: int) -> list[str]:
+def _describe_comparison_inputs(runs: list[Path], calibration: Calibration, place: Path, seeds: int) -> list[str]:
     seen = [folder.resolve().name for folder in runs if calibration.used(history_sha256(folder))]
     fitted = f"NOT an independent test: the simulator was fitted to {', '.join(seen)}."
     return [

@@ -10,9 +10,9 @@ import typer
 from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
 from lab.backends.kind import local_lab, prepare
-from lab.cli.context_options import ContextName, Kubeconfig, context_of, with_context_options
-from lab.cli.help import ABORT_EXIT_CODES, HEAL_EXIT_CODES, command
-from lab.cli.image_commands import Registry
+from lab.cli.context_options import ContextOption, KubeconfigOption, resolve_context_options, with_context_options
+from lab.cli.help import ABORT_EXIT_CODES, HEAL_EXIT_CODES, register_command
+from lab.cli.image_commands import RegistryOption
 from lab.clusters.kind import bring_up, doctor, engine
 from lab.clusters.kind.cluster import open_all
 from lab.core import paths
@@ -28,7 +28,7 @@ from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
 from lab.runner.lock import run_lock
 
-LEVEL_LABELS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
+FINDING_LEVEL_LABELS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
 RUNTIME_HELP = (
     "container runtime of the app nodes: containerd or dockerd; a running lab with the other one is recreated; "
     "default: keep the current one"
@@ -38,25 +38,25 @@ CACHE_FOLDERS = ("engine", "bin", "work", "logs", "simulator")
 AsJson = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
 
-@command("lab doctor", "lab doctor --json", exits="0 nothing is missing, 2 something is missing", see=("lab up",), name="doctor")
+@register_command("lab doctor", "lab doctor --json", exits="0 nothing is missing, 2 something is missing", see=("lab up",), name="doctor")
 def doctor_command(as_json: AsJson = False) -> None:
     """Check this machine and show how to fix it.
 
     Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.
     """
-    findings = [*doctor.check_host(local_lab.host()), *_registry(), _logs()]
+    findings = [*doctor.check_host(local_lab.host()), *_check_registry(), _command_log_finding()]
     console = terminal()
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
     else:
         for finding in findings:
             fix = f"\n{'':22}{finding.fix}" if finding.fix else ""
-            console.rich.print(f"{LEVEL_LABELS[finding.level]} {finding.subject:<13}{finding.saw}{fix}")
+            console.rich.print(f"{FINDING_LEVEL_LABELS[finding.level]} {finding.subject:<13}{finding.saw}{fix}")
     if any(finding.level == "missing" for finding in findings):
         raise typer.Exit(Refused.exit_code)
 
 
-@command(
+@register_command(
     "lab up",
     "lab up --images build",
     "lab up --context staging --pull-secret login.json",
@@ -66,7 +66,7 @@ def doctor_command(as_json: AsJson = False) -> None:
 @with_context_options
 def up(  # one parameter an option; Typer reads them from the signature
     images: Annotated[auto.Mode, typer.Option(help="how to get missing images: auto, pull or build")] = "auto",
-    registry: Registry = "",
+    registry: RegistryOption = "",
     runtime: Annotated[Runtime | None, typer.Option(help=RUNTIME_HELP)] = None,
     *,
     target: remote.RemoteTarget | None,
@@ -92,12 +92,12 @@ def up(  # one parameter an option; Typer reads them from the signature
     console.line("Next: lab run cascade (about 6 minutes) or lab run baseline. To remove it: lab down")
 
 
-@command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))
+@register_command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))
 def down(
     *,
     everything: Annotated[bool, typer.Option("--all", help="also remove the lab's images, downloads, logs and measurements")] = False,
-    context: ContextName = None,
-    kubeconfig: Kubeconfig = None,
+    context: ContextOption = None,
+    kubeconfig: KubeconfigOption = None,
 ) -> None:
     """Heal all faults, then remove the lab.
 
@@ -105,7 +105,7 @@ def down(
     images, the cache and your runs. With `--context` it removes everything with the lab's label from that cluster instead.
     """
     console = terminal()
-    if there := context_of(context, kubeconfig):
+    if there := resolve_context_options(context, kubeconfig):
         if everything:
             raise Refused("use --all with --context", "images and cache are on this machine", "run one after the other")
         remote.down(there, console)
@@ -130,15 +130,15 @@ def _remove_images_and_cache(console: LabConsole) -> None:
         file.unlink()
 
 
-@command("lab heal", "lab heal --context staging", exits=HEAL_EXIT_CODES, see=("lab status",))
-def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
+@register_command("lab heal", "lab heal --context staging", exits=HEAL_EXIT_CODES, see=("lab status",))
+def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
     Also removes the neighbour clusters that it left. Every run does this at its start. The command is refused while a run is active,
     because that run heals its own faults.
     """
     console = terminal()
-    if there := context_of(context, kubeconfig):
+    if there := resolve_context_options(context, kubeconfig):
         console.line(f"healed: {', '.join(healed)}" if (healed := remote.heal(there, console)) else "nothing to heal")
         return
     with run_lock(paths.LOCK, SystemClock()):
@@ -149,7 +149,7 @@ def heal(context: ContextName = None, kubeconfig: Kubeconfig = None) -> None:
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 
 
-def _registry() -> list[doctor.Finding]:
+def _check_registry() -> list[doctor.Finding]:
     """Check whether missing images can be pulled; return no finding if none is missing or no engine is running."""
     if not missing_images() or engine.find() is None:
         return []
@@ -160,7 +160,7 @@ def _registry() -> list[doctor.Finding]:
     return [doctor.Finding("registry", "ok", "no answer, so images are built" if refusal else "images can be pulled")]
 
 
-def _logs() -> doctor.Finding:
+def _command_log_finding() -> doctor.Finding:
     failed = command_log.last_failed()
     fix = f"last failed command: less {failed}" if failed else ""
     return doctor.Finding("logs", "ok", f"output of all commands: {command_log.folder()}", fix)

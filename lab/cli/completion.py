@@ -13,20 +13,20 @@ from lab.history.history import HISTORY_FILE
 
 Completion = tuple[str, str]
 """A completion consists of its text and its description."""
-RUNS = Path("runs")
+DEFAULT_RUNS_FOLDER = Path("runs")
 
 
-def experiments(incomplete: str) -> list[Completion]:
+def complete_experiment(incomplete: str) -> list[Completion]:
     """Complete the name of a built-in experiment. The shell completes paths."""
     return [(name, load_experiment(name).title) for name in EXPERIMENTS if name.startswith(incomplete)]
 
 
-def settings(context: typer.Context, incomplete: str) -> list[Completion]:
+def complete_setting(context: typer.Context, incomplete: str) -> list[Completion]:
     """Complete `FIELD=VALUE` with the experiment's current value. After the `=`, offer the allowed values if there are few.
 
     Bash splits words at `=`, so there only fields are completed.
     """
-    experiment = _try_load(context.params.get("experiment") or context.params.get("base") or "cascade")
+    experiment = _try_load_experiment(context.params.get("experiment") or context.params.get("base") or "cascade")
     name, equals, prefix = incomplete.partition("=")
     matching = [
         field for field in all_fields([spec.fault for spec in experiment.faults] if experiment else ()) if field.path.startswith(name)
@@ -38,13 +38,13 @@ def settings(context: typer.Context, incomplete: str) -> list[Completion]:
     ]
 
 
-def runs(incomplete: str) -> list[Completion]:
+def complete_run_folder(incomplete: str) -> list[Completion]:
     """Complete the folder of a run, with the latest run first."""
-    folders = reversed(list(subfolders_with_file(HISTORY_FILE, RUNS)))
+    folders = reversed(list(subfolders_with_file(HISTORY_FILE, DEFAULT_RUNS_FOLDER)))
     return [(str(folder), "") for folder in folders if str(folder).startswith(incomplete)]
 
 
-def _try_load(name: str) -> Experiment | None:
+def _try_load_experiment(name: str) -> Experiment | None:
     try:
         return load_experiment(name)
     except LabError:

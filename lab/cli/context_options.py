@@ -16,19 +16,19 @@ if TYPE_CHECKING:
     from lab.adapters.kubeconfig import Context
     from lab.backends.existing.remote import RemoteTarget
 
-ContextName = Annotated[
+ContextOption = Annotated[
     str | None,
     typer.Option("--context", metavar="NAME", help="use the cluster of this kubeconfig context; the current context is never the default"),
 ]
-Kubeconfig = Annotated[Path | None, path_option("with --context: the kubeconfig; default: as for kubectl")]
-ImagesFrom = Annotated[
+KubeconfigOption = Annotated[Path | None, path_option("with --context: the kubeconfig; default: as for kubectl")]
+ImagesFromOption = Annotated[
     str, typer.Option(metavar="REGISTRY", help="with --context: the registry of `lab images push`; default: the one used last")
 ]
-PullSecret = Annotated[Path | None, path_option("with --context: a file like Docker's config.json, with the login for that registry")]
-Yes = Annotated[bool, typer.Option("--yes", help="with --context: accept the plan without asking")]
+PullSecretOption = Annotated[Path | None, path_option("with --context: a file like Docker's config.json, with the login for that registry")]
+YesOption = Annotated[bool, typer.Option("--yes", help="with --context: accept the plan without asking")]
 
 
-def context_of(name: str | None, kubeconfig: Path | None) -> "Context | None":
+def resolve_context_options(name: str | None, kubeconfig: Path | None) -> "Context | None":
     """Return the context that the options name, or None if neither option is given.
 
     Raises:
@@ -42,18 +42,18 @@ def context_of(name: str | None, kubeconfig: Path | None) -> "Context | None":
 
 
 def _remote_target(
-    context: ContextName = None,
-    kubeconfig: Kubeconfig = None,
-    images_from: ImagesFrom = "",
-    pull_secret: PullSecret = None,
-    yes: Yes = False,
+    context: ContextOption = None,
+    kubeconfig: KubeconfigOption = None,
+    images_from: ImagesFromOption = "",
+    pull_secret: PullSecretOption = None,
+    yes: YesOption = False,
 ) -> "RemoteTarget | None":
     """Return the existing cluster that the options select, or None for this machine's lab.
 
     Raises:
         Refused: the context does not exist, or an option needs a context.
     """
-    if (resolved := context_of(context, kubeconfig)) is None:
+    if (resolved := resolve_context_options(context, kubeconfig)) is None:
         if images_from or pull_secret:
             raise Refused("use --images-from or --pull-secret", "they are for an existing cluster", "add --context NAME")
         return None

@@ -10,10 +10,10 @@ import typer
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.cli.context_options import with_context_options
-from lab.cli.experiment_commands import Changes, Named
-from lab.cli.help import command
+from lab.cli.experiment_commands import ExperimentArgument, SetOption
+from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import NOT_EXPECTED, UNKNOWN, Arms, World
+from lab.cli.run_commands import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE, ArmOption, WorldOption
 from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_atomically
 from lab.experiments.load import read_source
@@ -29,10 +29,10 @@ from lab.studies.sweep.plan import Plan
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
 
-DEFAULT_RANGE = "outage_s=5..300"
+DEFAULT_SEARCH_RANGE = "outage_s=5..300"
 
 
-@command(
+@register_command(
     "lab edge cascade",
     "lab edge cascade --world sim",
     "lab edge cascade --arm 'as it is' --arm 'limit: components=[manifests/mitigations/sidecar-limit]' --out remedies",
@@ -43,15 +43,17 @@ DEFAULT_RANGE = "outage_s=5..300"
 )
 @with_context_options
 def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
-    experiment: Named,
+    experiment: ExperimentArgument,
     *,
     varied: Annotated[
         list[str] | None,
-        typer.Option("--vary", metavar="FIELD=FROM..TO", help=f"a numeric field, from harmless to harmful; default: {DEFAULT_RANGE}"),
+        typer.Option(
+            "--vary", metavar="FIELD=FROM..TO", help=f"a numeric field, from harmless to harmful; default: {DEFAULT_SEARCH_RANGE}"
+        ),
     ] = None,
-    arms: Arms = None,
-    changes: Changes = None,
-    world: World = "kind",
+    arms: ArmOption = None,
+    changes: SetOption = None,
+    world: WorldOption = "kind",
     out: Annotated[Path | None, path_option("folder of the search; default: runs/edge-NAME, in the simulator runs/edge-NAME-sim")] = None,
     at_least: Annotated[
         str | None, typer.Option(metavar="VALUE", help="for CI: exit code 1 if any run of any --arm loses nodes up to this value")
@@ -67,7 +69,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     search, unless the experiment, a component or an image has changed.
     """
     where = target.context.server if target else world
-    plan = Plan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_RANGE]), 0, where, tuple(arms or ()))
+    plan = Plan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, tuple(arms or ()))
     spec = SearchSpec.parse(plan, read_source(experiment), at_least)
     for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
         refuse_unsupported(at_end, world, existing_cluster=target is not None)
@@ -98,13 +100,13 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
             searches = search.on_containers(spec, study, runner, console, publish)
     else:
         searches = search.in_simulator(spec, study, study.folder, console, publish)
-    _print_answers(searches, study.folder, console, as_json=as_json)
+    _print_search_results(searches, study.folder, console, as_json=as_json)
     results = {answer.check_result(result, spec.at_least) for result in searches}
     if results != {"passed"}:
-        raise typer.Exit(NOT_EXPECTED if "failure" in results else UNKNOWN)
+        raise typer.Exit(NOT_AS_EXPECTED_EXIT_CODE if "failure" in results else UNKNOWN_VERDICT_EXIT_CODE)
 
 
-def _print_answers(searches: Sequence[Search], folder: Path, console: LabConsole, *, as_json: bool) -> None:
+def _print_search_results(searches: Sequence[Search], folder: Path, console: LabConsole, *, as_json: bool) -> None:
     for result in searches:
         console.line(f"{result.arm}: {answer.answer(result)}" if result.arm else answer.answer(result))
         if hint := answer.describe_hint(result):

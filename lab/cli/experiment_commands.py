@@ -10,7 +10,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from lab.cli import completion
-from lab.cli.help import LOADED_COMMANDS, examples
+from lab.cli.help import LOADED_COMMANDS, help_epilog
 from lab.core.errors import Refused
 from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
@@ -21,30 +21,33 @@ from lab.faults.table import FAULTS, REMEDIES
 from lab.live.console import terminal
 from lab.runner.timeline import end_s
 
-Named = Annotated[
+ExperimentArgument = Annotated[
     str,
     typer.Argument(
         metavar="EXPERIMENT",
         help="name (see lab experiments list), path of a YAML or JSON file, or - for standard input",
-        autocompletion=completion.experiments,
+        autocompletion=completion.complete_experiment,
     ),
 ]
-Changes = Annotated[
+SetOption = Annotated[
     list[str] | None,
     typer.Option(
-        "--set", metavar="FIELD=VALUE", help="change a field, such as workload.pods=40; can be repeated", autocompletion=completion.settings
+        "--set",
+        metavar="FIELD=VALUE",
+        help="change a field, such as workload.pods=40; can be repeated",
+        autocompletion=completion.complete_setting,
     ),
 ]
-AsJson = Annotated[bool, typer.Option("--json", help="machine-readable")]
+JsonOption = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
-PIPE_WIDTH = 10_000
+PIPED_OUTPUT_COLUMNS = 10_000
 """Output into a pipe is this wide, which keeps each field on one line for grep."""
 
-group = typer.Typer(
+experiments_app = typer.Typer(
     help="List, show, create and check experiments.\n\n"
     "An experiment is a YAML file with phases, workload, faults and the expected result. "
     "Commands accept the name of an experiment or the path of your own file.",
-    epilog=examples(
+    epilog=help_epilog(
         "lab experiments list",
         "lab experiments new mine.yaml --from cascade",
         "lab experiments validate mine.yaml",
@@ -55,18 +58,20 @@ group = typer.Typer(
 )
 
 
-LOADED_COMMANDS.add_typer(group, name="experiments")
+LOADED_COMMANDS.add_typer(experiments_app, name="experiments")
 
 
-@group.callback()
-def experiments(context: typer.Context) -> None:
+@experiments_app.callback()
+def list_if_no_subcommand(context: typer.Context) -> None:
     """Without a subcommand, list the experiments."""
     if context.invoked_subcommand is None:
         list_command()
 
 
-@group.command("list", epilog=examples("lab experiments list", "lab experiments list --json", see=("lab experiments show", "lab run")))
-def list_command(as_json: AsJson = False) -> None:
+@experiments_app.command(
+    "list", epilog=help_epilog("lab experiments list", "lab experiments list --json", see=("lab experiments show", "lab run"))
+)
+def list_command(as_json: JsonOption = False) -> None:
     """List the experiments that come with the lab.
 
     Shows the expected result of each, and its duration after the pods are ready.
@@ -85,15 +90,15 @@ def list_command(as_json: AsJson = False) -> None:
         console.line(f"{name:<{width}}  {entry.title}; links that fire: {_expected(entry)}; {_duration_s(entry):.0f} s")
 
 
-@group.command(
+@experiments_app.command(
     "show",
-    epilog=examples(
+    epilog=help_epilog(
         "lab experiments show cascade",
         "lab experiments show baseline --set workload.pods=50 > mine.yaml",
         see=("lab experiments new", "lab experiments fields"),
     ),
 )
-def show(experiment: Named, changes: Changes = None, as_json: AsJson = False) -> None:
+def show_command(experiment: ExperimentArgument, changes: SetOption = None, as_json: JsonOption = False) -> None:
     """Print an experiment with all defaults and changes.
 
     The output is a valid experiment file.
@@ -106,20 +111,20 @@ def show(experiment: Named, changes: Changes = None, as_json: AsJson = False) ->
         console.line(yaml_with_defaults(chosen).rstrip("\n"))
 
 
-@group.command(
+@experiments_app.command(
     "new",
-    epilog=examples(
+    epilog=help_epilog(
         "lab experiments new mine.yaml",
         "lab experiments new calm.yaml --from baseline --set workload.pods=20",
         see=("lab experiments validate", "lab experiments fields", "lab run"),
     ),
 )
-def new(
+def new_command(
     file: Annotated[
         Path, typer.Argument(metavar="FILE", help="file to write; the experiment gets its name without .yaml", show_default=False)
     ],
-    base: Annotated[str, typer.Option("--from", help="experiment to copy", autocompletion=completion.experiments)] = "cascade",
-    changes: Changes = None,
+    base: Annotated[str, typer.Option("--from", help="experiment to copy", autocompletion=completion.complete_experiment)] = "cascade",
+    changes: SetOption = None,
 ) -> None:
     """Create an experiment file from an existing experiment.
 
@@ -134,17 +139,17 @@ def new(
     terminal().line(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
 
 
-@group.command(
+@experiments_app.command(
     "validate",
-    epilog=examples(
+    epilog=help_epilog(
         "lab experiments validate mine.yaml",
         "lab experiments validate cascade mine.yaml",
         exits="0 all are valid, 2 at least one is not",
         see=("lab experiments fields", "lab run"),
     ),
 )
-def validate(
-    files: Annotated[list[str], typer.Argument(metavar="EXPERIMENT", help="names or files", autocompletion=completion.experiments)],
+def validate_command(
+    files: Annotated[list[str], typer.Argument(metavar="EXPERIMENT", help="names or files", autocompletion=completion.complete_experiment)],
 ) -> None:
     """Check experiment files.
 
@@ -166,21 +171,23 @@ def validate(
         raise typer.Exit(Refused.exit_code)
 
 
-@group.command("fields", epilog=examples("lab experiments fields", "lab experiments fields --json", see=("lab experiments schema",)))
-def fields_command(as_json: AsJson = False) -> None:
+@experiments_app.command(
+    "fields", epilog=help_epilog("lab experiments fields", "lab experiments fields --json", see=("lab experiments schema",))
+)
+def fields_command(as_json: JsonOption = False) -> None:
     """List every field of an experiment, for files and --set.
 
     Shows the allowed values, the default and a description.
     """
     console = terminal()
     if as_json:
-        console.rich.print_json(data=[_plain(field) for _, part in _sections() for field in part])
+        console.rich.print_json(data=[_field_as_json(field) for _, part in _field_sections() for field in part])
         return
     table = Table("field", "allowed", "default", "description", box=None, pad_edge=False)
     table.columns[0].no_wrap = True
     for column in table.columns[1:]:
         column.overflow = "fold"
-    for heading, part in _sections():
+    for heading, part in _field_sections():
         if heading:
             table.add_section()
             table.add_row(*heading, style="bold")
@@ -189,11 +196,11 @@ def fields_command(as_json: AsJson = False) -> None:
     if console.rich.is_interactive:
         console.rich.print(table, soft_wrap=False)
         return
-    for line in console.rich.render_lines(table, console.rich.options.update(width=PIPE_WIDTH), pad=False):
+    for line in console.rich.render_lines(table, console.rich.options.update(width=PIPED_OUTPUT_COLUMNS), pad=False):
         console.line("".join(segment.text for segment in line).rstrip())
 
 
-def _sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
+def _field_sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
     """Yield all fields, then those of each fault, each remedy and a limit, with headings."""
     yield (), all_fields()
     for fault, spec in FAULTS.items():
@@ -203,8 +210,8 @@ def _sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
     yield ("a limit", "", "", Limit.__doc__ or ""), limit_fields()
 
 
-@group.command("schema", epilog=examples("lab experiments schema > experiment.schema.json", see=("lab experiments validate",)))
-def schema() -> None:
+@experiments_app.command("schema", epilog=help_epilog("lab experiments schema > experiment.schema.json", see=("lab experiments validate",)))
+def schema_command() -> None:
     """Print the JSON Schema of experiment files.
 
     For editors on other machines, or your own checks.
@@ -220,5 +227,5 @@ def _expected(experiment: Experiment) -> str:
     return ", ".join(map(str, experiment.expected.links)) or {"held": "none", "deviated": "any"}[experiment.expected.verdict]
 
 
-def _plain(field: FieldDoc) -> dict[str, object]:
+def _field_as_json(field: FieldDoc) -> dict[str, object]:
     return {"field": field.path, "allowed": field.allowed, "default": field.default, "description": field.description}

@@ -7,7 +7,7 @@ import typer
 
 LOADED_COMMANDS = typer.Typer(rich_markup_mode=None)
 """A command is registered here when `lab.cli.on_demand` imports its module."""
-HEADING = "Examples:"
+EXAMPLES_HEADING = "Examples:"
 BASIC_EXIT_CODES = "0 done, 2 usage or refused"
 ABORT_EXIT_CODES = f"{BASIC_EXIT_CODES}, 4 failed or interrupted"
 HEAL_EXIT_CODES = f"{ABORT_EXIT_CODES}, 5 not healed"
@@ -15,7 +15,7 @@ HEAL_EXIT_CODES = f"{ABORT_EXIT_CODES}, 5 not healed"
 VERDICT_EXIT_CODES = "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown"
 
 
-def examples(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = ()) -> str:
+def help_epilog(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = ()) -> str:
     r"""Return the epilog of a command's help. `\\b` keeps each example on its own line.
 
     Args:
@@ -23,10 +23,10 @@ def examples(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] =
         exits: the meaning of the exit codes; it is empty for a group of commands.
         see: related commands.
     """
-    shown = [HEADING, "\b\n" + "\n".join(f"  {command}" for command in commands)]
+    shown = [EXAMPLES_HEADING, "\b\n" + "\n".join(f"  {command}" for command in commands)]
     return "\n\n".join([*([f"Exit codes: {exits}."] if exits else []), *shown, *([f"See also: {', '.join(see)}."] if see else [])])
 
 
-def command(*lines: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = (), name: str | None = None) -> Callable[[Any], Any]:
+def register_command(*lines: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = (), name: str | None = None) -> Callable[[Any], Any]:
     """Register a function as a command of `lab`, by default under the function's name. The other arguments go to `examples`."""
-    return LOADED_COMMANDS.command(name, epilog=examples(*lines, exits=exits, see=see))
+    return LOADED_COMMANDS.command(name, epilog=help_epilog(*lines, exits=exits, see=see))

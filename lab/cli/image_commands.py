@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, examples
+from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, help_epilog
 from lab.clusters.kind import engine
 from lab.core.errors import Refused
 from lab.experiments.consul import ConsulVersion
@@ -17,32 +17,32 @@ from lab.images.auto import REGISTRY_VARIABLE
 from lab.live.console import terminal
 from lab.shippers.table import SHIPPERS
 
-Registry = Annotated[
+RegistryOption = Annotated[
     str,
     typer.Option(envvar=REGISTRY_VARIABLE, help="HOST:PORT of a registry with the official images; default: the engine's own"),
 ]
 
-images = typer.Typer(
+images_app = typer.Typer(
     no_args_is_help=True,
     help="Get and list the lab's images.",
-    epilog=examples("lab images list", "lab images ensure", exits="", see=("lab up",)),
+    epilog=help_epilog("lab images list", "lab images ensure", exits="", see=("lab up",)),
 )
 
 
-LOADED_COMMANDS.add_typer(images, name="images")
+LOADED_COMMANDS.add_typer(images_app, name="images")
 
 
-@images.command(
-    "ensure", epilog=examples("lab images ensure", "lab images ensure --mode pull", exits=ABORT_EXIT_CODES, see=("lab images list",))
+@images_app.command(
+    "ensure", epilog=help_epilog("lab images ensure", "lab images ensure --mode pull", exits=ABORT_EXIT_CODES, see=("lab images list",))
 )
-def ensure(
+def ensure_command(
     mode: Annotated[
         auto.Mode,
         typer.Option(
             help="auto: reuse existing images, pull missing ones, or build them if no registry answers; pull and build force one way"
         ),
     ] = "auto",
-    registry: Registry = "",
+    registry: RegistryOption = "",
 ) -> None:
     """Get missing images.
 
@@ -53,9 +53,9 @@ def ensure(
     console.line(f"images: {auto.ensure(console, mode, registry)}")
 
 
-@images.command(
+@images_app.command(
     "build",
-    epilog=examples(
+    epilog=help_epilog(
         "lab images build",
         "lab images build --clean",
         "lab images build --consul 1.2.3",
@@ -93,11 +93,11 @@ def build_command(
         build.build_all(console, from_scratch=clean)
 
 
-@images.command(
+@images_app.command(
     "pull",
-    epilog=examples("lab images pull", "lab images pull --registry 127.0.0.1:5000", exits=ABORT_EXIT_CODES, see=("lab images build",)),
+    epilog=help_epilog("lab images pull", "lab images pull --registry 127.0.0.1:5000", exits=ABORT_EXIT_CODES, see=("lab images build",)),
 )
-def pull_command(registry: Registry = "") -> None:
+def pull_command(registry: RegistryOption = "") -> None:
     """Pull the official images.
 
     Builds images that the registry does not have, and the lab's node images. Consul is always built, so that its versions can be compared.
@@ -107,7 +107,7 @@ def pull_command(registry: Registry = "") -> None:
     auto.ensure(console, "pull", registry)
 
 
-@images.command("push", epilog=examples("lab images push registry.example/team", exits=ABORT_EXIT_CODES, see=("lab up", "lab run")))
+@images_app.command("push", epilog=help_epilog("lab images push registry.example/team", exits=ABORT_EXIT_CODES, see=("lab up", "lab run")))
 def push_command(
     registry: Annotated[str, typer.Argument(metavar="REGISTRY", help="HOST[:PORT][/PATH]; log in first with docker login")],
 ) -> None:
@@ -123,7 +123,7 @@ def push_command(
     console.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
 
 
-@images.command("list", epilog=examples("lab images list", see=("lab images ensure",)))
+@images_app.command("list", epilog=help_epilog("lab images list", see=("lab images ensure",)))
 def list_command() -> None:
     """List all images, with their state and origin."""
     if engine.find() is None:
@@ -135,7 +135,7 @@ def list_command() -> None:
     console.rich.print(table)
 
 
-@images.command("times", epilog=examples("lab images times", see=("lab images list",)))
+@images_app.command("times", epilog=help_epilog("lab images times", see=("lab images list",)))
 def times_command() -> None:
     """Show how long each part took when it was last made."""
     table = Table("part", "seconds", box=None)

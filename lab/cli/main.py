@@ -9,21 +9,21 @@ import typer
 
 from lab import __version__
 from lab.cli import streams
-from lab.cli.help import examples
-from lab.cli.on_demand import LazyGroup
+from lab.cli.help import help_epilog
+from lab.cli.on_demand import LazyCommandGroup
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.paths import STATE
 from lab.live import command_log
 from lab.live.command_log import log
 from lab.live.console import terminal
 
-CRASHED = 70
+INTERNAL_ERROR_EXIT_CODE = 70
 """A bug in the lab exits with this code, which is EX_SOFTWARE in sysexits.h."""
-EXIT_CODES = (
+EXIT_CODES_HELP = (
     "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown, 4 aborted or interrupted, 5 not healed, "
-    f"{CRASHED} a bug in the lab"
+    f"{INTERNAL_ERROR_EXIT_CODE} a bug in the lab"
 )
-FILES_AND_ENVIRONMENT = (
+FILES_AND_ENVIRONMENT_HELP = (
     (
         f"Files: runs/UTC-NAME has the files of a run, ~/.cache/cascade-lab downloads, builds and calibrations, "
         f"{STATE} the state of the running cluster."
@@ -37,7 +37,7 @@ FILES_AND_ENVIRONMENT = (
 
 app = typer.Typer(
     name="lab",
-    cls=LazyGroup,
+    cls=LazyCommandGroup,
     no_args_is_help=True,
     add_completion=True,
     pretty_exceptions_enable=False,
@@ -46,7 +46,9 @@ app = typer.Typer(
     help="Reproduces Target's cascading failure of January 2019 on real containers: Kafka fails and returns, logs flood it, "
     "nodes starve, pods move, Consul slows down.\n\n"
     "Start with lab example, a recorded run to read, then lab run cascade.",
-    epilog="\n\n".join([*FILES_AND_ENVIRONMENT, examples("lab doctor", "lab up", "lab run cascade", "lab down", exits=EXIT_CODES)]),
+    epilog="\n\n".join(
+        [*FILES_AND_ENVIRONMENT_HELP, help_epilog("lab doctor", "lab up", "lab run cascade", "lab down", exits=EXIT_CODES_HELP)]
+    ),
 )
 
 
@@ -60,27 +62,27 @@ def _print_version(wanted: bool) -> None:  # called by Typer
 
 
 @app.callback()
-def _lab(
+def _declare_global_options(
     version: Annotated[bool, typer.Option("--version", help="print the version and exit", callback=_print_version, is_eager=True)] = False,
 ) -> None:
     pass
 
 
-NO_NUMBA = Refused(
+NUMBA_MISSING_ERROR = Refused(
     "load the simulator",
     "Numba is not installed; it has no wheels for Intel Macs",
     "use another machine for the simulator; runs on containers work without it: lab run cascade",
 )
-INTERRUPTED_BY_CLICK = 130
+TYPER_INTERRUPT_EXIT_CODE = 130
 """Typer exits with this code after Ctrl-C; the lab exits with 4 instead."""
 
 
 def main() -> None:
     """Run the command line; an error is printed and sets the exit code."""
     signal.signal(signal.SIGTERM, _raise_keyboard_interrupt)
-    streams.install()
+    streams.install_tolerant_streams()
     log_file = command_log.begin(sys.argv[1:])
-    code = _run(log_file)
+    code = _run_command(log_file)
     if write_error := streams.stdout_error():
         terminal().error(
             LabError("write all of the output", write_error.strerror or str(write_error), "free disk space, or write to another disk")
@@ -90,25 +92,25 @@ def main() -> None:
     sys.exit(code)
 
 
-def _run(log_file: Path | None) -> int:
+def _run_command(log_file: Path | None) -> int:
     try:
         app()
     except LabError as error:
         terminal().error(error)
         return error.exit_code
     except SystemExit as exit_request:
-        if exit_request.code != INTERRUPTED_BY_CLICK:
+        if exit_request.code != TYPER_INTERRUPT_EXIT_CODE:
             return int(exit_request.code or 0)
         terminal().error(Aborted("finish the command", "it was interrupted", "lab status shows what is left"))
         return Aborted.exit_code
     except Exception as error:  # noqa: BLE001  # a bug must not look like a verdict
         if isinstance(error, ModuleNotFoundError) and (error.name or "").partition(".")[0] == "numba":
-            terminal().error(NO_NUMBA)
-            return NO_NUMBA.exit_code
+            terminal().error(NUMBA_MISSING_ERROR)
+            return NUMBA_MISSING_ERROR.exit_code
         log.exception("a bug in the lab")
         where = f"read {log_file}" if log_file else "set CASCADE_LAB_CACHE to a folder that can be written, and run it again for its log"
         terminal().error(LabError("finish the command", f"a bug in the lab: {type(error).__name__}: {error}", where))
-        return CRASHED
+        return INTERNAL_ERROR_EXIT_CODE
     return 0
 
 

@@ -10,7 +10,7 @@ from typer.main import get_group
 
 from lab.cli.help import LOADED_COMMANDS
 
-GROUPS: Mapping[str, Mapping[str, tuple[str, str]]] = {
+COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
     "First steps": {
         "example": ("example_command", "Copy a recorded run of the cascade into runs/."),
         "doctor": ("cluster_commands", "Check this machine and show how to fix it."),
@@ -44,11 +44,11 @@ GROUPS: Mapping[str, Mapping[str, tuple[str, str]]] = {
 }
 """This table has the module and the summary of each command, grouped and ordered as in the help. The summary is also the first sentence of
 the command's own help. To add a command, add a line here."""
-COMMANDS = {name: command for group in GROUPS.values() for name, command in group.items()}
-WIDTH = max(map(len, COMMANDS))
+COMMANDS = {name: command for group in COMMANDS_BY_HELP_SECTION.values() for name, command in group.items()}
+COMMAND_NAME_WIDTH = max(map(len, COMMANDS))
 
 
-class LazyGroup(TyperGroup):
+class LazyCommandGroup(TyperGroup):
     """Offers the commands of `COMMANDS` and imports only the one that is called, because importing all takes seconds."""
 
     def list_commands(self, ctx: Any) -> list[str]:  # noqa: ARG002  # signature of the base class
@@ -64,9 +64,9 @@ class LazyGroup(TyperGroup):
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # signature of the base class
         """Write the list of commands in the help."""
-        for title, group in GROUPS.items():
+        for title, group in COMMANDS_BY_HELP_SECTION.items():
             with formatter.section(title):
-                formatter.write_dl([(f"{name:<{WIDTH}}", sentence) for name, (_, sentence) in group.items()])
+                formatter.write_dl([(f"{name:<{COMMAND_NAME_WIDTH}}", sentence) for name, (_, sentence) in group.items()])
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command. A wrong value gets a plainer message, and a missing experiment gets a hint."""

@@ -9,7 +9,7 @@ import typer
 
 from lab.backends.parallel import run_on_all_cores
 from lab.backends.simulator import ensure_compiled
-from lab.cli.help import command
+from lab.cli.help import register_command
 from lab.cli.output import path_option, write_output
 from lab.core import paths
 from lab.live.console import LabConsole, terminal
@@ -20,22 +20,22 @@ from lab.sim import validate as validation
 from lab.sim.fit.store import current_calibration
 from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Comparison, Tally
 
-ALLOWED_S = 1800.0
+POOL_TIMEOUT_S = 1800.0
 """`lab pool` may take this long, which is several times its duration on two cores."""
 FEWER_AGENTS_HINT = "fewer agents: lab pool --agents 1000"
 
 AGENTS_MAX = 41_000
 """The pool in the incident had this many agents."""
-QUICK_SEEDS = 3
-SHORT_SEEDS = 10
+QUICK_VALIDATION_SEEDS = 3
+DEFAULT_VALIDATION_SEEDS = 10
 """Ten seeds give narrow intervals in a minute, and three are enough for a quick check."""
-CELLS_PER_JOB = 24
+GRID_CELLS_PER_JOB = 24
 """A job has this many grid cells, which gives enough jobs to show progress and use all cores."""
-SHORT_ALLOWED_S, GRID_ALLOWED_S = 900.0, 3600.0
+VALIDATION_STEP_TIMEOUT_S, LIFEGUARD_GRID_TIMEOUT_S = 900.0, 3600.0
 """These time limits are several times the duration on two cores."""
 
 
-@command("lab pool --agents 200", "lab pool --agents 1000 --out pool.html", see=("lab validate",))
+@register_command("lab pool --agents 200", "lab pool --agents 1000 --out pool.html", see=("lab validate",))
 def pool(
     agents: Annotated[int, typer.Option(min=20, max=AGENTS_MAX, help="number of agents, one per pod")] = 1000,
     seed: Annotated[int, typer.Option(min=0, help="random seed")] = 1,
@@ -50,7 +50,9 @@ def pool(
     ensure_compiled(console)
     jobs = {arm.name: partial(study.simulate_arm, agents, arm, seed, costs) for arm in study.ARMS}
     findings = list(
-        run_on_all_cores(jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", ALLOWED_S, FEWER_AGENTS_HINT).values()
+        run_on_all_cores(
+            jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", POOL_TIMEOUT_S, FEWER_AGENTS_HINT
+        ).values()
     )
     opening, limits = study.describe_scenario(agents), study.caveats_for(agents)
     heads, rows = list(findings[0]), [list(finding.values()) for finding in findings]
@@ -61,7 +63,7 @@ def pool(
         console.line(f"page: {out}")
 
 
-@command(
+@register_command(
     "lab validate --quick",
     "lab validate --out validation.html",
     exits="0 every row passes or has a known deviation, 1 another row fails, 2 usage",
@@ -82,12 +84,12 @@ def validate(
     ensure_compiled(console)
     rows: list[Comparison] = []
     for title, part in validation.QUICK_COMPARISONS.items():
-        with console.step(title, SHORT_ALLOWED_S) as step:
-            for row in part(range(QUICK_SEEDS if quick else SHORT_SEEDS)):
+        with console.step(title, VALIDATION_STEP_TIMEOUT_S) as step:
+            for row in part(range(QUICK_VALIDATION_SEEDS if quick else DEFAULT_VALIDATION_SEEDS)):
                 rows.append(row)
                 step.say(row.target)
     if not quick:
-        rows += validation.lifeguard_rows(_grid(console, seeds))
+        rows += validation.lifeguard_rows(_simulate_lifeguard_grid(console, seeds))
     console.line("SIMULATED, compared with published results:")
     console.line(validation.render_table(rows))
     for target in (row.target for row in rows if not row.passes):
@@ -101,11 +103,11 @@ def validate(
         raise typer.Exit(1)
 
 
-def _grid(console: LabConsole, seeds: int) -> dict[str, list[Tally]]:
+def _simulate_lifeguard_grid(console: LabConsole, seeds: int) -> dict[str, list[Tally]]:
     """Run the interval experiment on all cores."""
     size = len(ANOMALY_GRID)
-    parts = [range(begin, min(begin + CELLS_PER_JOB, size)) for begin in range(0, size, CELLS_PER_JOB)]
+    parts = [range(begin, min(begin + GRID_CELLS_PER_JOB, size)) for begin in range(0, size, GRID_CELLS_PER_JOB)]
     jobs = {job: partial(validation.simulate_anomalies, *job) for job in product(LIFEGUARD_VARIANTS, range(seeds), parts)}
     title = f"Lifeguard's interval experiment: {size} anomalies, {len(jobs) // len(parts)} times"
-    tallies = run_on_all_cores(jobs, console, title, GRID_ALLOWED_S, "lab validate --quick")
+    tallies = run_on_all_cores(jobs, console, title, LIFEGUARD_GRID_TIMEOUT_S, "lab validate --quick")
     return {name: [sum((tallies[name, seed, part] for part in parts), Tally()) for seed in range(seeds)] for name in LIFEGUARD_VARIANTS}

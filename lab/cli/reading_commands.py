@@ -9,10 +9,10 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, listen
-from lab.cli.help import command
+from lab.cli.help import register_command
 from lab.cli.output import path_option, write_output
-from lab.cli.run_commands import Open, RunFolder
-from lab.cli.watch_command import active_runs
+from lab.cli.run_commands import OpenBrowserOption, RunFolderArgument
+from lab.cli.watch_command import active_run_folders
 from lab.core.errors import Refused
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE
@@ -27,23 +27,25 @@ from lab.report.run.sentence import is_simulated
 from lab.report.serve.routes import SPEED, SPEED_MAX, SPEED_MIN, Site
 from lab.report.serve.run_index import ListedRun, RunIndex, display_name, read_header
 
-RUNS = Path("runs")
-PORT = 8321
+DEFAULT_RUNS_FOLDER = Path("runs")
+DEFAULT_SERVE_PORT = 8321
 """This port is unassigned, and the lab's cluster does not use it."""
-NICENESS = 10
+SERVER_NICENESS = 10
 """The server runs at a low priority, so that it does not delay probes, nodes and load."""
 EXAMPLE_RUN_FOLDER = "runs/20260101T120000Z-cascade"
 EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, pod or member; default: all links that fired"
 
 
-@command(
+@register_command(
     f"lab why {EXAMPLE_RUN_FOLDER}",
     f"lab why {EXAMPLE_RUN_FOLDER} link4",
     f"lab why {EXAMPLE_RUN_FOLDER} worker3",
     f"lab why {EXAMPLE_RUN_FOLDER} 4420",
     see=("lab judge", "lab report"),
 )
-def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None) -> None:
+def why(
+    run: RunFolderArgument, event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None
+) -> None:
     """Explain what caused an event of a stored run.
 
     Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. Seconds
@@ -63,14 +65,14 @@ def why(run: RunFolder, event: Annotated[str | None, typer.Argument(metavar="EVE
     say(causes.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
 
 
-@command(
+@register_command(
     f"lab diff {EXAMPLE_RUN_FOLDER} runs/20260102T120000Z-baseline",
     f"lab diff {EXAMPLE_RUN_FOLDER} runs/20260102T120000Z-cascade --page both.html",
     see=("lab sweep", "lab serve"),
 )
 def diff(
-    first: RunFolder,
-    second: RunFolder,
+    first: RunFolderArgument,
+    second: RunFolderArgument,
     page: Annotated[Path | None, path_option("file for the page; default: SECOND/diff-FIRST.html")] = None,
 ) -> None:
     """Compare two stored runs.
@@ -85,11 +87,11 @@ def diff(
     terminal().line(f"page: {target}")
 
 
-@command(
+@register_command(
     f"lab export {EXAMPLE_RUN_FOLDER} --format junit", f"lab export {EXAMPLE_RUN_FOLDER} --format parquet --out series", see=("lab serve",)
 )
 def export(
-    run: RunFolder,
+    run: RunFolderArgument,
     form: Annotated[ExportFormat, typer.Option("--format", help="output format", show_default=False)],
     out: Annotated[Path | None, path_option("folder for the files; default: RUN/FORMAT")] = None,
 ) -> None:
@@ -108,18 +110,18 @@ def export(
         terminal().line(str(folder / name))
 
 
-@command(
+@register_command(
     "lab serve",
     "lab serve --replay runs/example --speed 10 --open",
     "lab serve --runs elsewhere --port 9000",
     see=("lab report", "lab watch"),
 )
 def serve(
-    runs: Annotated[Path, path_option("folder with the runs")] = RUNS,
-    port: Annotated[int, typer.Option(min=0, max=65535, help="port on 127.0.0.1; 0 for a free one")] = PORT,
+    runs: Annotated[Path, path_option("folder with the runs")] = DEFAULT_RUNS_FOLDER,
+    port: Annotated[int, typer.Option(min=0, max=65535, help="port on 127.0.0.1; 0 for a free one")] = DEFAULT_SERVE_PORT,
     replay: Annotated[Path | None, path_option("folder of a stored run to replay; the site then has the runs next to it")] = None,
     speed: Annotated[float, typer.Option(min=SPEED_MIN, max=SPEED_MAX, help="speed of --replay, as a multiple of real time")] = SPEED,
-    open_page: Open = False,
+    open_page: OpenBrowserOption = False,
 ) -> None:
     """Show stored, live or replayed runs in the browser.
 
@@ -130,16 +132,16 @@ def serve(
         read_header(replay)
         replay = Path(os.path.normpath(replay.absolute()))
         runs = replay.parent
-    elif runs != RUNS and not runs.is_dir():
+    elif runs != DEFAULT_RUNS_FOLDER and not runs.is_dir():
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
-    site = LocalSite(Site(RunIndex(runs, SystemClock(), active_runs)).answer, listen(port))
+    site = LocalSite(Site(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port))
     terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
     address = f"{site.address}runs/{ListedRun(replay.name).address}/replay?speed={speed:g}" if replay else site.address
     if replay:
         terminal().line(f"replay: {address}")
     if open_page:
         typer.launch(address)
-    os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+    os.setpriority(os.PRIO_PROCESS, 0, SERVER_NICENESS)
     try:
         site.serve()
     except KeyboardInterrupt:

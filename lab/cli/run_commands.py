@@ -16,8 +16,8 @@ from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import with_context_options
-from lab.cli.experiment_commands import Changes, Named
-from lab.cli.help import VERDICT_EXIT_CODES, command
+from lab.cli.experiment_commands import ExperimentArgument, SetOption
+from lab.cli.help import VERDICT_EXIT_CODES, register_command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment, read_source
@@ -28,20 +28,23 @@ from lab.sim import COMPILE_TIME_TEXT
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
 
-RunFolder = Annotated[
+RunFolderArgument = Annotated[
     Path,
     typer.Argument(
-        metavar="RUN", help="folder of a run, such as runs/20260101T120000Z-cascade", show_default=False, autocompletion=completion.runs
+        metavar="RUN",
+        help="folder of a run, such as runs/20260101T120000Z-cascade",
+        show_default=False,
+        autocompletion=completion.complete_run_folder,
     ),
 ]
-NOT_EXPECTED, UNKNOWN = 1, 3
+NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE = 1, 3
 """These are exit codes."""
-Arms = Annotated[
+ArmOption = Annotated[
     list[str] | None,
     typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),
 ]
-Open = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
-World = Annotated[
+OpenBrowserOption = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
+WorldOption = Annotated[
     Literal["kind", "sim"],
     typer.Option(
         help=f"kind: containers on this machine; sim: the simulator, which takes seconds, the first time {COMPILE_TIME_TEXT} more"
@@ -49,7 +52,7 @@ World = Annotated[
 ]
 
 
-@command(
+@register_command(
     "lab run cascade",
     "lab run cascade --open",
     "lab run baseline --out calm",
@@ -64,10 +67,10 @@ World = Annotated[
 )
 @with_context_options
 def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
-    experiment: Named,
+    experiment: ExperimentArgument,
     out: Annotated[Path | None, path_option("folder of the run; default: runs/UTC-NAME")] = None,
-    changes: Changes = None,
-    world: World = "kind",
+    changes: SetOption = None,
+    world: WorldOption = "kind",
     seed: Annotated[int | None, typer.Option(min=0, help="random seed instead of the experiment's")] = None,
     repeat: Annotated[int, typer.Option(min=1, max=1000, help="number of simulated runs, with consecutive seeds")] = 1,
     dry_run: Annotated[
@@ -80,7 +83,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     as_json: Annotated[
         bool, typer.Option("--json", help="print only the result, one line of JSON per run; everything else goes to standard error")
     ] = False,
-    open_page: Open = False,
+    open_page: OpenBrowserOption = False,
     *,
     target: "RemoteTarget | None",
 ) -> None:
@@ -95,7 +98,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
     source = read_source(experiment)
     chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
-    _refuse_options(world, repeat, dry_run=dry_run)
+    _refuse_conflicting_options(world, repeat, dry_run=dry_run)
     refuse_unsupported(chosen, world, existing_cluster=target is not None)
     console = terminal(on_stderr=as_json)
     if dry_run:
@@ -106,7 +109,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
 
         verdicts = run_seeds(chosen, out, console, repeat)
     else:
-        with _announced_page(console, open_page=open_page) if world == "kind" else nullcontext():
+        with _serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
             done = dispatch.run_experiment(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
             judging.print_summary(done, console)
         verdicts = {done.folder: done.verdict}
@@ -115,11 +118,11 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     for folder, verdict in verdicts.items() if as_json else ():
         result = {"run": str(folder), "report": str(folder / "report.html"), "verdict": verdict.model_dump(mode="json")}
         typer.echo(json.dumps(result, ensure_ascii=False))
-    exit_for(*verdicts.values())
+    exit_unless_as_expected(*verdicts.values())
 
 
-@command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"))
-def judge(run: RunFolder) -> None:
+@register_command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"))
+def judge(run: RunFolderArgument) -> None:
     """Judge a stored run again and write verdict.json.
 
     Only uses its history, so the verdict is the same on any machine.
@@ -131,11 +134,11 @@ def judge(run: RunFolder) -> None:
         console.error(error)
     else:
         judging.print_summary(judged, console)
-    exit_for(judged.verdict)
+    exit_unless_as_expected(judged.verdict)
 
 
-@command("lab report runs/20260101T120000Z-cascade", see=("lab serve", "lab diff", "lab export"))
-def report(run: RunFolder) -> None:
+@register_command("lab report runs/20260101T120000Z-cascade", see=("lab serve", "lab diff", "lab export"))
+def report(run: RunFolderArgument) -> None:
     """Write report.html of a stored run again.
 
     Only uses its history. The page is a single file and works offline.
@@ -144,15 +147,15 @@ def report(run: RunFolder) -> None:
     terminal().line(str(run / "report.html"))
 
 
-def exit_for(*verdicts: Verdict) -> None:
+def exit_unless_as_expected(*verdicts: Verdict) -> None:
     """Exit with the code for the first verdict that is not as expected, if there is one."""
     for verdict in verdicts:
         if not verdict.as_expected:
-            raise typer.Exit(UNKNOWN if verdict.verdict == "unknown" else NOT_EXPECTED)
+            raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE if verdict.verdict == "unknown" else NOT_AS_EXPECTED_EXIT_CODE)
 
 
 @contextmanager
-def _announced_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
+def _serve_and_announce_live_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
     """Serve the live page while the block runs, and print its address."""
     with live_page() as address:
         console.line(f"watch it in the browser: {address}" if address else "no port is free for the live page; the run goes on without it")
@@ -161,7 +164,7 @@ def _announced_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
         yield
 
 
-def _refuse_options(world: str, repeat: int, *, dry_run: bool) -> None:
+def _refuse_conflicting_options(world: str, repeat: int, *, dry_run: bool) -> None:
     if world == "sim" and dry_run:
         raise Refused("do a dry run of a simulated run", "it executes no commands", "remove --dry-run or --world sim")
     if world == "kind" and repeat > 1:

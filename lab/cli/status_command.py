@@ -5,8 +5,8 @@ from typing import Annotated
 
 import typer
 
-from lab.cli.context_options import ContextName, Kubeconfig, context_of
-from lab.cli.help import command
+from lab.cli.context_options import ContextOption, KubeconfigOption, resolve_context_options
+from lab.cli.help import register_command
 from lab.clusters.kind import engine, leftovers
 from lab.clusters.kind.cluster import open_all
 from lab.core import paths
@@ -14,15 +14,17 @@ from lab.live.console import terminal
 from lab.runner.lock import is_held
 
 
-@command("lab status", "lab status --json", "lab status --context staging", see=("lab heal", "lab down"))
+@register_command("lab status", "lab status --json", "lab status --context staging", see=("lab heal", "lab down"))
 def status(
-    as_json: Annotated[bool, typer.Option("--json", help="print JSON")] = False, context: ContextName = None, kubeconfig: Kubeconfig = None
+    as_json: Annotated[bool, typer.Option("--json", help="print JSON")] = False,
+    context: ContextOption = None,
+    kubeconfig: KubeconfigOption = None,
 ) -> None:
     """Show what the lab has on this machine.
 
     Lists clusters, active faults and leftovers of earlier runs. Changes nothing. `--context` shows an existing cluster instead.
     """
-    if resolved := context_of(context, kubeconfig):
+    if resolved := resolve_context_options(context, kubeconfig):
         from lab.backends.existing import remote  # noqa: PLC0415
 
         present = remote.status(resolved, terminal(on_stderr=as_json))

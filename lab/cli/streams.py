@@ -8,10 +8,10 @@ from typing import Any
 
 ASCII_FALLBACKS = {"✓": "+", "✗": "x", "…": "...", "→": "->"}
 """These replace symbols that the terminal's encoding does not have."""
-ERROR_HANDLER = "lab-plain"
+CODEC_ERROR_HANDLER_NAME = "lab-plain"
 
 
-class _TolerantFile(io.FileIO):
+class _ErrorTolerantOutputFile(io.FileIO):
     """Drops output that cannot be written, so that a run still heals and has the right exit code after `| head -1` or with a full disk."""
 
     write_error: OSError | None = None
@@ -28,7 +28,7 @@ class _TolerantFile(io.FileIO):
             return len(text)
 
 
-def replace_symbols(error: UnicodeError) -> tuple[str, int]:
+def replace_with_ascii(error: UnicodeError) -> tuple[str, int]:
     """Handle an encoding error by replacing the characters with ASCII."""
     if not isinstance(error, UnicodeEncodeError):
         raise error
@@ -38,19 +38,21 @@ def replace_symbols(error: UnicodeError) -> tuple[str, int]:
 def stdout_error() -> OSError | None:
     """Return the error that cut standard output short, if any. A pipe that the reader closed is no error."""
     raw = getattr(getattr(sys.stdout, "buffer", None), "raw", None)
-    if not isinstance(raw, _TolerantFile):
+    if not isinstance(raw, _ErrorTolerantOutputFile):
         return None
     sys.stdout.flush()
     return raw.write_error
 
 
-def install() -> None:
+def install_tolerant_streams() -> None:
     """Replace the process's own output streams. Other streams, such as those of tests, are not changed."""
-    codecs.register_error(ERROR_HANDLER, replace_symbols)
+    codecs.register_error(CODEC_ERROR_HANDLER_NAME, replace_with_ascii)
     for name in ("stdout", "stderr"):
         stream = getattr(sys, name)
         if stream is not None and stream is getattr(sys, f"__{name}__"):
-            file = io.BufferedWriter(_TolerantFile(stream.fileno(), "w", closefd=False))
+            file = io.BufferedWriter(_ErrorTolerantOutputFile(stream.fileno(), "w", closefd=False))
             setattr(
-                sys, name, io.TextIOWrapper(file, stream.encoding, ERROR_HANDLER, line_buffering=stream.line_buffering or name == "stderr")
+                sys,
+                name,
+                io.TextIOWrapper(file, stream.encoding, CODEC_ERROR_HANDLER_NAME, line_buffering=stream.line_buffering or name == "stderr"),
             )

@@ -9,10 +9,10 @@ import typer
 from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.cli.context_options import with_context_options
-from lab.cli.experiment_commands import Changes, Named
-from lab.cli.help import command
+from lab.cli.experiment_commands import ExperimentArgument, SetOption
+from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import UNKNOWN, Arms, World
+from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, ArmOption, WorldOption
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.experiments.load import ExperimentSource, load_experiment, parse_location, read_source
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
 
-@command(
+@register_command(
     "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on --out versions",
     "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' --arm 'new key' --out cure",
     "lab sweep cascade --world sim --vary workload.pods=30,50 --repeat 100 --out seeds",
@@ -35,15 +35,15 @@ if TYPE_CHECKING:
 )
 @with_context_options
 def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
-    experiment: Named,
+    experiment: ExperimentArgument,
     out: Annotated[Path, path_option("folder of the sweep; the same command with the same folder continues an interrupted sweep")],
     varied: Annotated[
         list[str] | None, typer.Option("--vary", metavar="FIELD=VALUE,VALUE", help="a field and its values; can be repeated")
     ] = None,
     *,
-    arms: Arms = None,
-    changes: Changes = None,
-    world: World = "kind",
+    arms: ArmOption = None,
+    changes: SetOption = None,
+    world: WorldOption = "kind",
     repeat: Annotated[int, typer.Option(min=1, max=1000, help="runs of each combination; use at least five for a reliable result")] = 5,
     seed: Annotated[
         int,
@@ -101,7 +101,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         unknown = in_simulator.sweep(study, repeat, console, scheduler)
     if unknown:
         console.line(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {ATTEMPTS_MAX} attempts.")
-        raise typer.Exit(UNKNOWN)
+        raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 
 def container_runner(

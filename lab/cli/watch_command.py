@@ -8,7 +8,7 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.cli import completion
-from lab.cli.help import command
+from lab.cli.help import register_command
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.stored import find_stored, subfolders_with_file
@@ -22,7 +22,7 @@ NICENESS = 10
 """The view runs at a low priority, so that it does not delay probes, nodes and load."""
 
 
-@command(
+@register_command(
     "lab watch",
     "lab watch runs/20260101T120000Z-cascade --speed 20",
     "lab watch runs/20260101T120000Z-cascade --second 120",
@@ -34,7 +34,7 @@ def watch(
         typer.Argument(
             metavar="RUN",
             help="folder of a run; default: the active run, otherwise the latest in runs/",
-            autocompletion=completion.runs,
+            autocompletion=completion.complete_run_folder,
         ),
     ] = None,
     speed: Annotated[float | None, typer.Option(min=0.1, max=1000, help="replay a stored run, this many times as fast")] = None,
@@ -49,7 +49,7 @@ def watch(
     and stopped at any time. In a pipe it prints plain lines.
     Keys: p pauses the view (not the run), ? explains the symbols, q quits. In the terminal of `lab run`, a aborts the run.
     """
-    folder = run or _default_run()
+    folder = run or _active_or_latest_run()
     console = terminal()
     if at is not None and second is not None:
         raise Refused("print the state of the run", "--second and --at both name a time", "remove one of them")
@@ -61,23 +61,23 @@ def watch(
         if speed is not None:
             message = watching.replay(folder, console.rich, SystemClock(), speed)
         else:
-            message = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in active_runs())
+            message = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in active_run_folders())
     except KeyboardInterrupt:
         message = f"no longer watching {folder}"
     console.line(message)
 
 
-def active_runs() -> list[Path]:
+def active_run_folders() -> list[Path]:
     """Return the folders of the active runs, on this machine's cluster and on others."""
     return list(filter(None, map(active_run_folder, (paths.LOCK, *paths.contexts_dir().glob(f"*/{paths.LOCK.name}")))))
 
 
-def _default_run() -> Path:
+def _active_or_latest_run() -> Path:
     """Return the active run, otherwise the latest in this folder."""
-    now = next(iter(active_runs()), None)
+    now = next(iter(active_run_folders()), None)
     if now is not None and find_stored(now / HISTORY_FILE):
         return now
-    for folder in reversed(list(subfolders_with_file(HISTORY_FILE, completion.RUNS))):
+    for folder in reversed(list(subfolders_with_file(HISTORY_FILE, completion.DEFAULT_RUNS_FOLDER))):
         try:
             read_header(folder)
         except Refused as error:

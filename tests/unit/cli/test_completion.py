@@ -25,7 +25,7 @@ SCRIPTS = Path(sys.executable).parent
     ],
 )
 def test_a_field_is_offered_with_its_value_or_its_choices(experiment: str, prefix: str, offered: list[str]) -> None:
-    assert [value for value, _ in completion.settings(SimpleNamespace(params={"experiment": experiment}), prefix)] == offered
+    assert [value for value, _ in completion.complete_setting(SimpleNamespace(params={"experiment": experiment}), prefix)] == offered
 
 
 def test_runs_are_offered_newest_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -34,8 +34,8 @@ def test_runs_are_offered_newest_first(tmp_path: Path, monkeypatch: pytest.Monke
         (tmp_path / "runs" / name).mkdir(parents=True)
         (tmp_path / "runs" / name / "history.jsonl").touch()
     (tmp_path / "runs" / "not-a-run").mkdir()
-    assert [value for value, _ in completion.runs("")] == ["runs/20260102T000000Z-b", "runs/20260101T000000Z-a"]
-    assert completion.runs("runs/20260101") == [("runs/20260101T000000Z-a", "")]
+    assert [value for value, _ in completion.complete_run_folder("")] == ["runs/20260102T000000Z-b", "runs/20260101T000000Z-a"]
+    assert completion.complete_run_folder("runs/20260101") == [("runs/20260101T000000Z-a", "")]
 
 
 def test_bash_completes_commands_experiments_and_fields(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.experiments.load import load_experiment
 from lab.sim.fit import store
 from tests.command_line import Lab
@@ -47,7 +47,7 @@ def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
     assert "it is a simulated run" in lab("calibrate", "--sim", "simulated").text
     assert "it is a simulated run" in lab("compare-worlds", "simulated").text
     assert "it is not a run" in lab("calibrate", "--sim", ".").text
-    assert "they ran different experiments" in lab("compare-worlds", RECORDED, "simulated").text
+    assert "they ran different experiments" in lab("compare-worlds", RECORDED_RUN_FOLDER, "simulated").text
     for damaged in ("{}", store.BUILTIN_CALIBRATION.read_text().replace("pod_cores", "speed")):
         Path(store.USER_CALIBRATION_FILE).write_text(damaged)
-        assert "fit it again" in lab("compare-worlds", RECORDED).text
+        assert "fit it again" in lab("compare-worlds", RECORDED_RUN_FOLDER).text

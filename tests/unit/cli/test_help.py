@@ -9,14 +9,14 @@ from typer.testing import CliRunner
 
 from lab.cli.main import app
 from lab.cli.on_demand import COMMANDS
-from scripts.update_docs import commands
+from scripts.update_docs import all_commands
 
 
 def examples(command: Any) -> list[str]:
     return [line.strip() for line in (command.epilog or "").splitlines() if line.startswith("  ")]
 
 
-ALL = dict(commands())
+ALL = dict(all_commands())
 SUMMARY_MAX = 58
 """In 80 columns, this many characters are left for a summary beside the longest command name."""
 

@@ -36,7 +36,7 @@ def logs() -> list[Path]:
 def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run_commands.judging, "judge", lambda _: {}["value"])
     answer = lab("judge", "runs/any")
-    assert (answer.code, answer.out, "Traceback" in answer.text) == (main.CRASHED, "", False)
+    assert (answer.code, answer.out, "Traceback" in answer.text) == (main.INTERNAL_ERROR_EXIT_CODE, "", False)
     assert str(logs()[-1]) in answer.text
     assert "in <lambda>" in logs()[-1].read_text()
 

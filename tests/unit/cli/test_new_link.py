@@ -10,7 +10,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, read_series, samples_after_steady
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.experiments.fields import experiment_schema
 from lab.experiments.links import LINK_MODULES
 from lab.history.history import History
@@ -91,7 +91,7 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
 @pytest.mark.parametrize("name", ["held", "recorded", "example"])
 def test_an_older_run_keeps_its_verdict(name: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     held = histories.store(histories.platform().history(), tmp_path / "held")
-    folder = {"held": held, "recorded": Path(__file__).parents[2] / "recorded" / "format-1", "example": RECORDED}[name]
+    folder = {"held": held, "recorded": Path(__file__).parents[2] / "recorded" / "format-1", "example": RECORDED_RUN_FOLDER}[name]
     before = read_run(folder)[1]
     request.getfixturevalue("added")
     verdict = read_run(folder)[1]

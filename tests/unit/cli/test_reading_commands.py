@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.backends.judging import judge_and_report
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.errors import Refused
 from lab.report.folder import read
 from tests import histories
@@ -55,7 +55,7 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
     assert "expected deviated: as expected" in made.text
     assert lab("why", "runs/example").text.count(": fired at") == 11
     assert lab("example").code == 2
-    assert sum(file.stat().st_size for file in RECORDED.iterdir()) < 300_000
+    assert sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 300_000
 
 
 def test_a_run_of_format_1_keeps_its_verdict() -> None:

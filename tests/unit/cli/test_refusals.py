@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from tests.command_line import Lab
 
 REFUSED = {
@@ -60,6 +60,6 @@ REFUSED = {
 @pytest.mark.parametrize("command", REFUSED)
 def test_a_wrong_command_is_refused_with_its_cause(command: str, lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no-engine")
-    answer = lab(*(word.replace("RUN", str(RECORDED)) for word in shlex.split(command)))
+    answer = lab(*(word.replace("RUN", str(RECORDED_RUN_FOLDER)) for word in shlex.split(command)))
     assert (answer.code, answer.out, list(tmp_path.iterdir())) == (2, "", [])
     assert REFUSED[command] in answer.text

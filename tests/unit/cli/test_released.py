@@ -5,14 +5,14 @@ import shlex
 
 import pytest
 
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.paths import project
 from lab.history.history import HISTORY_FILE, History
 from lab.report.serve.live_metrics import LiveMetrics
-from scripts.update_docs import commands
+from scripts.update_docs import all_commands
 
 LINES = (project() / "tests" / "golden" / "released-commands.txt").read_text(encoding="utf-8").splitlines()[1:]
-ALL = dict(commands())
+ALL = dict(all_commands())
 
 
 @pytest.mark.parametrize("line", [line for line in LINES if line.startswith("lab")])
@@ -32,7 +32,10 @@ def test_every_released_make_target_exists() -> None:
 
 
 def test_every_released_metric_is_served_while_the_recorded_run_is_active() -> None:
-    metrics, events = LiveMetrics("run"), [event for event in History.read(RECORDED / HISTORY_FILE).events if event.kind != "end"]
+    metrics, events = (
+        LiveMetrics("run"),
+        [event for event in History.read(RECORDED_RUN_FOLDER / HISTORY_FILE).events if event.kind != "end"],
+    )
     served = set()
     for start in range(0, len(events), 1000):  # a latency is served only while its service answers
         metrics.observe(events[start : start + 1000])

@@ -17,11 +17,11 @@ from typing import Any
 import pytest
 from pages import SHELLS, Block, blocks, spans
 
-from lab.cli.example_command import RECORDED
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.cli.main import main
 from lab.core.paths import project
 from lab.experiments.load import EXPERIMENTS
-from scripts.update_docs import commands, pages
+from scripts.update_docs import all_commands, manual_pages
 from tests import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
@@ -29,9 +29,9 @@ FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "ex
 OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "chown", "uv"}
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
-ALL: dict[str, Any] = dict(commands())
+ALL: dict[str, Any] = dict(all_commands())
 TARGETS = set(re.findall(r"^## ([\w-]+): ", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE))
-PAGES = {str(file.relative_to(project())): file for file in pages()}
+PAGES = {str(file.relative_to(project())): file for file in manual_pages()}
 
 
 def command_of(words: list[str]) -> Any:
@@ -89,7 +89,7 @@ def test_inline_commands_and_their_options_exist(page: str) -> None:
 def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Change to a folder that has the manifests, the recorded run and a small baseline."""
     (tmp_path / "manifests").symlink_to(project() / "manifests")
-    shutil.copytree(RECORDED, tmp_path / "runs" / "example")
+    shutil.copytree(RECORDED_RUN_FOLDER, tmp_path / "runs" / "example")
     histories.store(histories.baseline().history(), tmp_path / "runs" / BASELINE)
     monkeypatch.setattr("lab.platform.sizing.CACHE_FILE", "of-no-machine.json")  # This machine's calibration could refuse an example.
     monkeypatch.chdir(tmp_path)
