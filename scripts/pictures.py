@@ -16,7 +16,7 @@ from playwright.sync_api import Browser, Page, Route, sync_playwright
 
 from lab.adapters.clock import SystemClock
 from lab.core.paths import project
-from lab.report.serve.routes import Site
+from lab.report.serve.routes import ReportSite
 from lab.report.serve.run_index import ListedRun, RunIndex
 
 PAGE_WIDTH_PX = 1040
@@ -66,7 +66,7 @@ class SteppedClock(SystemClock):
 
 def record_replay_gif(browser: Browser, run: Path, picture: Path) -> None:
     """Record the large-screen mode of a replay as an animated GIF. The script answers the page's requests itself, one per frame."""
-    site = Site(RunIndex(run.parent, SteppedClock()))
+    site = ReportSite(RunIndex(run.parent, SteppedClock()))
     page = browser.new_page(viewport={"width": 1120, "height": 630}, color_scheme="dark")
     polls: list[Route] = []
 

@@ -11,9 +11,9 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.history.history import History
 from lab.live.console import LabConsole
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.report.run import shippers
-from lab.report.run.control import control_of
+from lab.report.run.control import find_control_run
 from lab.report.run.page import render_report
 from lab.report.run.sentence import extra_sentences, summarize_run
 
@@ -33,7 +33,7 @@ def judge(folder: Path) -> Judged:
     Raises:
         Refused: there is no history.
     """
-    return Judged(folder, *read(folder))
+    return Judged(folder, *read_and_judge(folder))
 
 
 def write_verdict(run: Judged) -> None:
@@ -54,7 +54,7 @@ def judge_and_report(folder: Path) -> Judged:
     """
     run = judge(folder)
     write_verdict(run)
-    _write_run_file(folder / "report.html", render_report(run.history, run.verdict, control_of(folder, run.history)), run)
+    _write_run_file(folder / "report.html", render_report(run.history, run.verdict, find_control_run(folder, run.history)), run)
     return run
 
 

@@ -20,7 +20,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.report.simulator import worlds
 from lab.report.simulator.worlds_page import render_page
 from lab.runner.folder import EXPERIMENT_FILE
@@ -154,9 +154,9 @@ def compare_worlds(
     ensure_compiled(console)
     jobs = {seed: partial(_simulate_and_judge, experiment.model_copy(update={"seed": seed}), calibration.costs()) for seed in range(seeds)}
     sim = run_on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_TIMEOUT_S, "fewer seeds: --seeds 5")
-    comparison = worlds.compare(lab, list(sim.values()))
+    comparison = worlds.compare_lab_with_simulator(lab, list(sim.values()))
     facts = _describe_comparison_inputs(runs, calibration, place, seeds)
-    for line in (*facts, *worlds.lines(comparison)):
+    for line in (*facts, *worlds.format_comparison(comparison)):
         console.line(line)
     if out is not None:
         write_output(out, render_page(comparison, facts))
@@ -181,7 +181,7 @@ def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, wor
 
 
 def _read_container_run(folder: Path) -> worlds.ComparedRun:
-    history, verdict = read(folder)
+    history, verdict = read_and_judge(folder)
     if history.header.get("world") == "simulated":
         raise Refused(f"use {folder} as a run on containers", "it is a simulated run", "choose runs on containers")
     return worlds.ComparedRun(folder.resolve().name, history, verdict)

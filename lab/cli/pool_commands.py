@@ -14,7 +14,7 @@ from lab.cli.output import path_option, write_output
 from lab.core import paths
 from lab.live.console import LabConsole, terminal
 from lab.report.simulator.validation import render_page
-from lab.report.template import fill
+from lab.report.template import render_template
 from lab.sim import study
 from lab.sim import validate as validation
 from lab.sim.fit.store import current_calibration
@@ -59,7 +59,9 @@ def pool(
     for line in (opening, *map(" | ".join, [heads, *rows]), *limits):
         console.line(line)
     if out is not None:
-        write_output(out, fill("pool.html.j2", None, agents=f"{agents:,}", opening=opening, heads=heads, rows=rows, limits=limits))
+        write_output(
+            out, render_template("pool.html.j2", None, agents=f"{agents:,}", opening=opening, heads=heads, rows=rows, limits=limits)
+        )
         console.line(f"page: {out}")
 
 

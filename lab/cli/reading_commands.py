@@ -18,13 +18,13 @@ from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE
 from lab.live.console import terminal
 from lab.report.diff import page as comparison
-from lab.report.diff.sides import side
+from lab.report.diff.sides import align_run
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT, ExportFormat
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
-from lab.report.serve.routes import SPEED, SPEED_MAX, SPEED_MIN, Site
+from lab.report.serve.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
 from lab.report.serve.run_index import ListedRun, RunIndex, display_name, read_header
 
 DEFAULT_RUNS_FOLDER = Path("runs")
@@ -51,7 +51,7 @@ def why(
     Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. Seconds
     count from the start of the steady phase.
     """
-    history, verdict = read(run)
+    history, verdict = read_and_judge(run)
     say = terminal().line
     if event is not None:
         answers = [causes.why(history, verdict, event)]
@@ -79,10 +79,12 @@ def diff(
 
     Prints a table, and writes a page with both runs in the same charts, aligned at the time when Kafka returned.
     """
-    sides = [side(letter, display_name(run.resolve().name), *read(run)) for letter, run in zip("AB", (first, second), strict=True)]
+    sides = [
+        align_run(letter, display_name(run.resolve().name), *read_and_judge(run)) for letter, run in zip("AB", (first, second), strict=True)
+    ]
     target = page or second / f"diff-{first.resolve().name}.html"
-    write_output(target, comparison.render(*sides))
-    for text in comparison.lines(*sides):
+    write_output(target, comparison.render_diff_page(*sides))
+    for text in comparison.format_diff_text(*sides):
         terminal().line(text)
     terminal().line(f"page: {target}")
 
@@ -100,7 +102,7 @@ def export(
     junit: build servers. openmetrics: Prometheus. parquet: pandas, polars, DuckDB. csv: everything else. chaostoolkit: experiment and
     journal.
     """
-    history, verdict = read(run)
+    history, verdict = read_and_judge(run)
     path = run / HISTORY_FILE
     made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
     files = EXPORTERS_BY_FORMAT[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
@@ -120,7 +122,9 @@ def serve(
     runs: Annotated[Path, path_option("folder with the runs")] = DEFAULT_RUNS_FOLDER,
     port: Annotated[int, typer.Option(min=0, max=65535, help="port on 127.0.0.1; 0 for a free one")] = DEFAULT_SERVE_PORT,
     replay: Annotated[Path | None, path_option("folder of a stored run to replay; the site then has the runs next to it")] = None,
-    speed: Annotated[float, typer.Option(min=SPEED_MIN, max=SPEED_MAX, help="speed of --replay, as a multiple of real time")] = SPEED,
+    speed: Annotated[
+        float, typer.Option(min=REPLAY_SPEED_MIN, max=REPLAY_SPEED_MAX, help="speed of --replay, as a multiple of real time")
+    ] = REPLAY_SPEED_DEFAULT,
     open_page: OpenBrowserOption = False,
 ) -> None:
     """Show stored, live or replayed runs in the browser.
@@ -134,7 +138,7 @@ def serve(
         runs = replay.parent
     elif runs != DEFAULT_RUNS_FOLDER and not runs.is_dir():
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
-    site = LocalSite(Site(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port))
+    site = LocalSite(ReportSite(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port))
     terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
     address = f"{site.address}runs/{ListedRun(replay.name).address}/replay?speed={speed:g}" if replay else site.address
     if replay:

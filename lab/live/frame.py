@@ -130,7 +130,7 @@ def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
 
 def _scale(snapshot: RunState, canvas: Canvas) -> Scale:
     columns = canvas.width - (LABEL + VALUE + 1 if canvas.width >= WIDE_COLUMNS_MIN else NARROW_LABEL)
-    phases, end_s = snapshot.plan()
+    phases, end_s = snapshot.phase_schedule()
     return Scale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
 
 
@@ -144,7 +144,7 @@ def _nodes(snapshot: RunState, canvas: Canvas, room: int) -> list[Line]:
     """Return one row per node. If they do not fit, show the nodes that were not Ready for longest, and count the others."""
     scale = _scale(snapshot, canvas)
     names = sorted(snapshot.nodes, key=lambda name: ("control" not in name, len(name), name))
-    lines = [_row("", [(ruler(snapshot.plan()[0], scale, canvas.glyphs), "dim")], "", canvas)]
+    lines = [_row("", [(ruler(snapshot.phase_schedule()[0], scale, canvas.glyphs), "dim")], "", canvas)]
     rest = ""
     if len(names) > room - 1:
         shown = max(room - 2, 0)

@@ -29,7 +29,7 @@ from lab.history.tail import HistoryTail
 from lab.live.link_status import statuses
 from lab.report.run.state import LinkStatus
 from lab.report.serve.growing_run import GrowingRun
-from lab.report.serve.live_page import LivePage, Reply
+from lab.report.serve.live_page import HttpReply, LivePage
 
 PORT = 8320
 """The page prefers this port, next to that of `lab serve`, so that a bookmark works for the next run too."""
@@ -141,15 +141,15 @@ class _Child:
                 os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # The parent waits for the end of this output.
             commands.read()
         deadline_s = self._clock.now_s() + LINGER_S
-        while self._page.viewers() and self._final_report() and self._clock.now_s() < deadline_s:
+        while self._page.count_viewers() and self._final_report() and self._clock.now_s() < deadline_s:
             self._clock.sleep(0.5)
         if arguments:
             site.finish_replies(END_WITHIN_S / 2)
 
-    def _answer(self, address: str) -> Reply:
+    def _answer(self, address: str) -> HttpReply:
         parts = urlsplit(address)
         if parts.path != "/":
-            return Reply(404, "text/plain; charset=utf-8", b"This server only has the page of the current run, at /.\n")
+            return HttpReply(404, "text/plain; charset=utf-8", b"This server only has the page of the current run, at /.\n")
         return self._page.answer(dict(parse_qsl(parts.query)))
 
     def _final_report(self) -> bytes | None:

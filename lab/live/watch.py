@@ -85,7 +85,7 @@ def replay(run: Path, console: Console, clock: Clock, speed: float) -> str:
     with display(model, console, Keys(leave=left.set)) as output:
         feeder = _Feeder(output, clock, CPU_SHARE_REPLAY)
         while not source.finished:
-            feeder.show(source.read())
+            feeder.show(source.read_due_events())
             if left.wait(TICK_S):
                 return f"stopped watching {run}"
     return f"end of {run}"

@@ -5,44 +5,52 @@ from collections.abc import Callable
 from lab.core.formatting import number, short_node
 from lab.history.history import Event
 
-_UNITS = (("_ms", "ms"), ("_bytes", "B"), ("_bytes_max", "B"), ("_per_s", "per s"), ("_s", "s"), ("_cores", "cores"), ("_ratio", "share"))
+_UNITS_BY_SUFFIX = (
+    ("_ms", "ms"),
+    ("_bytes", "B"),
+    ("_bytes_max", "B"),
+    ("_per_s", "per s"),
+    ("_s", "s"),
+    ("_cores", "cores"),
+    ("_ratio", "share"),
+)
 """The suffix of a series' name gives its unit. The longest match counts."""
 
-_READY = {"True": "became Ready", "False": "became NotReady", "Unknown": "was lost: Ready became Unknown"}
+_READY_CHANGE_TEXTS = {"True": "became Ready", "False": "became NotReady", "Unknown": "was lost: Ready became Unknown"}
 
 
-def unit_of(series: str) -> str:
+def series_unit(series: str) -> str:
     """Return the unit at the end of a series' name, or "" for a count."""
-    fitting = [(len(ending), unit) for ending, unit in _UNITS if series.endswith(ending)]
+    fitting = [(len(ending), unit) for ending, unit in _UNITS_BY_SUFFIX if series.endswith(ending)]
     return max(fitting, default=(0, ""))[1]
 
 
-def describe(event: Event) -> str:
+def describe_event(event: Event) -> str:
     """Describe the event without its time."""
-    return _BY_KIND[event.kind](event) if event.kind in _BY_KIND else event.kind
+    return _DESCRIBERS_BY_KIND[event.kind](event) if event.kind in _DESCRIBERS_BY_KIND else event.kind
 
 
-def _pod(event: Event) -> str:
+def _describe_pod_event(event: Event) -> str:
     place = f" on {short_node(event['node'])}" if event.get("node") else ""
     reason = f" ({event['reason']})" if event.get("reason") else ""
     return f"pod {event['pod']}{place}: {event['change']}{reason}"
 
 
-def _sample(event: Event) -> str:
+def _describe_sample(event: Event) -> str:
     target = short_node(str(event["target"]))
     if event["value"] is None:
         return f"{event['series']} of {target}: no value ({event.get('reason') or 'no reason given'})"
-    return f"{event['series']} of {target}: {number(event['value'], unit_of(event['series']))}"
+    return f"{event['series']} of {target}: {number(event['value'], series_unit(event['series']))}"
 
 
-_BY_KIND: dict[str, Callable[[Event], str]] = {
+_DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "run": lambda event: f"the run: {event.get('command') or event['experiment']['name']}",
     "phase": lambda event: f"phase {event['phase']} {'begins' if event['state'] == 'begin' else 'ends'}",
     "step": lambda event: f"timeline step {event['step']} {'begins' if event['state'] == 'begin' else 'has been carried out'}",
     "fault": "fault {0[fault]} on {0[target]}: {0[change]}".format,
-    "sample": _sample,
-    "node": lambda event: f"node {short_node(event['node'])} {_READY.get(event['ready'], event['ready'])}",
-    "pod": _pod,
+    "sample": _describe_sample,
+    "node": lambda event: f"node {short_node(event['node'])} {_READY_CHANGE_TEXTS.get(event['ready'], event['ready'])}",
+    "pod": _describe_pod_event,
     "kube_event": "Kubernetes about {0[object]}: {0[reason]}, {0[message]}".format,
     "member_change": lambda event: f"gossip member {event['member']}: {event['state']}",
     "locust": lambda event: f"load generator: {event.get('profile', 'load')} {'starts' if event['change'] == 'start' else 'stops'}",

@@ -15,7 +15,7 @@ from lab.history.history import HISTORY_FILE, History
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
 
 
-def read(folder: Path) -> tuple[History, Verdict]:
+def read_and_judge(folder: Path) -> tuple[History, Verdict]:
     """Read and judge the history, and add the users' requests to it as series.
 
     The verdict has a warning if the requests are missing or unreadable.
@@ -26,7 +26,7 @@ def read(folder: Path) -> tuple[History, Verdict]:
     if not find_stored(folder / HISTORY_FILE):
         _refuse_folder_of_runs(folder)
     history = History.read(folder / HISTORY_FILE)
-    requests, problem = _requests(history, folder)
+    requests, problem = _load_user_requests(history, folder)
     verdict = judge(history, requests)
     history.add_samples(list(requests_as_samples(requests or ())))
     return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
@@ -44,7 +44,7 @@ def _refuse_folder_of_runs(folder: Path) -> None:
         raise Refused(what, f"it is not a run, but has {pluralize(len(runs), 'run')} in it", choose[0])
 
 
-def _requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:
+def _load_user_requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:
     """Return the users' requests, or None and the reason. Some histories lack them, so the CSV file is the fallback."""
     if recorded := history.first_event("requests"):
         return list(map(LoadRequest._make, recorded["rows"])), None

@@ -24,7 +24,7 @@ from lab.checkers.series import (
 from lab.core.formatting import format_range, number, short_node
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
-from lab.report.thin import Column, column, downsample
+from lab.report.thin import ChartPoints, downsample, round_for_chart
 
 LineStyle = Literal["line", "dash", "area", "dots", "rings"]
 
@@ -128,13 +128,13 @@ def embedded_chart_data(panel: Panel, begin_s: float, end_s: float, origin_s: fl
     }
 
 
-def points_to_append(batch: History, origin_s: float) -> dict[str, dict[str, Column]]:
+def points_to_append(batch: History, origin_s: float) -> dict[str, dict[str, ChartPoints]]:
     """Return the points of a batch of new samples by chart and line. The live page appends them to its charts."""
-    points: dict[str, dict[str, Column]] = {}
+    points: dict[str, dict[str, ChartPoints]] = {}
     for panel in build_panels(batch):
         for line in panel.lines:
             if not line.windowed:
-                at_s, values = column(line.points if line.own is None else line.own)
+                at_s, values = round_for_chart(line.points if line.own is None else line.own)
                 points.setdefault(panel.id, {})[line.label] = ([round(time_s - origin_s, 2) for time_s in at_s], values)
     return points
 

@@ -9,13 +9,13 @@ import jinja2
 
 from lab.core import formatting
 
-FOLDER = Path(__file__).parent / "templates"
-STYLES = ("vendor/uplot.min.css", "page.css", "parts.css", "small.css", "board.css")
-SCRIPTS = ("vendor/uplot.min.js", "charts.js", "controls.js", "numbers.js", "log.js")
+TEMPLATE_FOLDER = Path(__file__).parent / "templates"
+STYLE_SHEET_FILES = ("vendor/uplot.min.css", "page.css", "parts.css", "small.css", "board.css")
+SCRIPT_FILES = ("vendor/uplot.min.js", "charts.js", "controls.js", "numbers.js", "log.js")
 
 
-_TEMPLATES = jinja2.Environment(
-    loader=jinja2.FileSystemLoader(FOLDER),
+_JINJA_ENVIRONMENT = jinja2.Environment(
+    loader=jinja2.FileSystemLoader(TEMPLATE_FOLDER),
     autoescape=True,
     auto_reload=False,
     trim_blocks=True,
@@ -24,22 +24,22 @@ _TEMPLATES = jinja2.Environment(
 )
 
 
-def fill(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
+def render_template(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
     """Render the template `name`. `chart_data` is None for a page without charts. The output is deterministic."""
-    return _TEMPLATES.get_template(name).render(
+    return _JINJA_ENVIRONMENT.get_template(name).render(
         chart_data=json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c"),
-        css=_styles(),
-        scripts=[] if chart_data is None else list(map(_text, SCRIPTS)),
+        css=_combined_style_sheets(),
+        scripts=[] if chart_data is None else list(map(_read_asset, SCRIPT_FILES)),
         **{name: getattr(formatting, name) for name in ("number", "seconds", "pluralize")},
         **context,
     )
 
 
 @cache
-def _styles() -> str:
-    return "".join(map(_text, STYLES))
+def _combined_style_sheets() -> str:
+    return "".join(map(_read_asset, STYLE_SHEET_FILES))
 
 
 @cache
-def _text(name: str) -> str:
-    return (FOLDER / name).read_text(encoding="utf-8")
+def _read_asset(name: str) -> str:
+    return (TEMPLATE_FOLDER / name).read_text(encoding="utf-8")

@@ -5,24 +5,24 @@ from itertools import groupby
 from lab.checkers.series import Series, peak_value, present_values
 from lab.history.history import Sample
 
-BUCKETS = 400
+TIME_BUCKETS_PER_CHART = 400
 """A chart is about 900 pixels wide, so more than 800 points would look the same."""
 
-Column = tuple[list[float], list[float | None]]
+ChartPoints = tuple[list[float], list[float | None]]
 """A column holds times and values. A value of None is a gap."""
 
 
-def downsample(points: Series, begin_s: float, end_s: float, buckets: int = BUCKETS) -> Column:
+def downsample(points: Series, begin_s: float, end_s: float, buckets: int = TIME_BUCKETS_PER_CHART) -> ChartPoints:
     """Keep at most two values per bucket, and one gap if a sample is missing, in order of time."""
     within = [point for point in points if begin_s <= point.at_s <= end_s]
     if len(within) <= 2 * buckets:
-        return column(within)
+        return round_for_chart(within)
     width_s = (end_s - begin_s) / buckets
     grouped = groupby(within, key=lambda point: int((point.at_s - begin_s) / width_s))
-    return column([point for _, bucket in grouped for point in _extremes(list(bucket))])
+    return round_for_chart([point for _, bucket in grouped for point in _min_max_and_gap_samples(list(bucket))])
 
 
-def column(points: Series) -> Column:
+def round_for_chart(points: Series) -> ChartPoints:
     """Round times to 0.01 s and values to four significant figures.
 
     Equal times are moved apart by 0.01 s, because the chart needs rising times.
@@ -38,7 +38,7 @@ def column(points: Series) -> Column:
     return at_s, values
 
 
-def _extremes(bucket: Series) -> list[Sample]:
+def _min_max_and_gap_samples(bucket: Series) -> list[Sample]:
     first = {point.value: point for point in reversed(bucket)}
     wanted = dict.fromkeys((None, min(present_values(bucket), default=None), peak_value(bucket)))
     return sorted((first[value] for value in wanted if value in first), key=lambda point: point.at_s)

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lab.checkers.judge import judge
-from lab.report.diff.page import render
-from lab.report.diff.sides import side
+from lab.report.diff.page import render_diff_page
+from lab.report.diff.sides import align_run
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
 
@@ -17,8 +17,8 @@ pytestmark = NEEDS_CHROMIUM
 @pytest.fixture(scope="module")
 def page_of_two(tmp_path_factory: pytest.TempPathFactory) -> Path:
     told = [getattr(histories, name)().history() for name in ("cascade", "contained")]
-    sides = [side(letter, f"run-{letter}", history, judge(history, None)) for letter, history in zip("AB", told, strict=True)]
-    return write_file(tmp_path_factory.mktemp("diff") / "diff.html", render(*sides))
+    sides = [align_run(letter, f"run-{letter}", history, judge(history, None)) for letter, history in zip("AB", told, strict=True)]
+    return write_file(tmp_path_factory.mktemp("diff") / "diff.html", render_diff_page(*sides))
 
 
 @pytest.fixture

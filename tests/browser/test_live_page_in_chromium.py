@@ -8,7 +8,7 @@ import pytest
 
 from lab.adapters.site import LocalSite, listen
 from lab.backends.judging import judge_and_report
-from lab.report.serve.routes import Site
+from lab.report.serve.routes import ReportSite
 from lab.report.serve.run_index import RunIndex
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
@@ -40,7 +40,7 @@ def replay(tmp_path: Path) -> Iterator[tuple[str, SteppedClock, Path]]:
     story = histories.cascade().asking(title="<img src=x onerror=alert(1)>")
     folder = judge_and_report(histories.store(story.history(), tmp_path / "run")).folder
     clock = SteppedClock()
-    site = LocalSite(Site(RunIndex(tmp_path, clock)).answer, listen(0))
+    site = LocalSite(ReportSite(RunIndex(tmp_path, clock)).answer, listen(0))
     threading.Thread(target=site.serve).start()
     yield f"{site.address}runs/run/replay?speed=1", clock, folder / "report.html"
     site.close()

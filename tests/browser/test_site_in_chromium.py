@@ -6,7 +6,7 @@ import pytest
 
 from lab.adapters.clock import SystemClock
 from lab.checkers.judge import judge
-from lab.report.serve.routes import Site
+from lab.report.serve.routes import ReportSite
 from lab.report.serve.run_index import RunIndex
 from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
@@ -22,7 +22,7 @@ def pages(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
         history = getattr(histories, name)().history()
         run = histories.store(history, place / "runs" / f"2026011{number}T000000Z-{name}")
         write_file(run / "verdict.json", judge(history, None).to_json())
-    site = Site(RunIndex(place / "runs", SystemClock()))
+    site = ReportSite(RunIndex(place / "runs", SystemClock()))
     return {name: write_file(place / f"{name}.html", site.answer(address).body.decode()) for name, address in ADDRESSES.items()}
 
 

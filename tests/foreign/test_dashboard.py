@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from lab.report.exports.openmetrics import prometheus_text
-from lab.report.serve.live_metrics import LiveMetrics, none_running
-from lab.report.template import FOLDER
+from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
+from lab.report.template import TEMPLATE_FOLDER
 from tests import histories
 from tests.foreign.test_accepted import NEEDS_PROMTOOL, PROMTOOL, ran
 
@@ -31,7 +31,7 @@ def through_grafana(board: dict[str, Any]) -> Any:
 
 @pytest.fixture
 def board() -> dict[str, Any]:
-    return json.loads((FOLDER / "dashboard.json").read_text(encoding="utf-8"))  # type: ignore[no-any-return]
+    return json.loads((TEMPLATE_FOLDER / "dashboard.json").read_text(encoding="utf-8"))  # type: ignore[no-any-return]
 
 
 def test_grafanas_own_types_know_every_field_of_the_dashboard(board: dict[str, Any]) -> None:
@@ -49,6 +49,6 @@ def test_the_check_finds_a_field_that_grafana_does_not_know(board: dict[str, Any
 def test_promtool_accepts_the_metrics_endpoint(running: bool, tmp_path: Path) -> None:
     newest = LiveMetrics("20260115T093000Z-cascade")
     newest.observe(event for event in histories.cascade().history().events if event.kind != "end")
-    text = prometheus_text(newest.families() if running else none_running()).decode()
+    text = prometheus_text(newest.metric_families() if running else no_active_run_metrics()).decode()
     checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")

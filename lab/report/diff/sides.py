@@ -17,11 +17,11 @@ from lab.report.run.sentence import is_simulated
 BUCKET_S = 2.0
 """The nodes are combined over this interval, which is their sampling interval."""
 
-TONES = ("n1", "n2")
+RUN_COLOURS = ("n1", "n2")
 
 
 @dataclass(frozen=True, slots=True)
-class Side:
+class AlignedRun:
     """A side is one of the two compared runs.
 
     Args:
@@ -45,12 +45,12 @@ class Side:
         """Return the run's time axis on the common clock."""
         return TimeAxis(self.times.begin_s - self.origin_s, self.times.end_s - self.origin_s)
 
-    def moved(self, at_s: float | None) -> float | None:
+    def to_common_clock(self, at_s: float | None) -> float | None:
         """Convert a time from the run's clock to the common clock."""
         return None if at_s is None else at_s - self.origin_s
 
 
-def side(letter: str, name: str, history: History, verdict: Verdict) -> Side:
+def align_run(letter: str, name: str, history: History, verdict: Verdict) -> AlignedRun:
     """Prepare a run for a comparison.
 
     Raises:
@@ -65,22 +65,22 @@ def side(letter: str, name: str, history: History, verdict: Verdict) -> Side:
     elif flood := history.phase_span_s("flood"):
         origin_s, on = flood[0], "the start of the flood phase, as there was no release"
     label = f"{letter} {history.header['experiment']['name']}{' (simulated)' if is_simulated(history) else ''}"
-    return Side(label, name, history, verdict, times, origin_s, on)
+    return AlignedRun(label, name, history, verdict, times, origin_s, on)
 
 
-def common_axis(sides: Sequence[Side]) -> TimeAxis:
+def common_axis(sides: Sequence[AlignedRun]) -> TimeAxis:
     """Return the axis from the earlier start to the later end."""
     return TimeAxis(min(run.axis.begin_s for run in sides), max(run.axis.end_s for run in sides))
 
 
-def overlay_charts(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, str]]]]:
+def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, list[dict[str, str]]]]:
     """Return one chart for each line of the report, with both runs and their figures as text.
 
     The lines of all nodes are combined to their maximum. Single samples are skipped if there is a line with their percentile.
     """
     charts: dict[tuple[str, str], tuple[Panel, list[ChartLine], list[dict[str, str]]]] = {}
-    for run, tone in zip(sides, TONES, strict=True):
-        for key, (panel, points) in _lines_of(run).items():
+    for run, tone in zip(sides, RUN_COLOURS, strict=True):
+        for key, (panel, points) in _chart_lines_by_key(run).items():
             _, lines, words = charts.setdefault(key, (panel, [], []))
             lines.append(ChartLine(run.label, tone, [Sample(point.at_s - run.origin_s, point.value) for point in points]))
             words.append(legend_row(ChartLine(run.label, tone, points), panel.unit, run.times))
@@ -93,7 +93,7 @@ def overlay_charts(sides: Sequence[Side]) -> list[tuple[Panel, list[dict[str, st
     return named
 
 
-def _lines_of(run: Side) -> dict[tuple[str, str], tuple[Panel, Series]]:
+def _chart_lines_by_key(run: AlignedRun) -> dict[tuple[str, str], tuple[Panel, Series]]:
     """Return the chart and the points of each line of the run, keyed by chart and line name."""
     nodes = {short_node(event["node"]) for event in run.history.events_of("node")}
     lines: dict[tuple[str, str], tuple[Panel, Series]] = {}

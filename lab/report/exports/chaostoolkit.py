@@ -98,7 +98,7 @@ def _journal_entry(run: StoredRun, activity: dict[str, Any], begin_s: float, end
 
 
 def _journal_time_fields(run: StoredRun, begin_s: float, end_s: float) -> dict[str, Any]:
-    return {"start": run.utc(begin_s).isoformat(), "end": run.utc(end_s).isoformat(), "duration": round(end_s - begin_s, 3)}
+    return {"start": run.utc_at(begin_s).isoformat(), "end": run.utc_at(end_s).isoformat(), "duration": round(end_s - begin_s, 3)}
 
 
 def _open_faults(run: StoredRun) -> list[str]:

@@ -10,7 +10,7 @@ from typing import Any
 from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
 from lab.core.paths import package_install_command
-from lab.report.events import describe
+from lab.report.events import describe_event
 from lab.report.exports.stored import ExportedFiles, StoredRun
 
 SERIES_COLUMNS = ("at_s", "series", "target", "value", "reason", "late", "world")
@@ -47,7 +47,7 @@ def event_rows(run: StoredRun) -> Iterable[Sequence[Any]]:
                 event.at_s,
                 event.kind,
                 event.cause,
-                describe(event),
+                describe_event(event),
                 json.dumps(dict(event.fields), ensure_ascii=False),
                 run.world,
             )

@@ -22,7 +22,7 @@ class MetricDefinition:
     unit: str
     help: str
 
-    def family(self) -> CounterMetricFamily | GaugeMetricFamily:
+    def empty_family(self) -> CounterMetricFamily | GaugeMetricFamily:
         """Return an empty metric family with the labels of a run and of a target."""
         kind = CounterMetricFamily if self.counter else GaugeMetricFamily
         return kind(self.name, self.help, labels=["experiment", "run", "world", "target"], unit=self.unit)

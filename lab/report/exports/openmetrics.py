@@ -87,7 +87,7 @@ def series_metrics(run: StoredRun) -> Iterator[Metric]:
     started_ms = round(run.started.timestamp() * 1000)
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
         metric = metric_for_series(name)
-        family = metric.family()
+        family = metric.empty_family()
         for target, points in by_target(read_series(run.history, name)).items():
             labels, at_ms = [run.verdict.experiment, run.name, run.world, target], 0
             for point in points:

@@ -45,7 +45,7 @@ class StoredRun:
         recorded = self.history.header.get("started_utc")
         return datetime.fromisoformat(recorded) if recorded else self.made
 
-    def utc(self, at_s: float) -> datetime:
+    def utc_at(self, at_s: float) -> datetime:
         """Convert a time on the run clock to UTC."""
         return self.started + timedelta(seconds=at_s)
 

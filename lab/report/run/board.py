@@ -10,15 +10,15 @@ from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.state import OpenFault, RunState
 
-NODES_MAX = 12
+NODES_SHOWN_MAX = 12
 """This many nodes fit on a screen. The others are counted, and nodes that are not Ready are shown first."""
-PODS_MAX = 60
+PODS_SHOWN_PER_NODE_MAX = 60
 """This many pods fit into a node's box. The box still says how many there are."""
 PHASE_TITLES = {"start": "Starting", "prepare": "Preparing", "steady": "Steady state", "heal": "Healing"}
 
 
 @dataclass(frozen=True, slots=True)
-class Box:
+class NodeBox:
     """Describes one box in the picture of the cluster: a node, or the pods that wait for a node.
 
     Args:
@@ -34,11 +34,11 @@ class Box:
     throttled: float | None = None
 
 
-def board(history: History, state: RunState, links: Sequence[LinkResult]) -> dict[str, Any]:
+def status_board_context(history: History, state: RunState, links: Sequence[LinkResult]) -> dict[str, Any]:
     """Return all that the board's template shows."""
     pods = _pods_by_node(history, state.at_s)
     nodes = [
-        Box(short_node(node), changes[-1][1], pods.get(node, []), state.values.get(("node_throttled_ratio", node)))
+        NodeBox(short_node(node), changes[-1][1], pods.get(node, []), state.values.get(("node_throttled_ratio", node)))
         for node, changes in sorted(state.nodes.items(), key=lambda item: (len(item[0]), item[0]))
     ]
     hosts = {
@@ -47,31 +47,31 @@ def board(history: History, state: RunState, links: Sequence[LinkResult]) -> dic
         if node
     }
     app_nodes = [node for node in nodes if state.simulated or not hosts or node.name in hosts or node.ready != "True"]
-    shown = app_nodes if len(app_nodes) <= NODES_MAX else sorted(app_nodes, key=lambda node: node.ready == "True")[:NODES_MAX]
+    shown = app_nodes if len(app_nodes) <= NODES_SHOWN_MAX else sorted(app_nodes, key=lambda node: node.ready == "True")[:NODES_SHOWN_MAX]
     rows = [_link_row(result, history.origin_s) for result in links if result.status != "unmeasured"]
     planned_s = state.planned_s(state.phase)
     return {
         "phase": PHASE_TITLES.get(state.phase, state.phase.capitalize()),
-        "phase_left": None if planned_s is None else minutes(planned_s - state.phase_s),
-        "left": None if state.left_s is None else minutes(state.left_s),
-        "progress": _progress(state),
-        "faults": [_fault(fault, state.at_s) for fault in state.faults.values() if fault.change != "healed"],
+        "phase_left": None if planned_s is None else format_minutes_seconds(planned_s - state.phase_s),
+        "left": None if state.left_s is None else format_minutes_seconds(state.left_s),
+        "progress": _phase_progress(state),
+        "faults": [_fault_title_and_countdown(fault, state.at_s) for fault in state.faults.values() if fault.change != "healed"],
         "nodes": shown,
         "other_nodes": len(nodes) - len(shown),
-        "pending": Box("Pending", "", pods.get("", [])),
-        "pods_max": PODS_MAX,
+        "pending": NodeBox("Pending", "", pods.get("", [])),
+        "pods_max": PODS_SHOWN_PER_NODE_MAX,
         "links": rows,
         "latest": max((row for row in rows if row["at_s"] is not None), key=lambda row: row["at_s"], default=None),
-        "gauges": _gauges(state, app_nodes, {result.link for result in links if _is_active(result)}),
+        "gauges": _key_figures(state, app_nodes, {result.link for result in links if _is_link_firing(result)}),
     }
 
 
-def minutes(duration_s: float) -> str:
+def format_minutes_seconds(duration_s: float) -> str:
     """Format a duration as `2:05`. A negative duration is shown as 0."""
     return "{}:{:02}".format(*divmod(max(round(duration_s), 0), 60))
 
 
-def _is_active(result: LinkResult) -> bool:
+def _is_link_firing(result: LinkResult) -> bool:
     return result.fired_at_s is not None and result.recovered_at_s is None
 
 
@@ -80,15 +80,15 @@ def _link_row(result: LinkResult, origin_s: float) -> dict[str, Any]:
     return {
         "number": result.link,
         "title": result.title,
-        "state": "waiting" if result.fired_at_s is None else "active" if _is_active(result) else "recovered",
+        "state": "waiting" if result.fired_at_s is None else "active" if _is_link_firing(result) else "recovered",
         "at_s": None if result.fired_at_s is None else result.fired_at_s - origin_s,
         "sentence": f"{reason[:1].upper()}{reason[1:]}.",
     }
 
 
-def _progress(state: RunState) -> list[dict[str, Any]]:
+def _phase_progress(state: RunState) -> list[dict[str, Any]]:
     """Return each timed phase with its length, and the percentage of it that has passed."""
-    phases, end_s = state.plan()
+    phases, end_s = state.phase_schedule()
     ends = [*(begin_s for _, begin_s in phases[1:]), end_s]
     return [
         {
@@ -101,10 +101,10 @@ def _progress(state: RunState) -> list[dict[str, Any]]:
     ]
 
 
-def _fault(fault: OpenFault, at_s: float) -> tuple[str, str | None]:
+def _fault_title_and_countdown(fault: OpenFault, at_s: float) -> tuple[str, str | None]:
     """Return the title of a fault and the time until it is healed."""
     title = ACTIONS[fault.name].title if fault.name in ACTIONS else fault.name
-    return title, None if fault.heal_at_s is None else minutes(fault.heal_at_s - at_s)
+    return title, None if fault.heal_at_s is None else format_minutes_seconds(fault.heal_at_s - at_s)
 
 
 def _pods_by_node(history: History, until_s: float) -> dict[str, list[tuple[str, str]]]:
@@ -127,7 +127,7 @@ def _pods_by_node(history: History, until_s: float) -> dict[str, list[tuple[str,
     return by_node
 
 
-def _gauges(state: RunState, nodes: Sequence[Box], active_links: set[int]) -> list[tuple[str, str, bool]]:
+def _key_figures(state: RunState, nodes: Sequence[NodeBox], active_links: set[int]) -> list[tuple[str, str, bool]]:
     """Return the current key figures, each with its value, its meaning and whether it is out of its steady state."""
     ready = sum(node.ready == "True" for node in nodes)
     backlog = [value for (series, _), value in state.values.items() if series == "log_backlog_bytes"]

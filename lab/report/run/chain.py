@@ -17,7 +17,7 @@ from lab.report.panels import Panel, embedded_chart_data, node_colour
 TIME_AXIS_LABEL = "seconds since steady state began"
 ROW_HEIGHT_PX = 38
 """A link's row is this many pixels high, enough for a line of text and a bar."""
-STRIPS_MAX = 24
+NODE_STRIPS_MAX = 24
 """This many strips fit on a screen. A simulated cluster has thousands of nodes."""
 
 
@@ -29,29 +29,29 @@ class TimeAxis:
     end_s: float
     origin_s: float = 0.0
 
-    def at(self, at_s: float) -> float:
+    def percent_at(self, at_s: float) -> float:
         """Return the position of a time in percent, clamped to 0..100."""
         share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
         return round(100 * min(max(share, 0.0), 1.0), 3)
 
-    def width(self, begin_s: float, end_s: float) -> float:
+    def width_percent(self, begin_s: float, end_s: float) -> float:
         """Return the distance between two times in percent."""
-        return round(self.at(end_s) - self.at(begin_s), 3)
+        return round(self.percent_at(end_s) - self.percent_at(begin_s), 3)
 
-    def span(self, begin_s: float, end_s: float) -> dict[str, Any]:
+    def period_geometry(self, begin_s: float, end_s: float) -> dict[str, Any]:
         """Return a period in seconds and in percent."""
         shown = {"begin_s": round(begin_s - self.origin_s, 2), "end_s": round(end_s - self.origin_s, 2)}
-        return {**shown, "x": self.at(begin_s), "width": self.width(begin_s, end_s)}
+        return {**shown, "x": self.percent_at(begin_s), "width": self.width_percent(begin_s, end_s)}
 
     def ticks(self) -> list[tuple[float, str]]:
         """Return at most twelve round times with their labels."""
         step = next((step for step in (5, 10, 20, 30, 60, 120, 300, 600, 1800) if (self.end_s - self.begin_s) / step <= 12), 3600)
         first = int(-(-(self.begin_s - self.origin_s) // step) * step)
-        return [(self.at(self.origin_s + at_s), f"{at_s} s") for at_s in range(first, int(self.end_s - self.origin_s) + 1, step)]
+        return [(self.percent_at(self.origin_s + at_s), f"{at_s} s") for at_s in range(first, int(self.end_s - self.origin_s) + 1, step)]
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class LinkMark:
     """A mark shows one link in the timeline, with its start, end, cause and label."""
 
     result: LinkResult
@@ -62,30 +62,32 @@ class Mark:
     from_x: float = 0.0
 
 
-def axis(history: History, times: RunTimes | None) -> TimeAxis:
+def run_time_axis(history: History, times: RunTimes | None) -> TimeAxis:
     """Return the axis from the start of the steady phase to the end of the run."""
     return TimeAxis(history.origin_s, times.end_s if times else max(history.end_s, history.origin_s + 1), history.origin_s)
 
 
-def marks(links: Sequence[LinkResult], time: TimeAxis, until_s: float | None = None) -> list[Mark]:
+def link_marks(links: Sequence[LinkResult], time: TimeAxis, until_s: float | None = None) -> list[LinkMark]:
     """Return one row per link, in order of cause. `until_s` is the present time of a run in progress."""
-    return [_mark(result, links, time, until_s) for result in links]
+    return [_link_mark(result, links, time, until_s) for result in links]
 
 
-def _mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, until_s: float | None) -> Mark:
+def _link_mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, until_s: float | None) -> LinkMark:
     at_s = result.fired_at_s
     if at_s is None:
         texts = {"unknown": "not judged", "quiet": "did not fire"} if until_s is None else {}
-        return Mark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))
-    width = time.width(at_s, (until_s or time.end_s) if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
+        return LinkMark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))
+    width = time.width_percent(at_s, (until_s or time.end_s) if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
     text = f"{at_s - time.origin_s:.0f} s"
     if result.after is None or result.lag_s is None or result.link == metastable.LINK_NUMBER:
-        return Mark(result, text, time.at(at_s), width)
-    text += f", {result.lag_s:+.0f} s after {lag_reference(result, links)}"
-    return Mark(result, text, time.at(at_s), width, [link.link for link in links].index(result.after), time.at(at_s - result.lag_s))
+        return LinkMark(result, text, time.percent_at(at_s), width)
+    text += f", {result.lag_s:+.0f} s after {describe_lag_origin(result, links)}"
+    return LinkMark(
+        result, text, time.percent_at(at_s), width, [link.link for link in links].index(result.after), time.percent_at(at_s - result.lag_s)
+    )
 
 
-def lag_reference(result: LinkResult, links: Sequence[LinkResult]) -> str:
+def describe_lag_origin(result: LinkResult, links: Sequence[LinkResult]) -> str:
     """Name what a link's lag counts from. That is its cause, or the flood if the cause is a backlog that Kafka's return released."""
     cause = next((link for link in links if link.link == result.after), None)
     flood_s = cause.evidence.get("flood_at_s") if cause else None
@@ -95,7 +97,7 @@ def lag_reference(result: LinkResult, links: Sequence[LinkResult]) -> str:
 
 def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
     """Return the shaded periods: each fault from injection to heal, and the flood. `origin_s` is the run's time at 0 on the axis."""
-    end_s = axis(history, times).end_s
+    end_s = run_time_axis(history, times).end_s
     periods = []
     opened: dict[str, float] = {}
     for event in history.events_of("fault"):
@@ -109,19 +111,21 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
     start_s = burst.at_s if burst else flood_at_s(history, times) if times else None
     if start_s is not None:
         periods.append(("Log flood", "flood", start_s, times.flood_end_s if times and times.flood_end_s is not None else end_s))
-    return [{"label": label, "kind": kind, **time.span(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
+    return [{"label": label, "kind": kind, **time.period_geometry(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
 
 
 def node_strips(history: History, time: TimeAxis, until_s: float | None = None) -> list[dict[str, Any]]:
-    """Return one strip per node with its Ready states. Nodes beyond `STRIPS_MAX` are summarized in one row."""
+    """Return one strip per node with its Ready states. Nodes beyond `NODE_STRIPS_MAX` are summarized in one row."""
     by_node = ready_intervals(history, until_s or time.end_s)
-    shown = sorted(by_node)[:STRIPS_MAX]
+    shown = sorted(by_node)[:NODE_STRIPS_MAX]
     rows = []
     for node in shown:
         states = by_node[node]
         bad_s = sum(s.end_s - max(s.begin_s, time.begin_s) for s in states if s.ready != "True" and s.end_s > time.begin_s)
         parts = [
-            {**time.span(max(s.begin_s, time.begin_s), s.end_s), "ready": s.ready} for s in states if time.width(s.begin_s, s.end_s) > 0
+            {**time.period_geometry(max(s.begin_s, time.begin_s), s.end_s), "ready": s.ready}
+            for s in states
+            if time.width_percent(s.begin_s, s.end_s) > 0
         ]
         words = "always Ready" if bad_s == 0 else f"not Ready for {number(bad_s, 's')}"
         rows.append({"node": short_node(node), "tone": node_colour(node, shown), "parts": parts, "words": words})
@@ -133,10 +137,10 @@ def node_strips(history: History, time: TimeAxis, until_s: float | None = None) 
     return rows
 
 
-def phases(history: History, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
+def phase_spans(history: History, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
     """Return the phases that have a duration, for the ruler at the top."""
     spans = {name: span for name in ("steady", "outage", "flood", "recovery") if (span := history.phase_span_s(name))}
-    placed = [{"name": name, **time.span(begin_s - origin_s, end_s - origin_s)} for name, (begin_s, end_s) in spans.items()]
+    placed = [{"name": name, **time.period_geometry(begin_s - origin_s, end_s - origin_s)} for name, (begin_s, end_s) in spans.items()]
     return [phase for phase in placed if phase["width"] > 0]
 
 

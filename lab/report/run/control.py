@@ -13,25 +13,25 @@ from lab.core.errors import LabError
 from lab.core.stored import subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
 from lab.report.chain_figures import FIGURES, format_figure
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.report.serve.run_index import display_name, read_header
 
 TIME_APART_S_MAX = 24 * 3600.0
 """A control must be at most this far away in time, because a machine may be faster or slower on another day."""
-CAPS_TOLERANCE = 0.05
+CPU_CAP_TOLERANCE_SHARE = 0.05
 """The measured CPU caps of a control may differ by this share, because no two calibrations give exactly the same result."""
 SHARED_SETTINGS = ("workload", "shape", "consul", "vault", "neighbour", "components")
 """A control must share these settings. A field that only one run has comes from another version of the lab and is ignored."""
 
 
 @dataclass(frozen=True, slots=True)
-class Control:
+class ControlRun:
     """A control is identified by the name of its folder, and has its own verdict."""
 
     name: str
     verdict: Verdict
 
-    def rows(self, verdict: Verdict) -> list[tuple[str, str, str]]:
+    def comparison_rows(self, verdict: Verdict) -> list[tuple[str, str, str]]:
         """Return the headline figures of a run and of its control."""
         pairs = [(figure, figure.of(verdict), figure.of(self.verdict)) for figure in FIGURES]
         figures = [
@@ -39,38 +39,42 @@ class Control:
             for figure, own, other in pairs
             if (own, other) != (None, None)
         ]
-        return [("verdict", verdict.verdict, self.verdict.verdict), ("links that fired", _fired(verdict), _fired(self.verdict)), *figures]
+        return [
+            ("verdict", verdict.verdict, self.verdict.verdict),
+            ("links that fired", _format_fired_links(verdict), _format_fired_links(self.verdict)),
+            *figures,
+        ]
 
 
-def control_of(folder: Path, history: History) -> Control | None:
+def find_control_run(folder: Path, history: History) -> ControlRun | None:
     """Return the control among the run's sibling folders that is nearest in time. A run without a fault has no control."""
     if not history.header["experiment"]["faults"]:
         return None
     apart_s: dict[Path, float] = {}
     for other in subfolders_with_file(HISTORY_FILE, folder.resolve().parent):
         with suppress(LabError):
-            if _is_control(header := read_header(other), history.header.fields) and (other / "verdict.json").is_file():
+            if _is_control_candidate(header := read_header(other), history.header.fields) and (other / "verdict.json").is_file():
                 apart_s[other] = _time_apart_s(header, history.header.fields)
     for other in sorted((other for other in apart_s if apart_s[other] <= TIME_APART_S_MAX), key=apart_s.__getitem__):
         with suppress(LabError):
-            other_history, verdict = read(other)  # It is judged again, because another version may have written its verdict.
-            if _same_caps(_caps(history), _caps(other_history)):
-                return Control(display_name(other.name), verdict)
+            other_history, verdict = read_and_judge(other)  # It is judged again, because another version may have written its verdict.
+            if _cpu_caps_match(_cpu_caps(history), _cpu_caps(other_history)):
+                return ControlRun(display_name(other.name), verdict)
     return None
 
 
-def _caps(history: History) -> dict[str, float]:
+def _cpu_caps(history: History) -> dict[str, float]:
     """Return the CPU caps that the run had, in cores. The preparation measures them, so it overrides the first event."""
     recorded = [(event.get("settings") or {}).get("caps") for event in (history.header, *history.events_of("phase"))]
     caps = next((caps for caps in reversed(recorded) if isinstance(caps, Mapping)), {})
     return {name: value for name, value in caps.items() if name.endswith("_cores") and isinstance(value, int | float) and value}
 
 
-def _same_caps(own: Mapping[str, float], other: Mapping[str, float]) -> bool:
-    return own.keys() == other.keys() and all(math.isclose(own[name], other[name], rel_tol=CAPS_TOLERANCE) for name in own)
+def _cpu_caps_match(own: Mapping[str, float], other: Mapping[str, float]) -> bool:
+    return own.keys() == other.keys() and all(math.isclose(own[name], other[name], rel_tol=CPU_CAP_TOLERANCE_SHARE) for name in own)
 
 
-def _is_control(header: Mapping[str, Any], run: Mapping[str, Any]) -> bool:
+def _is_control_candidate(header: Mapping[str, Any], run: Mapping[str, Any]) -> bool:
     own, other = run["experiment"], header["experiment"]
     same = all(_settings_agree(own.get(name), other.get(name)) for name in SHARED_SETTINGS)
     places = [(fields.get("world"), (fields.get("host") or {}).get("server")) for fields in (header, run)]
@@ -88,5 +92,5 @@ def _time_apart_s(header: Mapping[str, Any], run: Mapping[str, Any]) -> float:
     return abs((datetime.fromisoformat(own) - datetime.fromisoformat(other)).total_seconds()) if own and other else TIME_APART_S_MAX
 
 
-def _fired(verdict: Verdict) -> str:
+def _format_fired_links(verdict: Verdict) -> str:
     return ", ".join(str(result.link) for result in verdict.links if result.status == "fired") or "none"

@@ -8,7 +8,7 @@ from lab.report.run.chain import TimeAxis
 
 ROWS_MAX = 1000
 """This many rows add a quarter of a megabyte to the page. The page says if rows are missing."""
-MESSAGE_MAX = 160
+MESSAGE_CHARACTERS_MAX = 160
 """A message is cut at this many characters, which fill two lines on a screen."""
 
 
@@ -23,7 +23,7 @@ class LogRow:
     message: str
 
 
-def rows(history: History, time: TimeAxis) -> list[LogRow]:
+def event_rows(history: History, time: TimeAxis) -> list[LogRow]:
     """Return the Kubernetes events of the run in order of time. A pod's event is assigned to the pod's last known node."""
     node_of: dict[str, str] = {}
     log = []
@@ -34,21 +34,21 @@ def rows(history: History, time: TimeAxis) -> list[LogRow]:
             kind, _, name = event["object"].partition("/")
             node = name if kind == "Node" else node_of.get(name, "")
             message = event["message"].replace("\n", " ")
-            short = message if len(message) <= MESSAGE_MAX else message[: MESSAGE_MAX - 4].rstrip() + " ..."
+            short = message if len(message) <= MESSAGE_CHARACTERS_MAX else message[: MESSAGE_CHARACTERS_MAX - 4].rstrip() + " ..."
             log.append(LogRow(round(event.at_s - time.origin_s, 4), event["reason"], f"{kind} {short_node(name)}", short_node(node), short))
     return log
 
 
-def marks(log: list[LogRow], time: TimeAxis) -> dict[str, list[tuple[float, str]]]:
+def event_marks_by_node(log: list[LogRow], time: TimeAxis) -> dict[str, list[tuple[float, str]]]:
     """Return the position and text of the marks of each node. Events within a quarter of a percent share a mark."""
     by_node: dict[str, dict[float, list[str]]] = {}
     for row in log:
         if row.node:
-            by_node.setdefault(row.node, {}).setdefault(round(4 * time.at(time.origin_s + row.at_s)) / 4, []).append(
+            by_node.setdefault(row.node, {}).setdefault(round(4 * time.percent_at(time.origin_s + row.at_s)) / 4, []).append(
                 f"{row.reason} {row.about}"
             )
-    return {node: [(x, _summary(texts)) for x, texts in sorted(places.items())] for node, places in by_node.items()}
+    return {node: [(x, _mark_tooltip(texts)) for x, texts in sorted(places.items())] for node, places in by_node.items()}
 
 
-def _summary(texts: list[str]) -> str:
+def _mark_tooltip(texts: list[str]) -> str:
     return texts[0] if len(texts) == 1 else f"{texts[0]} and {len(texts) - 1} more"

@@ -3,7 +3,7 @@
 from lab.history.history import History
 
 
-def sentences(history: History) -> list[str]:
+def describe_machine(history: History) -> list[str]:
     """Return the kernel, the nodes' real limits, the kubelet's CPU share and the corrections. Runs without a check have none."""
     settings = next((event["settings"] for event in history.events_of("phase") if "machine_check" in (event.get("settings") or {})), None)
     if settings is None:

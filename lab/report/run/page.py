@@ -13,35 +13,35 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.history.history import Event, History
-from lab.report.events import describe
+from lab.report.events import describe_event
 from lab.report.panels import NODE_COLOURS, ChartLine, Panel, build_panels, legend_rows
 from lab.report.run import chain, kube_log, machine, shippers
 from lab.report.run import why as causes
-from lab.report.run.board import board
-from lab.report.run.control import Control
+from lab.report.run.board import status_board_context
+from lab.report.run.control import ControlRun
 from lab.report.run.sentence import extra_sentences, summarize_run
 from lab.report.run.state import RunState, RunTracker
-from lab.report.template import fill
+from lab.report.template import render_template
 
 _FIELDS_NOT_IN_SETTINGS_TABLE = ("experiment", "fidelity", "cause")
 SHORT_KEY_FIGURE_LABELS = ("nodes NotReady", "of the pods evicted", "Consul read p99", "gossip churn")
 """The large screen has these labels for the figures of `tiles`."""
 
 
-def render_report(history: History, verdict: Verdict, control: Control | None = None) -> str:
+def render_report(history: History, verdict: Verdict, control: ControlRun | None = None) -> str:
     """Render the page deterministically. `control` is the same run without its faults, if there is one.
 
     Raises:
         Refused: the history has no opening event.
     """
     times = RunTimes.from_history(history)
-    time = chain.axis(history, times)
+    time = chain.run_time_axis(history, times)
     neighbour = verdict.evidence.neighbour
     charts, neighbour_charts = build_panels(history), _neighbour_panels(history) if neighbour else []
     timeline = _timeline_context(history, verdict.links, time)
-    log = kube_log.rows(history, time)
+    log = kube_log.event_rows(history, time)
     sentence, key_figures = summarize_run(history, verdict), key_figure_tiles(verdict)
-    return fill(
+    return render_template(
         "page.html.j2",
         chain.chart_data(time, chain.TIME_AXIS_LABEL, timeline["shades"], [*charts, *neighbour_charts]),
         live=None,
@@ -51,7 +51,7 @@ def render_report(history: History, verdict: Verdict, control: Control | None = 
         sentence=sentence,
         also=extra_sentences(verdict),
         tiles=key_figures,
-        board=board(history, _final_state(history, time.end_s), verdict.links),
+        board=status_board_context(history, _final_state(history, time.end_s), verdict.links),
         result={
             "verdict": verdict,
             "sentence": sentence,
@@ -62,7 +62,7 @@ def render_report(history: History, verdict: Verdict, control: Control | None = 
         timeline=timeline,
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
-        event_marks=kube_log.marks(log, time),
+        event_marks=kube_log.event_marks_by_node(log, time),
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
         neighbour=neighbour,
         neighbour_charts=[(panel, legend_rows(panel, times)) for panel in neighbour_charts],
@@ -75,7 +75,7 @@ def render_report(history: History, verdict: Verdict, control: Control | None = 
         logs=log_accounting_shares(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
         settings=settings_by_group(history),
-        machine=machine.sentences(history),
+        machine=machine.describe_machine(history),
         fidelity=[verdict.fidelity] if isinstance(verdict.fidelity, str) else verdict.fidelity,
     )
 
@@ -92,25 +92,27 @@ class PartialRun:
     @cached_property
     def axis(self) -> chain.TimeAxis | None:
         """Return the axis up to the planned end, so that the charts fill from left to right. There is none before the steady phase."""
-        phases, end_s = self.state.plan()
+        phases, end_s = self.state.phase_schedule()
         origin_s = self.state.origin_s
         return chain.TimeAxis(origin_s, origin_s + max(round(end_s - origin_s), 1), origin_s) if phases else None
 
     @cached_property
-    def context(self) -> dict[str, Any]:
+    def template_variables(self) -> dict[str, Any]:
         """Return the template variables of the parts that change every second."""
         timeline = _timeline_context(self.history, self.links, self.axis, self.state.at_s) if self.axis else None
         if timeline and self.axis:
-            phases, end_s = self.state.plan()
+            phases, end_s = self.state.phase_schedule()
             ends = [*(begin_s for _, begin_s in phases[1:]), end_s]
-            timeline["phases"] = [{"name": name, **self.axis.span(at_s, to_s)} for (name, at_s), to_s in zip(phases, ends, strict=True)]
+            timeline["phases"] = [
+                {"name": name, **self.axis.period_geometry(at_s, to_s)} for (name, at_s), to_s in zip(phases, ends, strict=True)
+            ]
         experiment = {"name": "", "title": "Waiting for the run", **self.state.experiment}
-        return {"board": board(self.history, self.state, self.links), "timeline": timeline, "experiment": experiment}
+        return {"board": status_board_context(self.history, self.state, self.links), "timeline": timeline, "experiment": experiment}
 
     @property
     def shades(self) -> list[dict[str, Any]]:
         """Return the shaded periods of the charts."""
-        return self.context["timeline"]["shades"] if self.axis else []
+        return self.template_variables["timeline"]["shades"] if self.axis else []
 
 
 def render_live_report(run: PartialRun, version: str) -> str:
@@ -120,20 +122,20 @@ def render_live_report(run: PartialRun, version: str) -> str:
     times = RunTimes.from_history(run.history)
     # A browser can update its page in place for as long as the layout stays the same.
     layout = repr((header.get("started_utc"), run.axis, [(panel.id, [line.label for line in panel.lines]) for panel in charts]))
-    return fill(
+    return render_template(
         "page.html.j2",
         chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), chain.TIME_AXIS_LABEL, run.shades, charts),
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
         **dict.fromkeys(("result", "tiles", "shippers", "control", "log", "event_marks")),
-        **run.context,
+        **run.template_variables,
     )
 
 
 def render_live_parts(run: PartialRun) -> str:
     """Render only the parts of the live page that change every second."""
-    return fill("live_parts.html.j2", None, **run.context)
+    return render_template("live_parts.html.j2", None, **run.template_variables)
 
 
 def _timeline_context(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
@@ -141,9 +143,9 @@ def _timeline_context(history: History, links: Sequence[LinkResult], time: chain
     return {
         "clock": chain.TIME_AXIS_LABEL,
         "ticks": time.ticks(),
-        "phases": chain.phases(history, time),
+        "phases": chain.phase_spans(history, time),
         "shades": chain.shaded_periods(history, RunTimes.from_history(history), time),
-        "marks": chain.marks(links, time, until_s),
+        "marks": chain.link_marks(links, time, until_s),
         "row_px": chain.ROW_HEIGHT_PX,
         "strips": chain.node_strips(history, time, until_s),
     }
@@ -240,7 +242,7 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
     unit = result.unit
     steady = result.steady
     lag = (
-        f"{result.lag_s:+.1f} s after {chain.lag_reference(result, links)}"
+        f"{result.lag_s:+.1f} s after {chain.describe_lag_origin(result, links)}"
         if result.lag_s is not None and result.link != metastable.LINK_NUMBER
         else "-"
     )
@@ -256,5 +258,5 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
         "peak": formatting.number(result.peak, unit),
         "back": back,
         "reason": result.reason.replace("cascade-lab-", ""),
-        "path": [(event.seq, when(event.at_s), describe(event)) for event in path],
+        "path": [(event.seq, when(event.at_s), describe_event(event)) for event in path],
     }

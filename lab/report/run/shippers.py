@@ -40,7 +40,7 @@ def rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[str, Any
             "name": result.shipper,
             "lost": result.lost,
             "cells": list(zip(COLUMNS, cells(result), strict=True)),
-            "missing": [{**time.span(begin_s, end_s), "share": share} for begin_s, end_s, share in result.missing_periods],
+            "missing": [{**time.period_geometry(begin_s, end_s), "share": share} for begin_s, end_s, share in result.missing_periods],
         }
         for result in results
     ]

@@ -15,18 +15,18 @@ from lab.checkers.series import samples_between, series_percentile
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, Sample
 
-P99_OVER_S = 60.0
+P99_WINDOW_S = 60.0
 """A minute has 120 reads, which is enough for a p99."""
-READS_KEPT = 4000
+CONSUL_READS_KEPT_MAX = 4000
 """This many reads cover a steady phase of half an hour."""
 TIMED_PHASES = ("steady", "outage", "flood", "recovery")
-SERIES = {
+SPARKLINE_ROW_BY_SERIES = {
     "agent_read_ms": "p99",
     "members_alive": "members",
     "log_backlog_bytes_max": "backlog",
 }
 """These series are drawn over time, each in the named row."""
-MINIMUM_ROWS = {"members"}
+ROWS_SHOWING_MINIMUM = {"members"}
 """These rows show the lowest value of each second instead of the highest."""
 
 
@@ -82,7 +82,7 @@ class RunState:
     begun: dict[str, float] = field(default_factory=dict)
     ended: str = ""
     nodes: dict[str, Sequence[tuple[float, str]]] = field(default_factory=dict)
-    rows: dict[str, dict[int, float]] = field(default_factory=lambda: {row: {} for row in SERIES.values()})
+    rows: dict[str, dict[int, float]] = field(default_factory=lambda: {row: {} for row in SPARKLINE_ROW_BY_SERIES.values()})
     values: dict[tuple[str, str], float | None] = field(default_factory=dict)
     p99_ms: float | None = None
     p99_steady_ms: float | None = None
@@ -103,7 +103,7 @@ class RunState:
         """Return the planned length of a phase, or None if it has none."""
         return self.experiment.get(f"{phase}_s") if phase in TIMED_PHASES else None
 
-    def plan(self) -> tuple[list[tuple[str, float]], float]:
+    def phase_schedule(self) -> tuple[list[tuple[str, float]], float]:
         """Return the timed phases with their real or planned start, and the planned end. The list is empty before the steady phase."""
         phases = [(phase, begin_s) for phase, begin_s in self.begun.items() if phase in TIMED_PHASES]
         if not phases:
@@ -119,7 +119,7 @@ class RunState:
     @property
     def left_s(self) -> float | None:
         """Return the seconds until the planned end, or None before the steady phase and after the run."""
-        phases, end_s = self.plan()
+        phases, end_s = self.phase_schedule()
         return None if self.ended or not phases else max(0.0, end_s - self.at_s)
 
 
@@ -128,7 +128,7 @@ class RunTracker:
 
     def __init__(self) -> None:
         self.state = RunState()
-        self._reads: deque[Sample] = deque(maxlen=READS_KEPT)
+        self._reads: deque[Sample] = deque(maxlen=CONSUL_READS_KEPT_MAX)
         self._opened: Counter[str] = Counter()
         self._lock = threading.Lock()
 
@@ -141,7 +141,7 @@ class RunTracker:
                 case "run":
                     state.experiment, state.simulated = event.get("experiment", {}), event.get("world") == "simulated"
                 case "sample":
-                    self._see_sample(event)
+                    self._observe_sample(event)
                 case "node":
                     before, ready = state.nodes.get(event["node"], ()), event["ready"]
                     state.nodes[event["node"]] = [*before, (event.at_s, ready)]
@@ -154,7 +154,7 @@ class RunTracker:
                     settled_s = settled_at_s(state.begun.get("steady", 0.0), event.at_s)
                     state.p99_steady_ms = series_percentile(samples_between(self._reads, settled_s, event.at_s), 0.99)
                 case "fault":
-                    return self._see_fault(event["fault"], event["target"], event["change"])
+                    return self._observe_fault(event["fault"], event["target"], event["change"])
                 case "end":
                     state.phase, state.begun[event["status"]] = event["status"], event.at_s
                     state.ended = f"{state.phase}: {event['reason']}" if event.get("reason") else state.phase
@@ -177,23 +177,23 @@ class RunTracker:
             state = self.state
             at_s = state.at_s if state.ended else max(state.at_s, now_s)
             copies = {name: getattr(state, name).copy() for name in ("begun", "nodes", "values", "faults")}
-            p99_ms = series_percentile(samples_between(self._reads, at_s - P99_OVER_S, math.inf), 0.99)
+            p99_ms = series_percentile(samples_between(self._reads, at_s - P99_WINDOW_S, math.inf), 0.99)
             return replace(state, at_s=at_s, p99_ms=p99_ms, rows={name: dict(row) for name, row in state.rows.items()}, **copies)
 
-    def _see_sample(self, event: Event) -> None:
+    def _observe_sample(self, event: Event) -> None:
         series, value = event["series"], event["value"]
         self.state.values[series, event["target"]] = value
         if value is None and not (event.get("reason") or "").startswith("not asked"):
             value = TIMED_OUT_MS.get(series)  # No answer counts as the slowest answer.
-        if value is None or series not in SERIES:
+        if value is None or series not in SPARKLINE_ROW_BY_SERIES:
             return
         if series == "agent_read_ms":
             self._reads.append(Sample(event.at_s, value))
-        row, second = self.state.rows[SERIES[series]], int(event.at_s)
-        worst = min if SERIES[series] in MINIMUM_ROWS else max
+        row, second = self.state.rows[SPARKLINE_ROW_BY_SERIES[series]], int(event.at_s)
+        worst = min if SPARKLINE_ROW_BY_SERIES[series] in ROWS_SHOWING_MINIMUM else max
         row[second] = worst(row.get(second, value), value)
 
-    def _see_fault(self, name: str, target: str, change: str) -> str:
+    def _observe_fault(self, name: str, target: str, change: str) -> str:
         faults = self.state.faults
         if change == "open":
             faults[name, target] = OpenFault(name, change, self._heal_at_s(name))
@@ -209,7 +209,7 @@ class RunTracker:
         acts = (*self.state.experiment.get("faults", ()), *self.state.experiment.get("remedies", ()))
         times = [(act.get("inject_at_s"), act.get("heal_at_s")) for act in acts if name in (act.get("fault"), act.get("remedy"))]
         named = sorted((pair for pair in times if all(isinstance(at_s, int | float) for at_s in pair)), key=lambda pair: pair[0])
-        phases, _ = self.state.plan()
+        phases, _ = self.state.phase_schedule()
         if len(phases) < 2 or self._opened[name] >= len(named):
             return None
         return phases[1][1] + float(named[self._opened[name]][1])  # A fault's times count from the end of the steady phase.

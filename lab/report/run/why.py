@@ -17,8 +17,8 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import seconds, short_node
 from lab.history.history import Event, History
-from lab.report.events import describe
-from lab.report.run.chain import lag_reference
+from lab.report.events import describe_event
+from lab.report.run.chain import describe_lag_origin
 
 REPORTED_WITHIN_S = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""
@@ -111,7 +111,7 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     shown = evidence_event(history, result) or _evidence_of_cause(history, verdict, result)
     answer = f"fired at {seconds(result.fired_at_s - history.origin_s)}"
     if result.after is not None:
-        answer += f", {result.lag_s or 0:+.1f} s after {lag_reference(result, verdict.links)} ({verdict.link(result.after).title})"
+        answer += f", {result.lag_s or 0:+.1f} s after {describe_lag_origin(result, verdict.links)} ({verdict.link(result.after).title})"
     answer += f": {result.reason}"
     if shown and (late_s := shown.at_s - result.fired_at_s) > REPORTED_WITHIN_S:
         answer += f". A link dates from the start of its condition; the first sample that proves it came {seconds(late_s)} later"
@@ -141,7 +141,7 @@ def lines(answer: Explanation, origin_s: float) -> list[str]:
     """Format the explanation as text, each event with its cause below it. Times count from `origin_s`."""
     width = max((len(str(event.seq)) for event in answer.path), default=0)
     head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
-    rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s - origin_s:9.1f} s  {describe(event)}" for event in answer.path]
+    rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s - origin_s:9.1f} s  {describe_event(event)}" for event in answer.path]
     return [*head, *(rows or ["  (no event of the history shows it)"])]
 
 

@@ -64,11 +64,11 @@ class GrowingRun:
             now_s = self.clock.now_s()
             if force or now_s >= self._judge_at_s:
                 started_s = time.thread_time()
-                self._judge()
+                self._judge_links()
                 self._judge_at_s = now_s + max(JUDGING_PAUSE_S_MIN, (time.thread_time() - started_s) / JUDGING_CPU_SHARE) / self.cpu_factor
             return self._judge_at_s - now_s
 
-    def _judge(self) -> None:
+    def _judge_links(self) -> None:
         if len(self.history.events) > self._judged_events:
             self._judged_events = len(self.history.events)
             self.links = check_all_links(self.history, RunTimes.from_history(self.history))
@@ -91,7 +91,7 @@ class Replay:
         """Return whether all events have been handed out."""
         return self._position == len(self._events)
 
-    def read(self) -> Sequence[Event]:
+    def read_due_events(self) -> Sequence[Event]:
         """Return the events that have become due since the last call."""
         until_s = self._origin_s + (self._clock.now_s() - self._started_s) * self._speed
         start = self._position

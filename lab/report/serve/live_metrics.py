@@ -17,7 +17,7 @@ class LiveMetrics:
     """Processes a run's events in order. `run` is the name of its folder."""
 
     def __init__(self, run: str) -> None:
-        self._own = {"experiment": "unknown", "run": run, "world": "containers"}
+        self._run_labels = {"experiment": "unknown", "run": run, "world": "containers"}
         self._values: dict[str, dict[str, float | None]] = {}
         self._missing: Counter[str] = Counter()
         self._nodes: dict[str, str] = {}
@@ -32,8 +32,8 @@ class LiveMetrics:
             self._at_s = max(self._at_s, event.at_s)
             match event.kind:
                 case "run":
-                    self._own["experiment"] = event["experiment"]["name"]
-                    self._own["world"] = event.get("world") or "containers"
+                    self._run_labels["experiment"] = event["experiment"]["name"]
+                    self._run_labels["world"] = event.get("world") or "containers"
                 case "sample":
                     self._values.setdefault(event["series"], {})[event["target"]] = event["value"]
                     self._missing[event["series"]] += event["value"] is None
@@ -46,9 +46,9 @@ class LiveMetrics:
                 case "end":
                     self.ended = True
 
-    def families(self) -> Iterator[Metric]:
+    def metric_families(self) -> Iterator[Metric]:
         """Yield all metrics. A finished run only reports that it is not active."""
-        own = self._own
+        own = self._run_labels
         yield build_gauge("run_active", "1 while the run is active.", [(own, float(not self.ended))])
         if self.ended:
             return
@@ -58,12 +58,12 @@ class LiveMetrics:
         yield build_gauge("node_ready", "1 if the node is Ready.", nodes)
         faults = [({**own, "fault": fault, "target": target}, float(is_open)) for (fault, target), is_open in sorted(self._faults.items())]
         yield build_gauge("fault_open", "1 while the fault is active.", faults)
-        yield from self._series(own)
+        yield from self._series_metrics(own)
 
-    def _series(self, own: dict[str, str]) -> Iterator[Metric]:
+    def _series_metrics(self, own: dict[str, str]) -> Iterator[Metric]:
         for name, by_target in sorted(self._values.items()):
             metric = metric_for_series(name)
-            family = metric.family()
+            family = metric.empty_family()
             for target, value in sorted(by_target.items()):
                 if value is not None:
                     family.add_metric([*own.values(), target], value * metric.factor)
@@ -74,6 +74,6 @@ class LiveMetrics:
         yield missing
 
 
-def none_running() -> Iterator[Metric]:
+def no_active_run_metrics() -> Iterator[Metric]:
     """Yield the metrics while no run is active."""
     yield build_gauge("run_active", "1 while the run is active.", [({"experiment": "", "run": "", "world": ""}, 0.0)])

@@ -17,16 +17,16 @@ from lab.report.serve.growing_run import GrowingRun
 
 RENDERING_CPU_SHARE = 0.003
 """Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""
-FAST_VIEWERS_MAX = 4
+VIEWERS_AT_FULL_RATE_MAX = 4
 """With more viewers than this, a run in progress is updated every two seconds instead of every second, to stay below 2 % of a core."""
-VIEWER_GONE_S = 20.0
+VIEWER_TIMEOUT_S = 20.0
 """A viewer that has not polled for this long has left. A browser on a saturated machine can stall for several seconds."""
-HTML = "text/html; charset=utf-8"
-JSON = "application/json"
+HTML_CONTENT_TYPE = "text/html; charset=utf-8"
+JSON_CONTENT_TYPE = "application/json"
 
 
 @dataclass(frozen=True, slots=True)
-class Reply:
+class HttpReply:
     """A reply has an HTTP status, a content type and a body."""
 
     status: int
@@ -57,7 +57,7 @@ class LivePage:
         self._batches: list[str] = []
         self._polled_at_s: dict[str, float] = {}
 
-    def answer(self, query: Mapping[str, str]) -> Reply:
+    def answer(self, query: Mapping[str, str]) -> HttpReply:
         """Return the page, or an update if the query has `have`, the viewer's version. With `wait`, wait for the next update.
 
         Raises:
@@ -65,27 +65,27 @@ class LivePage:
         """
         clock = self._run.clock
         if "wait" in query:
-            interval_s = 2 if self.viewers() > FAST_VIEWERS_MAX * self._run.cpu_factor else 1
+            interval_s = 2 if self.count_viewers() > VIEWERS_AT_FULL_RATE_MAX * self._run.cpu_factor else 1
             clock.sleep(interval_s - clock.now_s() % interval_s)
         with self._run.lock:
-            self._refresh(clock.now_s())
+            self._refresh_page_and_update(clock.now_s())
             if "have" not in query:
-                return Reply(200, HTML, self._report or self._page)
+                return HttpReply(200, HTML_CONTENT_TYPE, self._report or self._page)
             if self._report:
                 self._polled_at_s.pop(query.get("viewer", ""), None)
             else:
                 self._polled_at_s[query.get("viewer", "")] = clock.now_s()
             full_page = b"null" if query["have"] == self._version and not self._report else self._page_json
-            return Reply(200, JSON, b'{"page":%b,%b}' % (full_page, self._update))
+            return HttpReply(200, JSON_CONTENT_TYPE, b'{"page":%b,%b}' % (full_page, self._update))
 
-    def viewers(self) -> int:
+    def count_viewers(self) -> int:
         """Return the number of viewers that are still following the run, and so do not have the final report yet."""
         with self._run.lock:
-            since_s = self._run.clock.now_s() - VIEWER_GONE_S
+            since_s = self._run.clock.now_s() - VIEWER_TIMEOUT_S
             self._polled_at_s = {viewer: at_s for viewer, at_s in self._polled_at_s.items() if at_s >= since_s}
             return len(self._polled_at_s)
 
-    def _refresh(self, now_s: float) -> None:
+    def _refresh_page_and_update(self, now_s: float) -> None:
         """Bring the page and the update up to date, at most once a second."""
         if self._report or int(now_s) == self._second:
             return
@@ -97,14 +97,14 @@ class LivePage:
             return
         view = page.PartialRun(run.history, run.tracker.snapshot(0.0), run.links, self._label)
         if now_s >= self._render_at_s or view.axis != self._axis:
-            self._render(view, now_s)
+            self._render_full_page(view, now_s)
         else:
             self._append_samples(view)
         parts, shades = json.dumps(page.render_live_parts(view)), json.dumps(view.shades)
         self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
         self._second = int(now_s)
 
-    def _render(self, view: page.PartialRun, now_s: float) -> None:
+    def _render_full_page(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()
         self._version = f"{now_s:.3f}"
         html = page.render_live_report(view, self._version)

@@ -18,10 +18,10 @@ from lab.history.history import HISTORY_FILE, parse_event
 from lab.history.tail import HistoryTail
 from lab.report.serve.live_metrics import LiveMetrics
 
-FRESH_S = 15.0
+ACTIVE_HISTORY_AGE_S_MAX = 15.0
 """A run is active if its history was written to within this time. The slowest probe writes every 10 s."""
 
-FILES = {
+CONTENT_TYPE_BY_RUN_FILE = {
     "report.html": "text/html; charset=utf-8",
     "verdict.json": "application/json",
     "experiment.json": "application/json",
@@ -89,9 +89,9 @@ class RunIndex:
         self._locked_runs = locked_runs
         self._followed: tuple[str, HistoryTail, LiveMetrics] | None = None
 
-    def entries(self) -> list[ListedRun]:
+    def list_runs(self) -> list[ListedRun]:
         """Return the runs in progress, then the others, latest first. Folder names start with the time."""
-        entries = [self._entry(folder, self.is_in_progress(folder.name)) for folder in reversed(self._runs())]
+        entries = [self._read_listed_run(folder, self.is_in_progress(folder.name)) for folder in reversed(self._run_folders())]
         return sorted(entries, key=lambda entry: not entry.in_progress)
 
     def is_in_progress(self, name: str) -> bool:
@@ -101,16 +101,16 @@ class RunIndex:
             if (folder / "report.html").exists():
                 return False
             age_s = self.clock.utc().timestamp() - (folder / HISTORY_FILE).stat().st_mtime
-            return age_s <= FRESH_S or folder.absolute() in self._locked_runs()
+            return age_s <= ACTIVE_HISTORY_AGE_S_MAX or folder.absolute() in self._locked_runs()
         return False
 
     def folder_of(self, name: str) -> Path | None:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
-        return next((folder for folder in self._runs() if folder.name == name), None)
+        return next((folder for folder in self._run_folders() if folder.name == name), None)
 
     def live_metrics(self) -> LiveMetrics | None:
         """Return the metrics of the active run, or None. Only new events are read."""
-        name = self._current()
+        name = self._active_run_name()
         if name is None:
             self._followed = None
             return None
@@ -123,25 +123,25 @@ class RunIndex:
             return None
         return live_metrics
 
-    def _runs(self) -> list[Path]:
+    def _run_folders(self) -> list[Path]:
         return list(subfolders_with_file(HISTORY_FILE, self._folder))
 
-    def _current(self) -> str | None:
+    def _active_run_name(self) -> str | None:
         """Return the name of the active run. Unreadable runs are skipped."""
         now_s = self.clock.utc().timestamp()
         fresh = []
-        for folder in self._runs():
+        for folder in self._run_folders():
             with suppress(OSError, LabError):  # A compressed history is complete.
                 written_s = (folder / HISTORY_FILE).stat().st_mtime
-                if now_s - written_s <= FRESH_S and read_header(folder):
+                if now_s - written_s <= ACTIVE_HISTORY_AGE_S_MAX and read_header(folder):
                     fresh.append((written_s, folder.name))
         return max(fresh)[1] if fresh else None
 
     @staticmethod
-    def _entry(folder: Path, in_progress: bool) -> ListedRun:
+    def _read_listed_run(folder: Path, in_progress: bool) -> ListedRun:
         try:
             simulated = read_header(folder).get("world") == "simulated"
-            files = tuple(name for name in FILES if find_stored(folder / name))
+            files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
         except (LabError, OSError) as error:
             return ListedRun(folder.name, problem=str(getattr(error, "cause", error)))
         try:

@@ -4,15 +4,15 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.report.template import fill
+from lab.report.template import render_template
 from lab.sim.validate import KNOWN_DEVIATIONS, Comparison, format_cells
 
-FACTOR = 4.0
+PLOT_RANGE_FACTOR = 4.0
 """The plots reach from 1 / FACTOR to FACTOR times the published value; rows pass within a factor of two."""
 
 
 @dataclass(frozen=True, slots=True)
-class Plot:
+class PlotGeometry:
     """Holds positions in percent of the plot's width, on a logarithmic scale with the published value in the middle.
 
     Args:
@@ -29,24 +29,30 @@ class Plot:
 def render_page(rows: Sequence[Comparison]) -> str:
     """Render the page."""
     table = [
-        (format_cells(row), plot(row), row.passes, KNOWN_DEVIATIONS.get(row.target, "") if not row.passes else row.caveat, row.source)
+        (
+            format_cells(row),
+            plot_geometry(row),
+            row.passes,
+            KNOWN_DEVIATIONS.get(row.target, "") if not row.passes else row.caveat,
+            row.source,
+        )
         for row in rows
     ]
     passing = sum(row.passes for row in rows)
-    return fill("validation.html.j2", None, rows=table, passing=passing, total=len(rows), factor=f"{FACTOR:g}")
+    return render_template("validation.html.j2", None, rows=table, passing=passing, total=len(rows), factor=f"{PLOT_RANGE_FACTOR:g}")
 
 
-def plot(row: Comparison) -> Plot:
+def plot_geometry(row: Comparison) -> PlotGeometry:
     """Return the geometry of one row."""
     low, high = row.interval
     has_interval = math.isfinite(low) and math.isfinite(high) and row.published > 0
-    return Plot(
-        band=(_place(row.low, row.published), _place(row.high, row.published)),
-        whisker=(_place(low, row.published), _place(high, row.published)) if has_interval else None,
-        dot=_place(row.mean, row.published) if 1 / FACTOR <= row.mean / row.published <= FACTOR else None,
+    return PlotGeometry(
+        band=(_x_percent(row.low, row.published), _x_percent(row.high, row.published)),
+        whisker=(_x_percent(low, row.published), _x_percent(high, row.published)) if has_interval else None,
+        dot=_x_percent(row.mean, row.published) if 1 / PLOT_RANGE_FACTOR <= row.mean / row.published <= PLOT_RANGE_FACTOR else None,
     )
 
 
-def _place(value: float, published: float) -> float:
+def _x_percent(value: float, published: float) -> float:
     ratio = max(value / published, 1e-9)
-    return round(50 + 50 * min(1.0, max(-1.0, math.log(ratio) / math.log(FACTOR))), 2)
+    return round(50 + 50 * min(1.0, max(-1.0, math.log(ratio) / math.log(PLOT_RANGE_FACTOR))), 2)

@@ -15,9 +15,9 @@ from lab.core.formatting import number
 from lab.history.history import History
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 
-TOLERANCE = 0.30
+LINK_TIME_TOLERANCE_SHARE = 0.30
 """Times of fired links should agree within this share."""
-GRID_S = 5.0
+RESAMPLING_INTERVAL_S = 5.0
 """Series are compared at this interval, which has two or three samples."""
 
 
@@ -44,7 +44,7 @@ class ComparedMeasure:
         title, unit: of the measure.
         lab, sim: known values of the runs.
         lab_n, sim_n: number of all runs.
-        timed: it is a time, which should agree within `TOLERANCE`.
+        timed: it is a time, which should agree within `LINK_TIME_TOLERANCE_SHARE`.
     """
 
     title: str
@@ -64,7 +64,7 @@ class ComparedMeasure:
 
 
 @dataclass(frozen=True, slots=True)
-class Curve:
+class ComparedSeries:
     """Holds a series of all runs, at common times.
 
     Args:
@@ -79,15 +79,15 @@ class Curve:
     lab: Sequence[Mapping[float, float]]
     sim: Sequence[Mapping[float, float]]
 
-    def means(self) -> list[tuple[float, float]]:
+    def lab_and_sim_means(self) -> list[tuple[float, float]]:
         """Return the means over the runs of lab and simulator, at each time with values in both."""
-        lab, sim = over_runs(self.lab, fmean), over_runs(self.sim, fmean)
+        lab, sim = aggregate_over_runs(self.lab, fmean), aggregate_over_runs(self.sim, fmean)
         return [(lab[at_s], sim[at_s]) for at_s in lab if at_s in sim]
 
     @property
     def residual(self) -> float | None:
         """Return the root mean square difference of the means, in the unit of the series."""
-        pairs = self.means()
+        pairs = self.lab_and_sim_means()
         return math.sqrt(sum((ours - theirs) ** 2 for theirs, ours in pairs) / len(pairs)) if pairs else None
 
 
@@ -96,29 +96,31 @@ class Comparison:
     """Holds all rows and curves, and the order in which the links fired (by median) in each world."""
 
     rows: tuple[ComparedMeasure, ...]
-    curves: tuple[Curve, ...]
+    curves: tuple[ComparedSeries, ...]
     lab_order: str
     sim_order: str
 
 
-def compare(lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Comparison:
+def compare_lab_with_simulator(lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Comparison:
     """Compare runs of one experiment in both worlds."""
-    of_lab, of_sim = ([dict(_measures(run)) for run in runs] for runs in (lab, sim))
+    of_lab, of_sim = ([dict(_run_measures(run)) for run in runs] for runs in (lab, sim))
     rows = []
     for key in of_lab[0]:
         title, unit, timed = key
         real, simulated = (tuple(value for run in runs if (value := run[key]) is not None) for runs in (of_lab, of_sim))
         rows.append(ComparedMeasure(title, unit, real, simulated, len(lab), len(sim), timed))
-    curves = (_curve(title, unit, series, lab, sim) for title, unit, series in SERIES)
-    return Comparison(tuple(rows), tuple(curve for curve in curves if curve.means()), _order(lab), _order(sim))
+    curves = (_compare_series(title, unit, series, lab, sim) for title, unit, series in COMPARED_SERIES)
+    return Comparison(
+        tuple(rows), tuple(curve for curve in curves if curve.lab_and_sim_means()), _link_firing_order(lab), _link_firing_order(sim)
+    )
 
 
-def over_runs(runs: Sequence[Mapping[float, float]], combine: Callable[[list[float]], float]) -> dict[float, float]:
+def aggregate_over_runs(runs: Sequence[Mapping[float, float]], combine: Callable[[list[float]], float]) -> dict[float, float]:
     """Return one value for each time at which any run has one, in order of time."""
     return {at_s: combine([run[at_s] for run in runs if at_s in run]) for at_s in sorted({at_s for run in runs for at_s in run})}
 
 
-def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float | None]]:
+def _run_measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float | None]]:
     """Yield the title, unit and `timed` of each row, with the value of this run."""
     for link in run.verdict.links:
         yield (f"link {link.link} ({link.title}) fires", "s", True), None if link.fired_at_s is None else link.fired_at_s - run.origin_s
@@ -129,7 +131,7 @@ def _measures(run: ComparedRun) -> Iterator[tuple[tuple[str, str, bool], float |
         yield (figure.title, figure.unit, False), figure.of(run.verdict)
 
 
-def _order(runs: Sequence[ComparedRun]) -> str:
+def _link_firing_order(runs: Sequence[ComparedRun]) -> str:
     """Return the links that fire in most runs, in order of their median time."""
     medians = []
     for link in runs[0].verdict.links:
@@ -139,14 +141,14 @@ def _order(runs: Sequence[ComparedRun]) -> str:
     return ", ".join(str(link) for _, link in sorted(medians)) or "none"
 
 
-def lines(comparison: Comparison) -> Iterator[str]:
+def format_comparison(comparison: Comparison) -> Iterator[str]:
     """Yield the comparison as text."""
     yield "measure | lab | simulator | residual"
     for row in comparison.rows:
         yield " | ".join(format_row(row))
     yield "series | lab, mean | simulator, mean | root mean square residual"
     for curve in comparison.curves:
-        theirs, ours = map(fmean, zip(*curve.means(), strict=True))
+        theirs, ours = map(fmean, zip(*curve.lab_and_sim_means(), strict=True))
         yield f"{curve.title} | {number(theirs, curve.unit)} | {number(ours, curve.unit)} | {number(curve.residual, curve.unit)}"
     same = "the same" if comparison.lab_order == comparison.sim_order else "NOT the same"
     yield f"order in which links fire, by median: lab {comparison.lab_order}; simulator {comparison.sim_order}: {same}"
@@ -154,26 +156,33 @@ def lines(comparison: Comparison) -> Iterator[str]:
 
 def format_row(row: ComparedMeasure) -> tuple[str, str, str, str]:
     """Return the cells of one row as text."""
-    return row.title, _summary(row.lab, row.lab_n, row.unit), _summary(row.sim, row.sim_n, row.unit), _residual(row)
+    return (
+        row.title,
+        _format_median_and_range(row.lab, row.lab_n, row.unit),
+        _format_median_and_range(row.sim, row.sim_n, row.unit),
+        _format_residual(row),
+    )
 
 
-def _summary(values: Sequence[float], runs: int, unit: str) -> str:
+def _format_median_and_range(values: Sequence[float], runs: int, unit: str) -> str:
     if not values:
         return f"in none of {runs}"
     spread = f" ({number(min(values), unit)} to {number(max(values), unit)})" if len(values) > 1 else ""
     return f"{number(median(values), unit)}{spread} in {len(values)} of {runs}"
 
 
-def _residual(row: ComparedMeasure) -> str:
+def _format_residual(row: ComparedMeasure) -> str:
     if row.residual is None:
         return "-"
     text = f"{100 * row.residual:+.0f} %"
     if not row.timed:
         return text
-    return f"{text}, {median(row.sim) - median(row.lab):+.0f} s{'' if abs(row.residual) <= TOLERANCE else ': NOT within 30 %'}"
+    return (
+        f"{text}, {median(row.sim) - median(row.lab):+.0f} s{'' if abs(row.residual) <= LINK_TIME_TOLERANCE_SHARE else ': NOT within 30 %'}"
+    )
 
 
-SERIES = (
+COMPARED_SERIES = (
     ("members alive", "members", "members_alive"),
     ("members failed", "members", "members_failed"),
     ("members left", "members", "members_left"),
@@ -187,14 +196,14 @@ SERIES = (
 """These series are compared and drawn."""
 
 
-def _curve(title: str, unit: str, series: str, lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> Curve:
+def _compare_series(title: str, unit: str, series: str, lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]) -> ComparedSeries:
     end_s = min(run.history.end_s - run.origin_s for run in (*lab, *sim))
-    at_s = tuple(place * GRID_S for place in range(-4, int(end_s / GRID_S)))
-    of_lab, of_sim = (tuple(_on_grid(run, series, at_s) for run in runs) for runs in (lab, sim))
-    return Curve(title, unit, at_s, of_lab, of_sim)
+    at_s = tuple(place * RESAMPLING_INTERVAL_S for place in range(-4, int(end_s / RESAMPLING_INTERVAL_S)))
+    of_lab, of_sim = (tuple(_resample_series(run, series, at_s) for run in runs) for runs in (lab, sim))
+    return ComparedSeries(title, unit, at_s, of_lab, of_sim)
 
 
-def _on_grid(run: ComparedRun, series: str, grid: Sequence[float]) -> dict[float, float]:
+def _resample_series(run: ComparedRun, series: str, grid: Sequence[float]) -> dict[float, float]:
     points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else read_series(run.history, series), run.origin_s
-    cells = groupby(points, key=lambda point: GRID_S * math.floor((point.at_s - origin_s) / GRID_S))
+    cells = groupby(points, key=lambda point: RESAMPLING_INTERVAL_S * math.floor((point.at_s - origin_s) / RESAMPLING_INTERVAL_S))
     return {at_s: fmean(numbers) for at_s, cell in cells if at_s in grid and (numbers := present_values(cell))}

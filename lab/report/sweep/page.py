@@ -19,7 +19,7 @@ from lab.report.sweep.link_table import (
 )
 from lab.report.sweep.order_statistics import median_with_interval
 from lab.report.sweep.pool_table import COLUMNS, pool_figure
-from lab.report.template import fill
+from lab.report.template import render_template
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ def render_page(
     every = [verdict for _, arm_runs in verdicts for verdict in arm_runs]
     links, limits = link_titles(every), limit_names(every)
     plots = [drawn for figure in all_figures() if (drawn := lay_out_plot(figure, runs)) is not None]
-    return fill(
+    return render_template(
         "sweep.html.j2",
         None,
         experiment=experiment,

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from lab.core.formatting import number, pluralize
-from lab.report.template import fill
+from lab.report.template import render_template
 from lab.studies.edge.answer import answer, describe_hint
 from lab.studies.edge.estimate import Axis
 from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial, round_to_two_digits
@@ -14,7 +14,7 @@ AXIS_SECTIONS = 4
 
 def render_page(experiment: str, changes: Sequence[str], searches: Sequence[Search]) -> str:
     """Return the page as HTML. The same input gives the same bytes."""
-    return fill(
+    return render_template(
         "edge.html.j2",
         None,
         experiment=experiment,

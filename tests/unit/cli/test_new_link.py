@@ -16,7 +16,7 @@ from lab.experiments.links import LINK_MODULES
 from lab.history.history import History
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
-from lab.report.folder import read as read_run
+from lab.report.folder import read_and_judge as read_run
 from lab.report.run.page import render_report
 from lab.report.sweep.link_table import markdown_table
 from tests import histories

@@ -9,7 +9,7 @@ import pytest
 from lab.backends.judging import judge_and_report
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.errors import Refused
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from tests import histories
 from tests.command_line import Lab
 from tests.fakes import largest_file
@@ -59,7 +59,7 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
 
 
 def test_a_run_of_format_1_keeps_its_verdict() -> None:
-    history, verdict = read(FORMAT_1)
+    history, verdict = read_and_judge(FORMAT_1)
     assert "format" not in history.header.fields
     assert (verdict.status, verdict.verdict, verdict.as_expected) == ("completed", "deviated", True)
     assert [link.link for link in verdict.links if link.status == "fired"] == [0, 1, 2, 3, 4, 6, 10]

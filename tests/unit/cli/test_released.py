@@ -39,5 +39,5 @@ def test_every_released_metric_is_served_while_the_recorded_run_is_active() -> N
     served = set()
     for start in range(0, len(events), 1000):  # a latency is served only while its service answers
         metrics.observe(events[start : start + 1000])
-        served |= {sample.name for family in metrics.families() for sample in family.samples}
+        served |= {sample.name for family in metrics.metric_families() for sample in family.samples}
     assert {line for line in LINES if line.startswith("cascade_lab_")} - served == set()

@@ -13,7 +13,7 @@ from lab.checkers.judge import judge
 from lab.core.errors import Refused
 from lab.core.requests import LoadRequest, parse_requests, read_requests
 from lab.history.history import History
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 
 LINES = """at_s,epoch_s,profile,name,latency_ms,status,error
 1.000,1700000000.0,steady,page,10.5,200,
@@ -108,7 +108,7 @@ def test_a_run_is_judged_from_its_history_alone_as_from_its_file(tmp_path: Path)
     file, history = run.folder / "requests.csv", run.folder / "history.jsonl"
     assert judge(History.read(history), read_requests(file)) == run.verdict
     file.write_text("at_s,latency_ms\n100,1\n")
-    assert read(run.folder)[1] == run.verdict
+    assert read_and_judge(run.folder)[1] == run.verdict
     history.write_text(history.read_text().replace('"rows":[[', '"rows":[[null,'))
     with pytest.raises(Refused, match="each of the rows of requests must be"):
-        read(run.folder)
+        read_and_judge(run.folder)

@@ -10,7 +10,7 @@ from lab.adapters.clock import SystemClock
 from lab.cli.main import app
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.runner.run import Request, RunContext, run_experiment
 from tests.fakes import FakeProgress, FakeWatchdog, FakeWorld
 
@@ -27,7 +27,7 @@ COMMANDS = (
 
 def opened(run: Path) -> dict[str, str]:
     """Return the output of every command that opens a run, by command name, and the files that the commands write."""
-    history, _ = read(run)
+    history, _ = read_and_judge(run)
     seen = history.first_event("fault", change="witnessed")
     outputs = {}
     for command in (*COMMANDS, f"watch RUN --at {seen.at_s if seen else 0}"):

@@ -5,7 +5,7 @@ from typing import Any
 
 from lab.checkers.judge import judge
 from lab.history.history import History
-from lab.report.run.control import control_of
+from lab.report.run.control import find_control_run
 from lab.report.run.page import render_report
 from tests import histories
 from tests.histories import baseline, cascade, contained
@@ -22,17 +22,17 @@ def stored(place: Path, story: histories.Story, name: str, faults: list[dict[str
 
 def test_the_control_is_the_nearest_run_with_the_same_workload_and_no_fault(tmp_path: Path) -> None:
     asked = stored(tmp_path, cascade(), "cascade", [{"fault": "pause-broker"}], day=15)
-    assert control_of(tmp_path / "cascade", asked) is None
+    assert find_control_run(tmp_path / "cascade", asked) is None
     stored(tmp_path, baseline(), "other-pods", [], day=15, pods=25)
     stored(tmp_path, contained(), "also-broken", [{"fault": "pause-broker"}], day=15)
     stored(tmp_path, baseline(), "last-week", [], day=10)
-    assert control_of(tmp_path / "cascade", asked) is None
+    assert find_control_run(tmp_path / "cascade", asked) is None
     calm = stored(tmp_path, baseline(), "calm", [], day=15)
-    found = control_of(tmp_path / "cascade", asked)
+    found = find_control_run(tmp_path / "cascade", asked)
     assert found
-    assert (found.name, control_of(tmp_path / "calm", calm)) == ("calm", None)
+    assert (found.name, find_control_run(tmp_path / "calm", calm)) == ("calm", None)
     verdict = judge(asked, None)
-    assert found.rows(verdict)[1:3] == [
+    assert found.comparison_rows(verdict)[1:3] == [
         ("links that fired", "0, 1, 2, 3, 4, 5, 6, 10", "none"),
         ("nodes NotReady after the release", "4", "0"),
     ]
@@ -45,6 +45,6 @@ def test_a_run_with_other_measured_caps_is_no_control(tmp_path: Path) -> None:
 
     run = stored(tmp_path, capped(cascade(), 0.15), "cascade", [{"fault": "pause-broker"}], day=15)
     stored(tmp_path, capped(baseline(), 0.19), "more-cpu", [], day=15)
-    assert control_of(tmp_path / "cascade", run) is None
+    assert find_control_run(tmp_path / "cascade", run) is None
     stored(tmp_path, capped(baseline(), 0.152), "same-cpu", [], day=16)
-    assert control_of(tmp_path / "cascade", run).name == "same-cpu"
+    assert find_control_run(tmp_path / "cascade", run).name == "same-cpu"

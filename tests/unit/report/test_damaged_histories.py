@@ -14,10 +14,10 @@ from lab.core.errors import LabError
 from lab.history.history import HISTORY_FILE
 from lab.live import watch
 from lab.report.diff import page as diff
-from lab.report.diff.sides import side
+from lab.report.diff.sides import align_run
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.report.run import page, why
 from lab.report.serve.live_metrics import LiveMetrics
 from tests.histories import cascade
@@ -72,17 +72,17 @@ def damages(draw: st.DrawFn) -> list[dict[str, Any]]:
 def use(folder: Path) -> None:
     """Do everything that the lab does with a stored run."""
     watch.print_state(folder, Console(file=io.StringIO(), width=100), None)
-    history, verdict = read(folder)
+    history, verdict = read_and_judge(folder)
     newest = LiveMetrics("run")
     newest.observe(history.events)
-    list(newest.families())
+    list(newest.metric_families())
     page.render_report(history, verdict).encode()
     for result in verdict.links:
         if result.status == "fired":
             why.lines(why.explain_link(history, verdict, result.link), history.origin_s)
-    sides = [side(letter, "run", history, verdict) for letter in "AB"]
-    diff.lines(*sides)
-    diff.render(*sides).encode()
+    sides = [align_run(letter, "run", history, verdict) for letter in "AB"]
+    diff.format_diff_text(*sides)
+    diff.render_diff_page(*sides).encode()
     for name, make in EXPORTERS_BY_FORMAT.items():
         if name != "parquet" or find_spec("pyarrow"):
             make(StoredRun("run", history, verdict))

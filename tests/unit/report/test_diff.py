@@ -11,22 +11,22 @@ from lab.checkers.result import SteadyRange
 from lab.core.errors import Refused
 from lab.history.history import Sample
 from lab.report.diff import page as diff
-from lab.report.diff.sides import Side, bucket_maxima, common_axis, overlay_charts, side
+from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, common_axis, overlay_charts
 from tests import histories
 from tests.histories import FLOOD, Story, cascade, with_link
 
 
 @cache
-def of(letter: str, name: str) -> Side:
-    return side(letter, f"runs/{name}", *getattr(histories, name)().judged())
+def of(letter: str, name: str) -> AlignedRun:
+    return align_run(letter, f"runs/{name}", *getattr(histories, name)().judged())
 
 
-def pair() -> tuple[Side, Side]:
+def pair() -> tuple[AlignedRun, AlignedRun]:
     return of("A", "cascade"), of("B", "contained")
 
 
-def row(title: str, what: str, sides: tuple[Side, Side] | None = None) -> diff.DiffRow:
-    table = next(table for table in diff.tables(*(sides or pair())) if table.title == title)
+def row(title: str, what: str, sides: tuple[AlignedRun, AlignedRun] | None = None) -> diff.DiffRow:
+    table = next(table for table in diff.build_diff_tables(*(sides or pair())) if table.title == title)
     return next(row for row in table.rows if row.what.endswith(what))
 
 
@@ -48,7 +48,7 @@ def test_runs_with_shifted_clocks_are_aligned() -> None:
     late.events = [(at_s + 40 if at_s > 0 else at_s, kind, fields) for at_s, kind, fields in late.events]
     late.samples = {key: [(at_s + 40, kind, fields) for at_s, kind, fields in told] for key, told in late.samples.items()}
     history = late.history()
-    moved = side("B", "late", history, judge(history, None))
+    moved = align_run("B", "late", history, judge(history, None))
     assert row("Links: when they fired", "3 Nodes NotReady", (pair()[0], moved)).change == "+0.0 s"
     panel, _ = next(found for found in overlay_charts((pair()[0], moved)) if found[0].id == "shipped")
     assert [(round(p.at_s, 3), p.value) for p in panel.lines[0].points] == [(round(p.at_s, 3), p.value) for p in panel.lines[1].points]
@@ -61,20 +61,20 @@ def test_link_without_recovery_has_no_recovery_time() -> None:
 
 
 def test_only_settings_that_differ_are_listed() -> None:
-    table = next(table for table in diff.tables(*pair()) if table.title == "Settings that differ")
+    table = next(table for table in diff.build_diff_tables(*pair()) if table.title == "Settings that differ")
     assert [(row.what, row.first, row.second) for row in table.rows] == [
         ("experiment.name", "cascade", "contained"),
     ]
     same = (pair()[0], of("B", "cascade"))
-    assert "Settings that differ" not in [table.title for table in diff.tables(*same)]
+    assert "Settings that differ" not in [table.title for table in diff.build_diff_tables(*same)]
 
 
 def test_the_text_is_a_table_with_a_warning_about_chance() -> None:
-    text = diff.lines(*pair())
+    text = diff.format_diff_text(*pair())
     heads = [line for line in text if "A cascade" in line and "B contained" in line]
     assert len(heads) >= 6
     assert len({line.index("B contained") for line in heads}) == 1
-    assert text[-1] == diff.CAVEAT
+    assert text[-1] == diff.SINGLE_RUN_CAVEAT
     assert max(map(len, text)) < 160
 
 
@@ -95,8 +95,8 @@ def test_every_chart_of_the_report_is_overlaid() -> None:
 
 
 def test_page_is_small_offline_and_deterministic() -> None:
-    page = diff.render(*pair())
-    assert page == diff.render(*pair())
+    page = diff.render_diff_page(*pair())
+    assert page == diff.render_diff_page(*pair())
     assert len(page.encode()) < 2_000_000
     assert not re.search(r"""(?:src|href)=["'](?!data:|#)""", page)
     assert page.count("<circle") > 14
@@ -105,7 +105,7 @@ def test_page_is_small_offline_and_deterministic() -> None:
 def test_a_run_without_a_steady_phase_cannot_be_compared() -> None:
     history = Story().add(0, "run", **histories.header("baseline", "held", [], [])).history()
     with pytest.raises(Refused, match="steady phase never ended"):
-        side("A", "x", history, judge(history, None))
+        align_run("A", "x", history, judge(history, None))
 
 
 def test_a_link_that_fired_by_another_sign_than_its_measure_has_no_peak_to_compare() -> None:

@@ -11,9 +11,9 @@ import pytest
 from lab.history.history import HISTORY_FILE
 from lab.report.run import page
 from lab.report.serve.growing_run import JUDGING_CPU_SHARE, GrowingRun, Replay
-from lab.report.serve.live_page import VIEWER_GONE_S, LivePage
-from lab.report.serve.routes import Site
-from lab.report.serve.run_index import FRESH_S, RunIndex
+from lab.report.serve.live_page import VIEWER_TIMEOUT_S, LivePage
+from lab.report.serve.routes import ReportSite
+from lab.report.serve.run_index import ACTIVE_HISTORY_AGE_S_MAX, RunIndex
 from tests import histories
 from tests.fakes import FakeClock
 
@@ -27,7 +27,7 @@ def _each_computation_costs_100_ms(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def replayed(history=CASCADE, after_s: float = 0.0) -> tuple[LivePage, FakeClock]:
     clock = FakeClock()
-    live = LivePage(GrowingRun(Replay(history.events, clock, 1).read, clock), lambda: None)
+    live = LivePage(GrowingRun(Replay(history.events, clock, 1).read_due_events, clock), lambda: None)
     clock.sleep(after_s)
     return live, clock
 
@@ -88,16 +88,16 @@ def test_viewer_counts_until_it_has_the_report_or_stops_polling() -> None:
     for viewer in ("stays", "leaves"):
         live.answer({"have": "none", "viewer": viewer})
     reports.append(b"the report")
-    assert live.viewers() == 2
+    assert live.count_viewers() == 2
     live.answer({"have": "none", "viewer": "stays", "wait": "1"})
-    assert live.viewers() == 1
-    clock.sleep(VIEWER_GONE_S)
-    assert live.viewers() == 0
+    assert live.count_viewers() == 1
+    clock.sleep(VIEWER_TIMEOUT_S)
+    assert live.count_viewers() == 0
 
 
 def test_judging_is_paced_by_its_cost() -> None:
     clock, judged = FakeClock(), []
-    run = GrowingRun(Replay(CASCADE.events, clock, 1).read, clock, on_judged=judged.append)
+    run = GrowingRun(Replay(CASCADE.events, clock, 1).read_due_events, clock, on_judged=judged.append)
     assert run.update() == pytest.approx(0.1 / JUDGING_CPU_SHARE)
     for wait_s, count in ((19, 1), (2, 2)):
         clock.sleep(wait_s)
@@ -116,7 +116,7 @@ def test_text_of_experiments_and_pods_is_escaped() -> None:
 def test_replay_is_shared_ends_with_the_report_and_starts_again(tmp_path: Path) -> None:
     (histories.store(CASCADE, tmp_path / "run") / "report.html").write_text("the report")
     clock = FakeClock()
-    site = Site(RunIndex(tmp_path, clock))
+    site = ReportSite(RunIndex(tmp_path, clock))
     assert b"<strong>Steady state" in site.answer("/runs/run/replay?speed=10").body
     clock.sleep(6)
     assert b"<strong>Outage" in site.answer("/runs/run/replay?speed=10&have=none").body
@@ -132,10 +132,10 @@ def test_run_in_progress_is_listed_first_and_a_killed_one_becomes_a_report(tmp_p
     for name, age_s in (("a-running", 0), ("z-old", 3600)):
         folder = histories.store(histories.cascade().stop(60).drop_kind("end").history(), tmp_path / name)
         os.utime(folder / HISTORY_FILE, (clock.utc().timestamp() - age_s,) * 2)
-    site = Site(RunIndex(tmp_path, clock))
+    site = ReportSite(RunIndex(tmp_path, clock))
     assert re.findall(r'href="/runs/([^/"]+)/report.html"', site.answer("/").body.decode()) == ["a-running", "z-old"]
     assert b'class="is-live"' in site.answer("/runs/a-running/report.html").body
-    os.utime(tmp_path / "a-running" / HISTORY_FILE, (clock.utc().timestamp() - FRESH_S - 1,) * 2)
+    os.utime(tmp_path / "a-running" / HISTORY_FILE, (clock.utc().timestamp() - ACTIVE_HISTORY_AGE_S_MAX - 1,) * 2)
     clock.sleep(1)
     assert "Links of the chain</h2>" in json.loads(site.answer("/runs/a-running/report.html?have=old").body)["page"]
     assert RunIndex(tmp_path, clock, lambda: [tmp_path / "a-running"]).is_in_progress("a-running")

@@ -17,7 +17,7 @@ from lab.report.panels import build_panels, embedded_chart_data, legend_rows
 from lab.report.run import chain, kube_log
 from lab.report.run.page import render_report, settings_by_group
 from lab.report.run.sentence import summarize_run
-from lab.report.thin import column
+from lab.report.thin import round_for_chart
 from tests import histories, neighbours
 from tests.histories import APP_NODES, NODES, baseline, cascade, constant, contained, killed, platform, unknown
 
@@ -118,12 +118,12 @@ def test_missing_samples_are_gaps() -> None:
 
 
 def test_answers_of_the_same_moment_are_all_kept() -> None:
-    assert column([Sample(1, 5.0), Sample(1, 6.0), Sample(1.004, 7.0)]) == ([1, 1.01, 1.02], [5, 6, 7])
+    assert round_for_chart([Sample(1, 5.0), Sample(1, 6.0), Sample(1.004, 7.0)]) == ([1, 1.01, 1.02], [5, 6, 7])
 
 
 def test_the_timeline_draws_each_link_after_its_cause() -> None:
     history, verdict, _ = rendered("cascade")
-    marks = chain.marks(verdict.links, chain.axis(history, RunTimes.from_history(history)))
+    marks = chain.link_marks(verdict.links, chain.run_time_axis(history, RunTimes.from_history(history)))
     assert [mark.text for mark in marks[7:10]] == ["not measured"] * 3
     assert all(mark.from_row is None or (mark.from_row < row and mark.from_x <= mark.x) for row, mark in enumerate(marks))
     assert all(0 <= mark.x <= mark.x + mark.width <= 100.01 for mark in marks)
@@ -132,7 +132,7 @@ def test_the_timeline_draws_each_link_after_its_cause() -> None:
 
 def test_strips_cover_the_time_of_every_node() -> None:
     history, _, _ = rendered("cascade")
-    rows = chain.node_strips(history, chain.axis(history, RunTimes.from_history(history)))
+    rows = chain.node_strips(history, chain.run_time_axis(history, RunTimes.from_history(history)))
     assert len(rows) == len(NODES)
     lost = next(row for row in rows if row["node"] == "worker3")
     assert [part["ready"] for part in lost["parts"]] == ["True", "Unknown", "True"]
@@ -140,9 +140,9 @@ def test_strips_cover_the_time_of_every_node() -> None:
 
 
 def test_of_very_many_nodes_the_first_have_a_strip_and_the_others_a_sentence(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(chain, "STRIPS_MAX", 2)
+    monkeypatch.setattr(chain, "NODE_STRIPS_MAX", 2)
     history, _, _ = rendered("cascade")
-    rows = chain.node_strips(history, chain.axis(history, RunTimes.from_history(history)))
+    rows = chain.node_strips(history, chain.run_time_axis(history, RunTimes.from_history(history)))
     assert len(rows) == 3
     assert rows[2]["node"] == f"{len(NODES) - 2} more"
     assert rows[2]["words"].endswith("of them were not Ready at some time")
@@ -187,7 +187,7 @@ def test_numbers_are_short_and_keep_their_unit(value: float | None, unit: str, t
 
 def test_the_log_of_kubernetes_names_the_node_of_a_pod() -> None:
     history = rendered("cascade")[0]
-    rows = kube_log.rows(history, chain.axis(history, RunTimes.from_history(history)))
+    rows = kube_log.event_rows(history, chain.run_time_axis(history, RunTimes.from_history(history)))
     assert len(rows) == 44
     pod = next(row for row in rows if row.about == "Pod app-00")
     assert (pod.node, pod.reason) == ("worker2", "Unhealthy")
@@ -196,9 +196,9 @@ def test_the_log_of_kubernetes_names_the_node_of_a_pod() -> None:
 
 def test_events_that_fall_together_are_one_mark_on_the_strip_of_their_node() -> None:
     history = rendered("cascade")[0]
-    time = chain.axis(history, RunTimes.from_history(history))
-    rows = kube_log.rows(history, time)
-    marks = kube_log.marks(rows, time)
+    time = chain.run_time_axis(history, RunTimes.from_history(history))
+    rows = kube_log.event_rows(history, time)
+    marks = kube_log.event_marks_by_node(rows, time)
     assert set(marks) == {"worker2", "worker3", "worker4", "worker5"}
     assert any(" more" in said for _, said in marks["worker2"])
     assert len(marks["worker2"]) < 11
@@ -211,7 +211,7 @@ def test_a_long_log_is_cut_and_the_page_says_so() -> None:
     history = story.history()
     page = render_report(history, judge(history, None))
     assert f"The first {kube_log.ROWS_MAX} of {kube_log.ROWS_MAX + 7}" in page
-    assert "x" * (kube_log.MESSAGE_MAX - 4) + " ..." in page
+    assert "x" * (kube_log.MESSAGE_CHARACTERS_MAX - 4) + " ..." in page
     assert len(page.encode()) < PAGE_BYTES_MAX
 
 

@@ -12,9 +12,9 @@ from prometheus_client.parser import text_string_to_metric_families
 from lab.checkers.judge import judge
 from lab.history.history import HISTORY_FILE
 from lab.report.serve.live_metrics import LiveMetrics
-from lab.report.serve.routes import Site
-from lab.report.serve.run_index import FRESH_S, RunIndex
-from lab.report.template import FOLDER
+from lab.report.serve.routes import ReportSite
+from lab.report.serve.run_index import ACTIVE_HISTORY_AGE_S_MAX, RunIndex
+from lab.report.template import TEMPLATE_FOLDER
 from tests import histories
 from tests.fakes import FakeClock
 from tests.histories import baseline, cascade, platform
@@ -40,8 +40,8 @@ def runs(two_runs: Path, tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def site(runs: Path) -> Site:
-    return Site(RunIndex(runs, FakeClock()))
+def site(runs: Path) -> ReportSite:
+    return ReportSite(RunIndex(runs, FakeClock()))
 
 
 def begun(runs: Path, until_s: float = 200.0, age_s: float = 1.0) -> Path:
@@ -51,7 +51,7 @@ def begun(runs: Path, until_s: float = 200.0, age_s: float = 1.0) -> Path:
     return folder
 
 
-def metrics(site: Site) -> dict[str, dict[str, float]]:
+def metrics(site: ReportSite) -> dict[str, dict[str, float]]:
     """Return the values of each metric by name, keyed by the labels that differ between its samples."""
     text = site.answer("/metrics").body.decode()
     return {
@@ -64,7 +64,7 @@ def metrics(site: Site) -> dict[str, dict[str, float]]:
     }
 
 
-def test_the_first_page_lists_the_runs_newest_first(site: Site) -> None:
+def test_the_first_page_lists_the_runs_newest_first(site: ReportSite) -> None:
     page = site.answer("/").body.decode()
     assert re.findall(r'href="/runs/([^/"]+)/report.html"', page) == ["20260111T000000Z-cascade", "20260110T000000Z-baseline"]
     assert "deviated" in page
@@ -72,10 +72,10 @@ def test_the_first_page_lists_the_runs_newest_first(site: Site) -> None:
 
 
 def test_an_empty_folder_says_how_to_start(tmp_path: Path) -> None:
-    assert "lab run cascade" in Site(RunIndex(tmp_path / "none", FakeClock())).answer("/").body.decode()
+    assert "lab run cascade" in ReportSite(RunIndex(tmp_path / "none", FakeClock())).answer("/").body.decode()
 
 
-def test_stored_files_are_given_with_their_type(site: Site) -> None:
+def test_stored_files_are_given_with_their_type(site: ReportSite) -> None:
     answer = site.answer("/runs/20260111T000000Z-cascade/verdict.json")
     assert (answer.status, answer.kind) == (200, "application/json")
     assert json.loads(answer.body)["verdict"] == "deviated"
@@ -97,18 +97,18 @@ def test_stored_files_are_given_with_their_type(site: Site) -> None:
         "//etc/passwd",
     ],
 )
-def test_only_the_files_of_a_run_are_served(site: Site, runs: Path, address: str) -> None:
+def test_only_the_files_of_a_run_are_served(site: ReportSite, runs: Path, address: str) -> None:
     (runs.parent / "secret.txt").write_text("secret")
     answer = site.answer(address)
     assert answer.status == 404
     assert b"secret\n" not in answer.body
 
 
-def test_requested_path_is_escaped(site: Site) -> None:
+def test_requested_path_is_escaped(site: ReportSite) -> None:
     assert b"<script>alert" not in site.answer("/<script>alert(1)</script>").body
 
 
-def test_active_run_is_exposed_as_metrics_in_base_units(site: Site, runs: Path) -> None:
+def test_active_run_is_exposed_as_metrics_in_base_units(site: ReportSite, runs: Path) -> None:
     begun(runs)
     assert "<b>running</b>" in site.answer("/").body.decode()
     served = metrics(site)
@@ -122,14 +122,14 @@ def test_active_run_is_exposed_as_metrics_in_base_units(site: Site, runs: Path) 
     assert served["cascade_lab_samples_missing_total"]["kafka_answer_ms"] == 45.0
 
 
-def test_missing_value_is_not_exposed_as_the_previous_one(site: Site, runs: Path) -> None:
+def test_missing_value_is_not_exposed_as_the_previous_one(site: ReportSite, runs: Path) -> None:
     begun(runs, until_s=80.0)
     served = metrics(site)
     assert "cascade_lab_kafka_answer_seconds" not in served
     assert served["cascade_lab_fault_open"] == {"pause-broker,kafka": 1.0}
 
 
-def test_metrics_follow_a_history_as_it_grows(site: Site, runs: Path) -> None:
+def test_metrics_follow_a_history_as_it_grows(site: ReportSite, runs: Path) -> None:
     folder = begun(runs)
     assert metrics(site)["cascade_lab_run_active"] == {"": 1.0}
     with (folder / HISTORY_FILE).open("a", encoding="utf-8") as file:
@@ -138,8 +138,8 @@ def test_metrics_follow_a_history_as_it_grows(site: Site, runs: Path) -> None:
     assert metrics(site) == {"cascade_lab_run_active": {"": 0.0}}
 
 
-def test_killed_run_is_not_reported_as_active(site: Site, runs: Path) -> None:
-    begun(runs, age_s=FRESH_S + 1)
+def test_killed_run_is_not_reported_as_active(site: ReportSite, runs: Path) -> None:
+    begun(runs, age_s=ACTIVE_HISTORY_AGE_S_MAX + 1)
     assert metrics(site) == {"cascade_lab_run_active": {"": 0.0}}
     assert "<b>running</b>" not in site.answer("/").body.decode()
 
@@ -150,15 +150,15 @@ def test_the_dashboard_asks_only_for_metrics_that_are_served() -> None:
         newest = LiveMetrics("x")
         for event in story.history().events:  # at the end of a cascade not every question has an answer
             if event.kind == "phase":
-                served |= {sample.name for family in newest.families() for sample in family.samples}
+                served |= {sample.name for family in newest.metric_families() for sample in family.samples}
             newest.observe([event])
-    board = json.loads((FOLDER / "dashboard.json").read_text(encoding="utf-8"))
+    board = json.loads((TEMPLATE_FOLDER / "dashboard.json").read_text(encoding="utf-8"))
     asked = set(re.findall(r"cascade_lab_[a-z_]+", json.dumps([panel["targets"] for panel in board["panels"]])))
     assert len(asked) > 20
     assert asked <= served
 
 
-def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: Site, runs: Path) -> None:
+def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: ReportSite, runs: Path) -> None:
     story = baseline().opened(world="simulated")
     histories.store(story.history(), runs / "20260113T000000Z-baseline-sim")
     page = site.answer("/").body.decode()
@@ -167,7 +167,7 @@ def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: Site, runs: Pat
     assert "A baseline and B baseline (simulated)" in compared
 
 
-def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site: Site, runs: Path) -> None:
+def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site: ReportSite, runs: Path) -> None:
     for name, content in {
         "20260201T000000Z-bytes": b'{"seq":0,"at_s":0,"kind":"caf\xe9","cause":null}\n',
         "20260202T000000Z-newer": b'{"seq":0,"at_s":0,"kind":"run","cause":null,"format":99}\n',
@@ -191,7 +191,7 @@ def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site:
     assert metrics(site)["cascade_lab_run_active"] == {"": 1.0}
 
 
-def test_unreadable_folder_is_listed_with_a_reason(site: Site, runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_folder_is_listed_with_a_reason(site: ReportSite, runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     looked_at = Path.is_file
 
     def is_file(path: Path) -> bool:
@@ -205,7 +205,7 @@ def test_unreadable_folder_is_listed_with_a_reason(site: Site, runs: Path, monke
     assert "20260111T000000Z-cascade/report.html" in page
 
 
-def test_a_page_that_cannot_be_made_says_why(site: Site, runs: Path) -> None:
+def test_a_page_that_cannot_be_made_says_why(site: ReportSite, runs: Path) -> None:
     (runs / "20260111T000000Z-cascade" / HISTORY_FILE).write_text("nonsense\n")
     answer = site.answer("/runs/20260111T000000Z-cascade/report.html")
     assert answer.status == 404

@@ -10,11 +10,11 @@ import pytest
 from lab.api import open_run
 from lab.report.chain_figures import FIGURES
 from lab.report.diff import page as diff
-from lab.report.diff.sides import side
+from lab.report.diff.sides import align_run
 from lab.report.exports.columns import export_csv
 from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
-from lab.report.folder import read
+from lab.report.folder import read_and_judge
 from lab.report.run.page import render_report
 from lab.report.sweep.page import PlottedRun, lay_out_plot, render_page
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
@@ -40,7 +40,7 @@ def arms(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 @pytest.fixture(scope="module")
 def judged(arms: dict[str, Path]) -> dict[str, StoredRun]:
-    return {arm: StoredRun(arm, *read(folder)) for arm, folder in arms.items()}
+    return {arm: StoredRun(arm, *read_and_judge(folder)) for arm, folder in arms.items()}
 
 
 def p99_of(numbers: list[float]) -> float:
@@ -67,8 +67,10 @@ def test_the_page_of_a_sweep(judged: dict[str, StoredRun]) -> None:
 
 
 def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, StoredRun]) -> None:
-    slow, refusing = (side(letter, arm, judged[arm].history, judged[arm].verdict) for letter, arm in (("A", "slow"), ("B", "refusing")))
-    cells = {row.what: (row.first, row.second) for table in diff.tables(slow, refusing) for row in table.rows}
+    slow, refusing = (
+        align_run(letter, arm, judged[arm].history, judged[arm].verdict) for letter, arm in (("A", "slow"), ("B", "refusing"))
+    )
+    cells = {row.what: (row.first, row.second) for table in diff.build_diff_tables(slow, refusing) for row in table.rows}
     assert cells["p99 after the steady phase"] == ("800\u00a0ms", ">10\u00a0s")
     assert cells["failed in the recovery phase"] == ("0 of 120", "60 of 120")
     assert cells["users wait"] == ("kept, 800\u00a0ms", "broken, >10\u00a0s")

@@ -10,8 +10,8 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import NBSP
 from lab.history.history import Event, History
-from lab.report.events import describe
-from lab.report.folder import read
+from lab.report.events import describe_event
+from lab.report.folder import read_and_judge
 from lab.report.run import chain
 from lab.report.run.why import explain_link, lines, path, why
 from tests import histories
@@ -54,7 +54,7 @@ def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one 
     history, verdict = cascade().with_platform().series(series, target, shape, 2, reason=reason).judged()
     answer = explain_link(history, verdict, link)
     assert verdict.link(link).status == "fired"
-    assert said in describe(answer.path[0]).replace(NBSP, " ")
+    assert said in describe_event(answer.path[0]).replace(NBSP, " ")
     assert answer.path[-1].kind == "step"
     assert ("the first sample that proves it came" in answer.answer) == (answer.path[0].at_s > verdict.link(link).fired_at_s + 1)
 
@@ -72,7 +72,7 @@ def test_every_link_that_fired_leads_to_a_step() -> None:
 def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog() -> None:
     history = cascade().drop_kind("locust").history()
     verdict = judge(history, None)
-    told_of = [describe(event).replace(NBSP, " ") for event in explain_link(history, verdict, 3).path]
+    told_of = [describe_event(event).replace(NBSP, " ") for event in explain_link(history, verdict, 3).path]
     assert told_of == [
         "node worker2 was lost: Ready became Unknown",
         "lease_gap_s of worker2: 13 s",
@@ -83,7 +83,9 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
     assert [event.kind for event in explain_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
     assert "+5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
-    assert [shade["label"] for shade in chain.shaded_periods(history, RunTimes.from_history(history), chain.axis(history, None))] == [
+    assert [
+        shade["label"] for shade in chain.shaded_periods(history, RunTimes.from_history(history), chain.run_time_axis(history, None))
+    ] == [
         "Kafka away",
         "Log flood",
     ]
@@ -130,7 +132,7 @@ def test_the_text_names_each_event_with_its_number_and_time() -> None:
 
 def test_every_event_has_a_description() -> None:
     for event in run("cascade")[0].events:
-        words = describe(event)
+        words = describe_event(event)
         assert words
         assert "{" not in words
         assert "None" not in words
@@ -144,4 +146,4 @@ def test_folder_of_a_study_or_of_runs_is_refused_with_where_to_look(tmp_path, fi
     (tmp_path / file).parent.mkdir(exist_ok=True)
     (tmp_path / file).touch()
     with pytest.raises(Refused, match=f"(?s){message}"):
-        read(tmp_path)
+        read_and_judge(tmp_path)

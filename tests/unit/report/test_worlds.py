@@ -3,8 +3,8 @@
 import pytest
 
 from lab.report.simulator import worlds
-from lab.report.simulator.worlds import ComparedMeasure, ComparedRun, Curve
-from lab.report.simulator.worlds_page import draw, render_page
+from lab.report.simulator.worlds import ComparedMeasure, ComparedRun, ComparedSeries
+from lab.report.simulator.worlds_page import render_page, svg_chart_context
 from tests import histories
 
 
@@ -36,30 +36,33 @@ def test_a_row_says_in_how_many_runs_it_is_known() -> None:
 
 
 def test_two_equal_worlds_have_no_residual() -> None:
-    comparison = worlds.compare([run("cascade")], [run("cascade")])
+    comparison = worlds.compare_lab_with_simulator([run("cascade")], [run("cascade")])
     assert {measure.residual for measure in comparison.rows if measure.residual is not None} == {0.0}
     assert {curve.residual for curve in comparison.curves} == {0.0}
     assert comparison.lab_order == comparison.sim_order != "none"
 
 
 def test_a_world_in_which_nothing_happens_is_seen_to_differ() -> None:
-    comparison = worlds.compare([run("cascade")], [run("baseline")])
+    comparison = worlds.compare_lab_with_simulator([run("cascade")], [run("baseline")])
     assert comparison.sim_order == "none"
-    text = "\n".join(worlds.lines(comparison))
+    text = "\n".join(worlds.format_comparison(comparison))
     assert "NOT the same" in text
     alive = next(curve for curve in comparison.curves if curve.title == "members alive")
     assert (alive.residual or 0) > 1
 
 
 def test_a_curve_is_compared_where_both_worlds_are_known() -> None:
-    curve = Curve("a", "", (0.0, 5.0, 10.0), [{0: 1.0, 10: 3.0}], [{0: 2.0, 5: 2.0, 10: 3.0}, {0: 4.0, 5: 2.0}])
-    assert list(curve.means()) == [(1.0, 3.0), (3.0, 3.0)]
+    curve = ComparedSeries("a", "", (0.0, 5.0, 10.0), [{0: 1.0, 10: 3.0}], [{0: 2.0, 5: 2.0, 10: 3.0}, {0: 4.0, 5: 2.0}])
+    assert list(curve.lab_and_sim_means()) == [(1.0, 3.0), (3.0, 3.0)]
     assert curve.residual == pytest.approx(2**0.5)
-    assert (draw(curve)["lab"], draw(curve)["band"]) == (["0,112.5 900,37.5"], "0,0 450,75 900,37.5 900,37.5 450,75 0,75")
+    assert (svg_chart_context(curve)["lab"], svg_chart_context(curve)["band"]) == (
+        ["0,112.5 900,37.5"],
+        "0,0 450,75 900,37.5 900,37.5 450,75 0,75",
+    )
 
 
 def test_the_page_draws_each_run_of_the_lab_and_the_band_of_the_simulator() -> None:
-    page = render_page(worlds.compare([run("cascade")], [run("cascade")]), ["Held out."])
+    page = render_page(worlds.compare_lab_with_simulator([run("cascade")], [run("cascade")]), ["Held out."])
     assert "Held out." in page
     assert page.count('<svg class="both"') >= 4
     assert "partly simulated" in page
