@@ -86,7 +86,7 @@ class Run:
         targets = self._history.targets(name)
         if not targets:
             raise KeyError(f"no series {name!r}; there are {', '.join(self.series_names())}")
-        return {target: _series(self._history, name, target) for target in targets}
+        return {target: _series_as_arrays(self._history, name, target) for target in targets}
 
     def frame(self, *names: str) -> Any:
         """Return these series (default: all) as a pandas DataFrame with the columns at_s, series, target and value.
@@ -158,7 +158,9 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
         LabError: the run was refused, aborted or not healed.
         KeyboardInterrupt: Ctrl-C; all faults are healed first.
     """
-    return start(check(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret)), out)
+    return execute_run_request(
+        validate_run_request(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret)), out
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,7 +192,7 @@ def remote_target(
     return RemoteTarget(resolved, images_from or "", expand_user(pull_secret) if pull_secret else None)
 
 
-def check(
+def validate_run_request(
     experiment: str | Path, world: str, settings: Mapping[str, Any] | None, components: Sequence[str | Path], target: "RemoteTarget | None"
 ) -> RunRequest:
     """Check the arguments of `run` as strictly as the command line checks its own, without starting anything.
@@ -211,8 +213,8 @@ def check(
     return RunRequest(chosen, world, f"{command} {target.context.options}" if target else command, target)
 
 
-def start(request: RunRequest, out: str | Path | None = None) -> Run:
-    """Run and judge a request that `check` has accepted. The errors are those of `run`."""
+def execute_run_request(request: RunRequest, out: str | Path | None = None) -> Run:
+    """Run and judge a request that `validate_run_request` has accepted. The errors are those of `run`."""
     folder = None if out is None else expand_user(out)
     console = terminal(on_stderr=True)
     try:
@@ -225,7 +227,7 @@ def start(request: RunRequest, out: str | Path | None = None) -> Run:
     return Run(*judged)
 
 
-def _series(history: History, name: str, target: str) -> Series:
+def _series_as_arrays(history: History, name: str, target: str) -> Series:
     samples = history.samples(name, target)
     values = [np.nan if sample.value is None else sample.value for sample in samples]
     return Series(np.array([sample.at_s for sample in samples]), np.array(values, dtype=np.float64))

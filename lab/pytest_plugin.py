@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-KEEP_OPTION = "--keep-cascade-lab"
+KEEP_CLUSTER_OPTION = "--keep-cascade-lab"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the option that keeps the cluster after the session."""
     parser.getgroup("cascade-lab").addoption(
-        KEEP_OPTION, action="store_true", help="keep the lab's cluster after the session; lab down removes it"
+        KEEP_CLUSTER_OPTION, action="store_true", help="keep the lab's cluster after the session; lab down removes it"
     )
 
 
@@ -29,8 +29,8 @@ def cascade_lab(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
         with capture.global_and_fixture_disabled() if capture else nullcontext():
             print(f"\n{text}", flush=True)  # noqa: T201
 
-    from lab.testing import Lab  # noqa: PLC0415  # only tests that use the fixture pay for the import
+    from lab.testing import CascadeLabFixture  # noqa: PLC0415  # only tests that use the fixture pay for the import
 
-    lab = Lab(keep=pytestconfig.getoption(KEEP_OPTION), say=print_uncaptured)
+    lab = CascadeLabFixture(keep=pytestconfig.getoption(KEEP_CLUSTER_OPTION), say=print_uncaptured)
     yield lab
     lab.close()

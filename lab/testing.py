@@ -16,7 +16,7 @@ from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
 
 
-class Lab:
+class CascadeLabFixture:
     """Runs experiments for tests. The first test that needs the cluster creates it, and all tests of the session share it."""
 
     def __init__(self, *, keep: bool, say: Callable[[str], None]) -> None:
@@ -60,7 +60,7 @@ class Lab:
         try:
             hypothesis = {"hypothesis_links": _validate_links(quiet), "expected.verdict": "held", "expected.links": []}
             target = api.remote_target(context, kubeconfig, images_from, pull_secret)
-            run = self._run(api.check(experiment, world, {**(settings or {}), **hypothesis}, components, target))
+            run = self._run_experiment(api.validate_run_request(experiment, world, {**(settings or {}), **hypothesis}, components, target))
         except LabError as error:
             raise error.with_traceback(None) from None  # the message is complete, so pytest need not print the lab's code
         if not run.verdict.as_expected:
@@ -76,14 +76,14 @@ class Lab:
                 warnings.warn("the cluster of this session could not be removed; try: lab down", stacklevel=2)
             self._reaper = None
 
-    def _run(self, request: api.RunRequest) -> api.Run:
+    def _run_experiment(self, request: api.RunRequest) -> api.Run:
         if request.world != "sim" and "PYTEST_XDIST_WORKER" in os.environ:
             raise Refused(
                 "run an experiment on containers", "pytest-xdist runs tests in parallel, but a machine can only have one lab", "pytest -n 0"
             )
         if request.world != "sim" and request.target is None:
             self._prepare_cluster()
-        return api.start(request)
+        return api.execute_run_request(request)
 
     def _prepare_cluster(self) -> None:
         """If there is no cluster yet, say how long it takes, and start the process that removes it however this session ends."""

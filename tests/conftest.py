@@ -40,5 +40,5 @@ def temporary_logs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Write logs to a temporary folder, so that they do not push out the developer's own logs."""
     place = tmp_path_factory.mktemp("logs")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("lab.live.command_log.folder", lambda: place)
+        patch.setattr("lab.live.command_log.log_folder", lambda: place)
         yield

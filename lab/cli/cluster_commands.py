@@ -161,6 +161,6 @@ def _check_registry() -> list[doctor.Finding]:
 
 
 def _command_log_finding() -> doctor.Finding:
-    failed = command_log.last_failed()
+    failed = command_log.last_failed_command_log()
     fix = f"last failed command: less {failed}" if failed else ""
-    return doctor.Finding("logs", "ok", f"output of all commands: {command_log.folder()}", fix)
+    return doctor.Finding("logs", "ok", f"output of all commands: {command_log.log_folder()}", fix)

@@ -24,7 +24,7 @@ from lab.studies.edge.page import render_page
 from lab.studies.edge.result import Search
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.study import Study
-from lab.studies.sweep.plan import Plan
+from lab.studies.sweep.plan import StudyPlan
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -69,7 +69,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     search, unless the experiment, a component or an image has changed.
     """
     where = target.context.server if target else world
-    plan = Plan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, tuple(arms or ()))
+    plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, tuple(arms or ()))
     spec = SearchSpec.parse(plan, read_source(experiment), at_least)
     for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
         refuse_unsupported(at_end, world, existing_cluster=target is not None)

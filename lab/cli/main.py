@@ -81,14 +81,14 @@ def main() -> None:
     """Run the command line; an error is printed and sets the exit code."""
     signal.signal(signal.SIGTERM, _raise_keyboard_interrupt)
     streams.install_tolerant_streams()
-    log_file = command_log.begin(sys.argv[1:])
+    log_file = command_log.open_log(sys.argv[1:])
     code = _run_command(log_file)
     if write_error := streams.stdout_error():
         terminal().error(
             LabError("write all of the output", write_error.strerror or str(write_error), "free disk space, or write to another disk")
         )
         code = code or LabError.exit_code
-    command_log.end(code)
+    command_log.close_log(code)
     sys.exit(code)
 
 

@@ -22,7 +22,7 @@ from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole, terminal
-from lab.live.monitor import live_page
+from lab.live.monitor import serve_live_page
 from lab.sim import COMPILE_TIME_TEXT
 
 if TYPE_CHECKING:
@@ -157,7 +157,7 @@ def exit_unless_as_expected(*verdicts: Verdict) -> None:
 @contextmanager
 def _serve_and_announce_live_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
     """Serve the live page while the block runs, and print its address."""
-    with live_page() as address:
+    with serve_live_page() as address:
         console.line(f"watch it in the browser: {address}" if address else "no port is free for the live page; the run goes on without it")
         if address and open_page:
             typer.launch(address)

@@ -18,7 +18,7 @@ from lab.core.formatting import pluralize
 from lab.experiments.load import ExperimentSource, load_experiment, parse_location, read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.study import Study
-from lab.studies.sweep.plan import ATTEMPTS_MAX, Plan, parse_variants
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -67,7 +67,9 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     run. A run whose verdict is unknown does not count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C
     heals all faults, then stops. `--world sim` uses all cores, or a Dask cluster.
     """
-    plan = Plan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, tuple(arms or ()))
+    plan = StudyPlan(
+        experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, tuple(arms or ())
+    )
     source, variants = read_source(experiment), parse_variants(plan.varied, plan.arms)
     common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
     study = Study("sweep", out, plan, {variant: load_experiment(source, [*common, *variant.settings]) for variant in variants})
@@ -94,13 +96,13 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         from lab.studies.sweep import on_containers  # noqa: PLC0415
 
         with runner:
-            unknown = on_containers.sweep(study, runner, repeat, console)
+            unknown = on_containers.run_sweep(study, runner, repeat, console)
     else:
         from lab.studies.sweep import in_simulator  # noqa: PLC0415
 
-        unknown = in_simulator.sweep(study, repeat, console, scheduler)
+        unknown = in_simulator.run_sweep(study, repeat, console, scheduler)
     if unknown:
-        console.line(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {ATTEMPTS_MAX} attempts.")
+        console.line(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {RUN_ATTEMPTS_MAX} attempts.")
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 

@@ -59,9 +59,9 @@ def watch(
     os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     try:
         if speed is not None:
-            message = watching.replay(folder, console.rich, SystemClock(), speed)
+            message = watching.replay_run(folder, console.rich, SystemClock(), speed)
         else:
-            message = watching.follow(folder, console.rich, SystemClock(), lambda: folder.absolute() in active_run_folders())
+            message = watching.follow_run(folder, console.rich, SystemClock(), lambda: folder.absolute() in active_run_folders())
     except KeyboardInterrupt:
         message = f"no longer watching {folder}"
     console.line(message)

@@ -15,9 +15,9 @@ from pathlib import Path
 from lab import __version__
 from lab.core.paths import cache
 
-FILES_KEPT = 50
+FILES_KEPT_PER_COMMAND = 50
 """This many files are kept for each command, which covers several weeks of nightly runs."""
-BYTES_MAX = 500_000
+FILE_BYTES_MAX = 500_000
 """A file is rotated to FILE.1 at this size, which is a hundred times the log of a run."""
 
 log = logging.getLogger("lab.command")
@@ -29,7 +29,7 @@ class _LazyFileHandler(RotatingFileHandler):
 
     def __init__(self, path: Path, preamble: str) -> None:
         self._preamble = preamble
-        super().__init__(path, maxBytes=BYTES_MAX, backupCount=1, encoding="utf-8", errors="backslashreplace", delay=True)
+        super().__init__(path, maxBytes=FILE_BYTES_MAX, backupCount=1, encoding="utf-8", errors="backslashreplace", delay=True)
 
     def _open(self) -> TextIOWrapper:
         file = super()._open()
@@ -40,24 +40,24 @@ class _LazyFileHandler(RotatingFileHandler):
         """Ignore errors: a log that cannot be written must not stop the command."""
 
 
-def folder() -> Path:
+def log_folder() -> Path:
     """Return the folder of the log files."""
     return cache() / "logs" / "commands"
 
 
-def begin(arguments: Sequence[str]) -> Path | None:
+def open_log(arguments: Sequence[str]) -> Path | None:
     """Start writing `log` to a file; returns its path, or None if it cannot be written.
 
     Args:
         arguments: the command line without `lab`.
     """
     command = next((word for word in arguments if re.fullmatch("[a-z][a-z-]*", word)), "lab")
-    path = folder() / f"{command}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
+    path = log_folder() / f"{command}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
     context = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
     preamble = f"{shlex.join(['lab', *arguments])}\n{context}\n"
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _drop_old(command)
+        _delete_old_logs(command)
     except OSError:
         return None
     handler = _LazyFileHandler(path, preamble)
@@ -68,7 +68,7 @@ def begin(arguments: Sequence[str]) -> Path | None:
     return path
 
 
-def end(code: int) -> None:
+def close_log(code: int) -> None:
     """Log the exit code, unless the command printed nothing and succeeded."""
     for handler in list(log.handlers):
         if code or (isinstance(handler, _LazyFileHandler) and handler.stream is not None):
@@ -78,16 +78,16 @@ def end(code: int) -> None:
             handler.close()
 
 
-def last_failed() -> Path | None:
+def last_failed_command_log() -> Path | None:
     """Return the latest log file of a command with an exit code other than 0."""
-    newest_first = sorted(folder().glob("*.log"), key=lambda path: path.stat().st_mtime, reverse=True)
+    newest_first = sorted(log_folder().glob("*.log"), key=lambda path: path.stat().st_mtime, reverse=True)
     ends = ((path, re.search(r"exit code (\d+)$", path.read_text(encoding="utf-8").rstrip())) for path in newest_first)
     return next((path for path, end in ends if end and end[1] != "0"), None)
 
 
-def _drop_old(command: str) -> None:
+def _delete_old_logs(command: str) -> None:
     """Delete the oldest log files; their names are in order of time."""
-    for old in sorted(folder().glob(f"{command}-2*.log"))[: -FILES_KEPT + 1]:
+    for old in sorted(log_folder().glob(f"{command}-2*.log"))[: -FILES_KEPT_PER_COMMAND + 1]:
         for path in (old, old.with_name(f"{old.name}.1")):
             with suppress(FileNotFoundError):
                 path.unlink()

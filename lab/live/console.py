@@ -17,14 +17,14 @@ from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
 from lab.core.errors import LabError
 from lab.live.command_log import log
-from lab.live.printable import printable
+from lab.live.printable import escape_control_characters
 
-PLAIN_REMINDER_S = 30.0
+PLAIN_PROGRESS_INTERVAL_S = 30.0
 """Without a terminal, progress is printed at this interval, which keeps a CI log alive but short."""
 
 
 @dataclass
-class _OpenStep:
+class _RunningStep:
     clock: Clock
     title: str
     allowed_s: float | None
@@ -37,7 +37,7 @@ class _OpenStep:
         self.detail = text
 
     @property
-    def times(self) -> str:
+    def elapsed_text(self) -> str:
         """Format the elapsed time of the step, and its time limit."""
         return f"{self.clock.now_s() - self.started_s:.1f} s" + (f" of {self.allowed_s:.0f} s allowed" if self.allowed_s else "")
 
@@ -58,24 +58,24 @@ class LabConsole:
         self._bars: Bars | None = None
 
     @contextmanager
-    def step(self, title: str, allowed_s: float | None = None) -> Iterator[_OpenStep]:
+    def step(self, title: str, allowed_s: float | None = None) -> Iterator[_RunningStep]:
         """Show a step while the block runs."""
-        opened = _OpenStep(self._clock, title, allowed_s, self._clock.now_s())
+        opened = _RunningStep(self._clock, title, allowed_s, self._clock.now_s())
         good = False
         try:
-            with self._shown(opened):
+            with self._display_step(opened):
                 yield opened
             good = True
         finally:
             opened.ended.set()
             mark = "[green]✓[/]" if good else "[red]✗[/]"
-            detail = f" [dim]{_escape(opened.detail)}[/]" if opened.detail else ""
-            log.info("%s: %s %s %s", "done" if good else "FAILED", title, opened.times, opened.detail)
-            self.rich.print(f"{mark} {_escape(title)} [dim]{opened.times}[/]{detail}")
+            detail = f" [dim]{_escape_markup(opened.detail)}[/]" if opened.detail else ""
+            log.info("%s: %s %s %s", "done" if good else "FAILED", title, opened.elapsed_text, opened.detail)
+            self.rich.print(f"{mark} {_escape_markup(title)} [dim]{opened.elapsed_text}[/]{detail}")
 
     def line(self, text: str) -> None:
         """Print one line."""
-        shown = printable(text)
+        shown = escape_control_characters(text)
         log.info("%s", shown)
         self.rich.print(shown, markup=False)
 
@@ -84,19 +84,19 @@ class LabConsole:
         for note in getattr(error, "__notes__", ()):
             self.line(note)
         log.error("error: %s", error)
-        self._errors.print(f"[bold red]error:[/] {_escape(str(error))}")
+        self._errors.print(f"[bold red]error:[/] {_escape_markup(str(error))}")
 
     @contextmanager
-    def _shown(self, opened: _OpenStep) -> Iterator[None]:
+    def _display_step(self, opened: _RunningStep) -> Iterator[None]:
         """Keep the step on display. On a terminal, Rich reads the step whenever it redraws."""
         if not self.rich.is_interactive:
-            threading.Thread(target=self._remind, args=(opened,), daemon=True).start()
+            threading.Thread(target=self._print_progress_periodically, args=(opened,), daemon=True).start()
             yield
             return
         with self._lock:
             if self._bars is None:
                 spinner = SpinnerColumn("dots" if self.rich.encoding.startswith("utf") else "line")
-                state = TextColumn("{task.fields[step].times} {task.fields[step].detail}", style="dim", markup=False)
+                state = TextColumn("{task.fields[step].elapsed_text} {task.fields[step].detail}", style="dim", markup=False)
                 self._bars = Bars(spinner, TextColumn("{task.description}"), state, console=self.rich, transient=True, refresh_per_second=4)
                 self._bars.start()
             task = self._bars.add_task(opened.title, total=None, step=opened)
@@ -109,10 +109,10 @@ class LabConsole:
                     self._bars.stop()
                     self._bars = None
 
-    def _remind(self, opened: _OpenStep) -> None:
-        while not opened.ended.wait(PLAIN_REMINDER_S):
+    def _print_progress_periodically(self, opened: _RunningStep) -> None:
+        while not opened.ended.wait(PLAIN_PROGRESS_INTERVAL_S):
             detail = f": {opened.detail}" if opened.detail else ""
-            self.line(f"… {opened.title} {opened.times}{detail}")
+            self.line(f"… {opened.title} {opened.elapsed_text}{detail}")
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:
@@ -120,5 +120,5 @@ def terminal(*, on_stderr: bool = False) -> LabConsole:
     return LabConsole(SystemClock(), on_stderr=on_stderr)
 
 
-def _escape(text: str) -> str:
-    return printable(text).replace("[", r"\[")
+def _escape_markup(text: str) -> str:
+    return escape_control_characters(text).replace("[", r"\[")

@@ -6,24 +6,24 @@ from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
 from lab.core.formatting import NBSP, number, short_node
-from lab.live.strips import Glyphs, Measure, Piece, Scale, merge_pieces, node_strip, ruler, sparkline
+from lab.live.strips import Glyphs, SparklineScale, StyledText, TimeScale, merge_same_style, node_strip, phase_ruler, sparkline
 from lab.report.run.state import LinkStatus, OpenFault, RunState
 from lab.runner.injector import OVERDUE_S
 
-Line = list[Piece]
+StyledLine = list[StyledText]
 
-WIDE_COLUMNS_MIN = 64
+WIDE_LAYOUT_COLUMNS_MIN = 64
 """From this width on, figures stand to the right of the rows, which leaves 26 columns for time. Below it they move into the labels."""
-LABEL, VALUE = 9, 28
+LABEL_COLUMNS, VALUE_COLUMNS = 9, 28
 """The value column fits `28 alive, 40 failed, 22 left`."""
-NARROW_LABEL = 14
-LINK_COLUMNS = 20
+NARROW_LABEL_COLUMNS = 14
+COLUMNS_PER_LINK = 20
 """One link takes this many columns for its symbol, number, name and time."""
 NODE_ROWS_MIN = 2
-MEASURES = {
-    "p99": Measure(1.0, 10_000.0, logarithmic=True),
-    "members": Measure(0.0, 1.0, least=True),
-    "backlog": Measure(0.0, 100_000.0),
+SPARKLINE_SCALES = {
+    "p99": SparklineScale(1.0, 10_000.0, logarithmic=True),
+    "members": SparklineScale(0.0, 1.0, least=True),
+    "backlog": SparklineScale(0.0, 100_000.0),
 }
 """The p99 ranges from a fast answer to the probes' time-out, in ms. A steady pod's backlog stays at the lowest level, and 500 waiting
 lines reach the highest.
@@ -56,66 +56,69 @@ class Canvas:
     help: Sequence[tuple[str, str]] = ()
 
 
-def frame(snapshot: RunState, canvas: Canvas) -> list[Line]:
+def lay_out_frame(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the state as lines that fit the canvas."""
     if canvas.help:
-        return _fit_to_canvas(_help(canvas), canvas)
-    head, series, chain = _head(snapshot, canvas), _series(snapshot, canvas), _chain(snapshot, canvas)
-    status = [*_pods(snapshot, canvas), *_faults(snapshot, canvas)]
+        return _fit_to_canvas(_help_lines(canvas), canvas)
+    head, series, chain = _header_lines(snapshot, canvas), _sparkline_lines(snapshot, canvas), _link_lines(snapshot, canvas)
+    status = [*_pod_count_lines(snapshot, canvas), *_fault_lines(snapshot, canvas)]
     taken = len(head) + len(series) + len(chain) + len(status) + bool(canvas.keys)
-    nodes = _nodes(snapshot, canvas, max(canvas.height - taken, NODE_ROWS_MIN))
+    nodes = _node_lines(snapshot, canvas, max(canvas.height - taken, NODE_ROWS_MIN))
     room = canvas.height - bool(canvas.keys)
     while len(head) + len(nodes) + len(series) + len(status) + len(chain) > room and (series or nodes or status or chain):
         next(part for part in (series, nodes, status, chain) if part).pop()
     return _fit_to_canvas([*head, *nodes, *series, *status, *chain, *([[(canvas.keys, "dim")]] if canvas.keys else [])], canvas)
 
 
-def seconds(value: float) -> str:
+def format_duration(value: float) -> str:
     """Format a duration as `47 s` or `3 min 05 s`."""
     whole = round(value)
     return f"{whole} s" if whole < 60 else f"{whole // 60} min {whole % 60:02} s"
 
 
-def figures(snapshot: RunState) -> dict[str, str]:
+def sparkline_value_texts(snapshot: RunState) -> dict[str, str]:
     """Return the figure next to each sparkline, by row."""
     steady = "" if snapshot.p99_steady_ms is None else f" (steady {number(snapshot.p99_steady_ms, 'ms')})"
     backlog = snapshot.values.get(("log_backlog_bytes_max", "pod-max"))
     return {
         "p99": "?" if snapshot.p99_ms is None else f"{number(snapshot.p99_ms, 'answer ms')}{steady}".replace(NBSP, " "),
-        "members": _counts(snapshot, "pool", alive="members_alive", failed="members_failed", left="members_left"),
+        "members": _format_latest_counts(snapshot, "pool", alive="members_alive", failed="members_failed", left="members_left"),
         "backlog": "?" if backlog is None else f"{number(backlog, 'B')} in fullest pod".replace(NBSP, " "),
     }
 
 
-def pods(snapshot: RunState) -> str:
+def format_pod_counts(snapshot: RunState) -> str:
     """Return the number of pods in each state."""
     states = {state: f"pods_{state}" for state in ("running", "pending", "terminating")}
-    return _counts(snapshot, "lab", **states, evicted="evictions_total")
+    return _format_latest_counts(snapshot, "lab", **states, evicted="evictions_total")
 
 
-def _counts(snapshot: RunState, target: str, **series: str) -> str:
+def _format_latest_counts(snapshot: RunState, target: str, **series: str) -> str:
     """Format the latest value of each series with its label. A count of 0 is left out, except for the first series."""
     counts = [(snapshot.values.get((name, target)), word) for word, name in series.items()]
     return ", ".join(f"{count:.0f} {word}" for count, word in counts if count or (count == 0 and word == counts[0][1])) or "?"
 
 
-def fault(active: OpenFault, at_s: float, origin_s: float = 0.0) -> str:
+def describe_active_fault(active: OpenFault, at_s: float, origin_s: float = 0.0) -> str:
     """Describe an active fault and when it will be healed."""
     if active.heal_at_s is None:
         return f"{active.name} {active.change}"
     left_s = active.heal_at_s - at_s
-    when = f"heals in {seconds(left_s)}" if left_s > 0 else f"heal due {seconds(-left_s)} ago"
+    when = f"heals in {format_duration(left_s)}" if left_s > 0 else f"heal due {format_duration(-left_s)} ago"
     return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + OVERDUE_S - origin_s:.0f} s)"
 
 
-def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
+def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     title = str(snapshot.experiment.get("name") or "waiting for the run") + (" (SIMULATED)" if snapshot.simulated else "")
     planned_s = snapshot.planned_s(snapshot.phase)
-    where = snapshot.ended or f"{snapshot.phase} {seconds(snapshot.phase_s)}{'' if planned_s is None else f' of {seconds(planned_s)}'}"
-    left = "" if snapshot.left_s is None else f"{seconds(snapshot.left_s)} left"
+    where = (
+        snapshot.ended
+        or f"{snapshot.phase} {format_duration(snapshot.phase_s)}{'' if planned_s is None else f' of {format_duration(planned_s)}'}"
+    )
+    left = "" if snapshot.left_s is None else f"{format_duration(snapshot.left_s)} left"
     dash = f" {canvas.glyphs.dash} "
     style = "bold" if not snapshot.ended else "bold yellow"
-    if canvas.width >= WIDE_COLUMNS_MIN:
+    if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN:
         return [
             [
                 (title, style),
@@ -128,23 +131,23 @@ def _head(snapshot: RunState, canvas: Canvas) -> list[Line]:
     ]
 
 
-def _scale(snapshot: RunState, canvas: Canvas) -> Scale:
-    columns = canvas.width - (LABEL + VALUE + 1 if canvas.width >= WIDE_COLUMNS_MIN else NARROW_LABEL)
+def _time_scale(snapshot: RunState, canvas: Canvas) -> TimeScale:
+    columns = canvas.width - (LABEL_COLUMNS + VALUE_COLUMNS + 1 if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN else NARROW_LABEL_COLUMNS)
     phases, end_s = snapshot.phase_schedule()
-    return Scale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
+    return TimeScale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
 
 
-def _row(label: str, strip: Sequence[Piece], value: str, canvas: Canvas) -> Line:
-    if canvas.width >= WIDE_COLUMNS_MIN:
-        return [(label[: LABEL - 1].ljust(LABEL), "dim"), *strip, (f" {value}", "")]
-    return [(label[: NARROW_LABEL - 1].ljust(NARROW_LABEL), "dim"), *strip]
+def _labelled_row(label: str, strip: Sequence[StyledText], value: str, canvas: Canvas) -> StyledLine:
+    if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN:
+        return [(label[: LABEL_COLUMNS - 1].ljust(LABEL_COLUMNS), "dim"), *strip, (f" {value}", "")]
+    return [(label[: NARROW_LABEL_COLUMNS - 1].ljust(NARROW_LABEL_COLUMNS), "dim"), *strip]
 
 
-def _nodes(snapshot: RunState, canvas: Canvas, room: int) -> list[Line]:
+def _node_lines(snapshot: RunState, canvas: Canvas, room: int) -> list[StyledLine]:
     """Return one row per node. If they do not fit, show the nodes that were not Ready for longest, and count the others."""
-    scale = _scale(snapshot, canvas)
+    scale = _time_scale(snapshot, canvas)
     names = sorted(snapshot.nodes, key=lambda name: ("control" not in name, len(name), name))
-    lines = [_row("", [(ruler(snapshot.phase_schedule()[0], scale, canvas.glyphs), "dim")], "", canvas)]
+    lines = [_labelled_row("", [(phase_ruler(snapshot.phase_schedule()[0], scale, canvas.glyphs), "dim")], "", canvas)]
     rest = ""
     if len(names) > room - 1:
         shown = max(room - 2, 0)
@@ -155,8 +158,8 @@ def _nodes(snapshot: RunState, canvas: Canvas, room: int) -> list[Line]:
         names = [name for name in names if name in worst]
     for name in names:
         last_s, ready = snapshot.nodes[name][-1]
-        value = "" if ready == "True" else f"not Ready {seconds(snapshot.at_s - last_s)}"
-        lines.append(_row(short_node(name), node_strip(snapshot.nodes[name], scale, canvas.glyphs), value, canvas))
+        value = "" if ready == "True" else f"not Ready {format_duration(snapshot.at_s - last_s)}"
+        lines.append(_labelled_row(short_node(name), node_strip(snapshot.nodes[name], scale, canvas.glyphs), value, canvas))
     if rest:
         lines.append([(rest, "dim")])
     return lines
@@ -168,17 +171,17 @@ def _not_ready_s(snapshot: RunState, name: str) -> float:
     return sum(end_s - at_s for (at_s, ready), end_s in zip(changes, ends, strict=True) if ready != "True")
 
 
-def _series(snapshot: RunState, canvas: Canvas) -> list[Line]:
-    scale, texts = _scale(snapshot, canvas), figures(snapshot)
+def _sparkline_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
+    scale, texts = _time_scale(snapshot, canvas), sparkline_value_texts(snapshot)
     lines = []
     for name, row in snapshot.rows.items():
-        strip = sparkline(row, scale, canvas.glyphs, MEASURES[name])
+        strip = sparkline(row, scale, canvas.glyphs, SPARKLINE_SCALES[name])
         label = (
             name
-            if canvas.width >= WIDE_COLUMNS_MIN
+            if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN
             else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _shorten_figure(texts[name])}"
         )
-        lines.append(_row(label, strip, texts[name], canvas))
+        lines.append(_labelled_row(label, strip, texts[name], canvas))
     return lines
 
 
@@ -187,19 +190,21 @@ def _shorten_figure(figure: str) -> str:
     return "".join(figure.split(" ")[:2]) if figure != "?" else figure
 
 
-def _pods(snapshot: RunState, canvas: Canvas) -> list[Line]:
+def _pod_count_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the pod counts in one line, or in two on a narrow terminal."""
-    width = LABEL if canvas.width >= WIDE_COLUMNS_MIN else 6
-    rows = textwrap.wrap(pods(snapshot), max(canvas.width - width, 1)) or [""]
+    width = LABEL_COLUMNS if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN else 6
+    rows = textwrap.wrap(format_pod_counts(snapshot), max(canvas.width - width, 1)) or [""]
     return [[(("pods" if number == 0 else "").ljust(width), "dim"), (row, "")] for number, row in enumerate(rows[:2])]
 
 
-def _faults(snapshot: RunState, canvas: Canvas) -> list[Line]:
-    texts = [(fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()] or [("none open", "")]
-    width = LABEL if canvas.width >= WIDE_COLUMNS_MIN else 6
-    if canvas.width >= WIDE_COLUMNS_MIN:
+def _fault_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
+    texts = [(describe_active_fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()] or [
+        ("none open", "")
+    ]
+    width = LABEL_COLUMNS if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN else 6
+    if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN:
         return [[("faults".ljust(width) if number == 0 else " " * width, "dim"), entry] for number, entry in enumerate(texts)]
-    lines: list[Line] = []
+    lines: list[StyledLine] = []
     for text, style in texts:
         first, _, rest = text.partition(", ")
         lines.append([("fault".ljust(width), "dim"), (first, style)])
@@ -208,38 +213,40 @@ def _faults(snapshot: RunState, canvas: Canvas) -> list[Line]:
     return lines
 
 
-def _chain(snapshot: RunState, canvas: Canvas) -> list[Line]:
+def _link_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the links that the run measures, as many per line as fit."""
     if snapshot.links is None:
-        return [[("chain".ljust(LABEL), "dim"), ("not judged yet", "dim")]]
-    per_line = max((canvas.width + 1) // LINK_COLUMNS, 1)
-    cells = [_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
-    return [merge_pieces([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)]
+        return [[("chain".ljust(LABEL_COLUMNS), "dim"), ("not judged yet", "dim")]]
+    per_line = max((canvas.width + 1) // COLUMNS_PER_LINK, 1)
+    cells = [_link_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
+    return [
+        merge_same_style([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)
+    ]
 
 
-def _cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> Line:
+def _link_cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> StyledLine:
     name = LINKS[link_status.link].short
     if link_status.fired_at_s is None:
         style = "" if link_status.link in snapshot.experiment.get("expected", {}).get("links", ()) else "dim"
-        return [(f"{glyphs.quiet} {link_status.link} {name}"[: LINK_COLUMNS - 1].ljust(LINK_COLUMNS), style)]
+        return [(f"{glyphs.quiet} {link_status.link} {name}"[: COLUMNS_PER_LINK - 1].ljust(COLUMNS_PER_LINK), style)]
     when = f" {link_status.fired_at_s - snapshot.origin_s:.0f}s"
-    text = f"{glyphs.fired} {link_status.link} {name}"[: LINK_COLUMNS - 1 - len(when)] + when
-    return [(text.ljust(LINK_COLUMNS), "bold red" if link_status.recovered_at_s is None else "yellow")]
+    text = f"{glyphs.fired} {link_status.link} {name}"[: COLUMNS_PER_LINK - 1 - len(when)] + when
+    return [(text.ljust(COLUMNS_PER_LINK), "bold red" if link_status.recovered_at_s is None else "yellow")]
 
 
-def _help(canvas: Canvas) -> list[Line]:
+def _help_lines(canvas: Canvas) -> list[StyledLine]:
     signs = [(getattr(canvas.glyphs, name), meaning) for name, meaning in LEGEND]
     signs.append((canvas.glyphs.levels[0] + canvas.glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"))
     keys, legend = ([[(f"{sign:8}{meaning}", "")] for sign, meaning in rows] for rows in (canvas.help, signs))
     return [[("keys", "bold")], *keys, [], [("signs", "bold")], *legend, *([[(canvas.keys, "dim")]] if canvas.keys else [])]
 
 
-def _fit_to_canvas(lines: Sequence[Line], canvas: Canvas) -> list[Line]:
-    return [_truncate(line, canvas.width) for line in lines[: canvas.height]]
+def _fit_to_canvas(lines: Sequence[StyledLine], canvas: Canvas) -> list[StyledLine]:
+    return [_truncate_line(line, canvas.width) for line in lines[: canvas.height]]
 
 
-def _truncate(line: Line, width: int) -> Line:
-    pieces: Line = []
+def _truncate_line(line: StyledLine, width: int) -> StyledLine:
+    pieces: StyledLine = []
     left = width
     for text, style in line:
         pieces.append((text[:left], style))

@@ -13,7 +13,7 @@ POLL_INTERVAL_S = 0.5
 """The end of a run waits at most this long for the thread that reads keys. A key itself is read at once."""
 
 
-class Keys:
+class KeyHandler:
     """Interprets key presses, independently of the terminal.
 
     Args:
@@ -31,11 +31,11 @@ class Keys:
         self._over = False
         self.paused = False
 
-    def listen(self) -> None:
+    def note_keyboard_available(self) -> None:
         """Note that a keyboard is available."""
         self._has_keyboard = True
 
-    def over(self) -> None:
+    def note_run_ended(self) -> None:
         """Hide the keys, because the run has ended."""
         self._over = True
         self.paused = self._help_shown = False
@@ -56,7 +56,7 @@ class Keys:
         elif key == "q" and self._leave is not None:
             self._leave()
 
-    def line(self) -> str:
+    def bottom_line(self) -> str:
         """Return the last line of the screen."""
         if not self._has_keyboard or self._over:
             return ""
@@ -68,9 +68,9 @@ class Keys:
             return "any key: back"
         if self.paused:
             return "VIEW PAUSED, the run continues. p: resume"
-        return ", ".join(f"{key}: {meaning}" for key, meaning in self._offered())
+        return ", ".join(f"{key}: {meaning}" for key, meaning in self._available_keys())
 
-    def help(self) -> Sequence[tuple[str, str]]:
+    def help_entries(self) -> Sequence[tuple[str, str]]:
         """Return each key and its explanation, while help is shown."""
         if not self._help_shown:
             return ()
@@ -79,16 +79,19 @@ class Keys:
             "a": "heal all faults, abort the run, and judge what was measured",
             "q": "stop watching; the run continues",
         }
-        return [*((key, meanings.get(key, words)) for key, words in self._offered()), ("Ctrl-C", meanings["a" if self._abort else "q"])]
+        return [
+            *((key, meanings.get(key, words)) for key, words in self._available_keys()),
+            ("Ctrl-C", meanings["a" if self._abort else "q"]),
+        ]
 
-    def _offered(self) -> list[tuple[str, str]]:
+    def _available_keys(self) -> list[tuple[str, str]]:
         abort = [("a", "abort")] if self._abort is not None else []
         leave = [("q", "quit")] if self._leave is not None else []
         return [("p", "pause"), *abort, *leave, ("?", "help")]
 
 
 @contextmanager
-def read_keys(keys: Keys, changed: Callable[[], None]) -> Iterator[None]:
+def read_keys(keys: KeyHandler, changed: Callable[[], None]) -> Iterator[None]:
     """Pass typed keys to `keys` while this block runs. Does nothing without a terminal, or in the background.
 
     Args:
@@ -101,10 +104,10 @@ def read_keys(keys: Keys, changed: Callable[[], None]) -> Iterator[None]:
     descriptor = sys.stdin.fileno()
     before = termios.tcgetattr(descriptor)
     ended = threading.Event()
-    reader = threading.Thread(target=_read, args=(descriptor, keys, changed, ended), name="keys", daemon=True)
+    reader = threading.Thread(target=_read_keys_until_ended, args=(descriptor, keys, changed, ended), name="keys", daemon=True)
     try:
         tty.setcbreak(descriptor, termios.TCSANOW)  # This mode keeps keyboard signals such as Ctrl-C.
-        keys.listen()
+        keys.note_keyboard_available()
         reader.start()
         yield
     finally:
@@ -114,7 +117,7 @@ def read_keys(keys: Keys, changed: Callable[[], None]) -> Iterator[None]:
         reader.join(2 * POLL_INTERVAL_S)
 
 
-def _read(descriptor: int, keys: Keys, changed: Callable[[], None], ended: threading.Event) -> None:
+def _read_keys_until_ended(descriptor: int, keys: KeyHandler, changed: Callable[[], None], ended: threading.Event) -> None:
     while not ended.is_set():
         readable, _, _ = select([descriptor], [], [], POLL_INTERVAL_S)
         if not readable or ended.is_set():

@@ -12,9 +12,9 @@ from lab.report.run.state import LinkStatus
 def judge_links(events: list[Event]) -> list[LinkStatus]:
     """Return the status of every link after these events. All are unknown until the steady phase has ended."""
     history = History(events)
-    return statuses(check_all_links(history, RunTimes.from_history(history)))
+    return to_link_statuses(check_all_links(history, RunTimes.from_history(history)))
 
 
-def statuses(results: Sequence[LinkResult]) -> list[LinkStatus]:
+def to_link_statuses(results: Sequence[LinkResult]) -> list[LinkStatus]:
     """Reduce the checkers' results to what the terminal shows."""
     return [LinkStatus(result.link, result.title, result.status, result.fired_at_s, result.recovered_at_s) for result in results]

@@ -26,24 +26,24 @@ from lab.adapters.site import LocalSite, listen, listener_url
 from lab.checkers.result import LinkResult
 from lab.core.errors import LabError
 from lab.history.tail import HistoryTail
-from lab.live.link_status import statuses
+from lab.live.link_status import to_link_statuses
 from lab.report.run.state import LinkStatus
 from lab.report.serve.growing_run import GrowingRun
 from lab.report.serve.live_page import HttpReply, LivePage
 
-PORT = 8320
+LIVE_PAGE_PORT = 8320
 """The page prefers this port, next to that of `lab serve`, so that a bookmark works for the next run too."""
 NICENESS = 19
 """The monitor has the lowest priority, so that probes, nodes and load go first."""
-END_WITHIN_S = 10.0
+EXIT_TIMEOUT_S = 10.0
 """At the lowest priority, a process needs seconds to end on a busy machine."""
-LINGER_S = 15.0
+SERVE_AFTER_RUN_S_MAX = 15.0
 """After the run, the monitor serves until each viewer has the final report, but at most for this long."""
 
-_serving: ContextVar["Monitor | None"] = ContextVar("serving", default=None)
+_page_serving_monitor: ContextVar["MonitorProcess | None"] = ContextVar("serving", default=None)
 
 
-class Monitor:
+class MonitorProcess:
     """Starts and controls the child process. If the child fails, the run goes on without links and page.
 
     Raises:
@@ -56,67 +56,67 @@ class Monitor:
         self._reader: threading.Thread | None = None
 
     @contextlib.contextmanager
-    def following(self, run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
+    def follow_run(self, run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
         """Follow the run in this folder while the block runs. Another thread calls `on_change` whenever a link has changed."""
-        self._reader = threading.Thread(target=self._read, args=(on_change,), name="links", daemon=True)
+        self._reader = threading.Thread(target=self._read_link_updates, args=(on_change,), name="links", daemon=True)
         self._reader.start()
         self._child.send(json.dumps(str(run.absolute())).encode() + b"\n")
         try:
             yield
         finally:
             self._child.send(b"\n")
-            self._reader.join(END_WITHIN_S)
+            self._reader.join(EXIT_TIMEOUT_S)
 
     def close(self) -> None:
         """End the process. If it has followed a run, it first gets the time to hand the report to its viewers."""
         if self._reader:
-            self._child.close_stdin_and_wait(LINGER_S + END_WITHIN_S)
-        self._child.end(END_WITHIN_S)
+            self._child.close_stdin_and_wait(SERVE_AFTER_RUN_S_MAX + EXIT_TIMEOUT_S)
+        self._child.end(EXIT_TIMEOUT_S)
         if self._reader:
-            self._reader.join(END_WITHIN_S)
+            self._reader.join(EXIT_TIMEOUT_S)
         self._child.output.close()
 
-    def _read(self, on_change: Callable[[list[LinkStatus]], None]) -> None:
+    def _read_link_updates(self, on_change: Callable[[list[LinkStatus]], None]) -> None:
         for line in self._child.output:
             with contextlib.suppress(ValueError, TypeError):  # The last line is cut off if the process was killed.
                 on_change([LinkStatus(**fields) for fields in json.loads(line)])
 
 
 @contextlib.contextmanager
-def live_page() -> Iterator[str | None]:
+def serve_live_page() -> Iterator[str | None]:
     """Serve the page of the one run that starts within the block. Yield its address, or None if it cannot be served."""
-    for port in (PORT, 0):
+    for port in (LIVE_PAGE_PORT, 0):
         try:
             with listen(port) as listener:
-                address, monitor = listener_url(listener), Monitor(listener)
+                address, monitor = listener_url(listener), MonitorProcess(listener)
             break
         except LabError:
             continue
     else:
         yield None
         return
-    token = _serving.set(monitor)
+    token = _page_serving_monitor.set(monitor)
     try:
         yield address
     finally:
-        _serving.reset(token)
+        _page_serving_monitor.reset(token)
         monitor.close()
 
 
 @contextlib.contextmanager
-def monitored(run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
+def monitor_run(run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
     """Follow a run with the monitor of the enclosing `live_page`, or else with a new one that serves no page.
 
     Raises:
         Unavailable: the process cannot be started.
     """
     with contextlib.ExitStack() as stack:
-        monitor = _serving.get() or stack.enter_context(contextlib.closing(Monitor()))
-        with monitor.following(run, on_change):
+        monitor = _page_serving_monitor.get() or stack.enter_context(contextlib.closing(MonitorProcess()))
+        with monitor.follow_run(run, on_change):
             yield
 
 
-class _Child:
+class _MonitorChildProcess:
     """Implements the child's side."""
 
     def __init__(self) -> None:
@@ -129,7 +129,7 @@ class _Child:
     def main(self, arguments: Sequence[str]) -> None:
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
         if arguments:
-            site = LocalSite(self._answer, socket.socket(fileno=int(arguments[0])))
+            site = LocalSite(self._answer_request, socket.socket(fileno=int(arguments[0])))
             threading.Thread(target=site.serve, args=(None,), daemon=True).start()
         with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as commands:  # A buffer would hide the second line from `select`.
             self._folder = Path(json.loads(commands.readline()))
@@ -140,13 +140,13 @@ class _Child:
                 self._run.update(force=True)
                 os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # The parent waits for the end of this output.
             commands.read()
-        deadline_s = self._clock.now_s() + LINGER_S
+        deadline_s = self._clock.now_s() + SERVE_AFTER_RUN_S_MAX
         while self._page.count_viewers() and self._final_report() and self._clock.now_s() < deadline_s:
             self._clock.sleep(0.5)
         if arguments:
-            site.finish_replies(END_WITHIN_S / 2)
+            site.finish_replies(EXIT_TIMEOUT_S / 2)
 
-    def _answer(self, address: str) -> HttpReply:
+    def _answer_request(self, address: str) -> HttpReply:
         parts = urlsplit(address)
         if parts.path != "/":
             return HttpReply(404, "text/plain; charset=utf-8", b"This server only has the page of the current run, at /.\n")
@@ -157,7 +157,7 @@ class _Child:
         return report.read_bytes() if report and report.is_file() else None
 
     def _print_changes(self, results: Sequence[LinkResult]) -> None:
-        if (links := statuses(results)) != self._printed:
+        if (links := to_link_statuses(results)) != self._printed:
             self._printed = links
             sys.stdout.write(json.dumps([asdict(link) for link in links]) + "\n")
             sys.stdout.flush()
@@ -165,6 +165,6 @@ class _Child:
 
 if __name__ == "__main__":
     try:
-        _Child().main(sys.argv[1:])
+        _MonitorChildProcess().main(sys.argv[1:])
     except (LabError, OSError, ValueError):
         sys.exit(1)

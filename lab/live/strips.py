@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
-Piece = tuple[str, str]
+StyledText = tuple[str, str]
 """A piece is a text and its style."""
 
 
@@ -33,18 +33,18 @@ class Glyphs:
     dash: str
 
 
-UNICODE = Glyphs("▁▂▃▄▅▆▇█", "─", "█", "▒", "·", "●", "○", "▏", "·")
-ASCII = Glyphs("_.:-=+*#", "-", "#", "?", " ", "*", "o", "|", "-")
+UNICODE_GLYPHS = Glyphs("▁▂▃▄▅▆▇█", "─", "█", "▒", "·", "●", "○", "▏", "·")
+ASCII_GLYPHS = Glyphs("_.:-=+*#", "-", "#", "?", " ", "*", "o", "|", "-")
 
 
-RANKS = (("ready", "green"), ("unknown", "red"), ("not_ready", "red"))
+NODE_STATE_STYLES = (("ready", "green"), ("unknown", "red"), ("not_ready", "red"))
 """A node's states are listed from best to worst, each with its glyph and style."""
 EPSILON_S = 1e-6
 """A span that ends exactly where a column begins is not in that column."""
 
 
 @dataclass(frozen=True, slots=True)
-class Scale:
+class TimeScale:
     """Maps seconds to columns: `columns` of them from `begin_s` to `end_s`. There is data up to `now_s`."""
 
     begin_s: float
@@ -52,35 +52,35 @@ class Scale:
     now_s: float
     columns: int
 
-    def column(self, at_s: float) -> int:
+    def column_at(self, at_s: float) -> int:
         """Return the column of a moment, clamped to the first and the last."""
         share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
         return min(max(int(share * self.columns), 0), self.columns - 1)
 
 
-def ruler(phases: Sequence[tuple[str, float]], scale: Scale, glyphs: Glyphs) -> str:
+def phase_ruler(phases: Sequence[tuple[str, float]], scale: TimeScale, glyphs: Glyphs) -> str:
     """Return the names of the phases, each at its start and cut off at the next."""
     text = ""
     for name, begin_s in phases:
-        start = scale.column(begin_s)
+        start = scale.column_at(begin_s)
         text = text[:start].ljust(start) + glyphs.mark + name
     return text[: scale.columns].ljust(scale.columns)
 
 
-def node_strip(changes: Sequence[tuple[float, str]], scale: Scale, glyphs: Glyphs) -> list[Piece]:
+def node_strip(changes: Sequence[tuple[float, str]], scale: TimeScale, glyphs: Glyphs) -> list[StyledText]:
     """Draw one node over time. Each column shows its worst state."""
     ends = [*(at_s for at_s, _ in changes[1:]), scale.now_s]
     spans = [(at_s, end_s, state) for (at_s, state), end_s in zip(changes, ends, strict=False)]
-    pieces: list[Piece] = [(" ", "")] * scale.columns
-    for begin_s, end_s, state in sorted(spans, key=lambda span: _rank(span[2])):  # Worse states overwrite better ones.
-        first, last = scale.column(begin_s), scale.column(max(end_s - EPSILON_S, begin_s))
-        glyph, style = RANKS[_rank(state)]
+    pieces: list[StyledText] = [(" ", "")] * scale.columns
+    for begin_s, end_s, state in sorted(spans, key=lambda span: _node_state_severity(span[2])):  # Worse states overwrite better ones.
+        first, last = scale.column_at(begin_s), scale.column_at(max(end_s - EPSILON_S, begin_s))
+        glyph, style = NODE_STATE_STYLES[_node_state_severity(state)]
         pieces[first : last + 1] = [(getattr(glyphs, glyph), style)] * (last + 1 - first)
-    return merge_pieces(_future_columns(pieces, scale, glyphs))
+    return merge_same_style(_mark_future_columns(pieces, scale, glyphs))
 
 
 @dataclass(frozen=True, slots=True)
-class Measure:
+class SparklineScale:
     """A measure is the vertical scale of a sparkline.
 
     Args:
@@ -94,12 +94,12 @@ class Measure:
     logarithmic: bool = False
     least: bool = False
 
-    def height(self, value: float) -> float:
+    def scaled_value(self, value: float) -> float:
         """Return the position of a value on the scale, before it is normalised."""
         return math.log10(max(value, self.low)) if self.logarithmic else value
 
 
-def sparkline(row: Mapping[int, float], scale: Scale, glyphs: Glyphs, measure: Measure) -> list[Piece]:
+def sparkline(row: Mapping[int, float], scale: TimeScale, glyphs: Glyphs, measure: SparklineScale) -> list[StyledText]:
     """Draw a series over time, with blanks where there are no samples.
 
     Args:
@@ -108,24 +108,27 @@ def sparkline(row: Mapping[int, float], scale: Scale, glyphs: Glyphs, measure: M
         glyphs: characters of the terminal.
         measure: maps values to levels.
     """
-    values = _columns(row, scale, least=measure.least)
-    low, high = measure.height(measure.low), measure.height(max([measure.high, *(value for value in values if value is not None)]))
+    values = _extreme_per_column(row, scale, least=measure.least)
+    low, high = (
+        measure.scaled_value(measure.low),
+        measure.scaled_value(max([measure.high, *(value for value in values if value is not None)])),
+    )
     top = len(glyphs.levels) - 1
     pieces = [
         (" ", "")
         if value is None
-        else (glyphs.levels[min(max(int((measure.height(value) - low) / (high - low) * (top + 1)), 0), top)], "cyan")
+        else (glyphs.levels[min(max(int((measure.scaled_value(value) - low) / (high - low) * (top + 1)), 0), top)], "cyan")
         for value in values
     ]
-    return merge_pieces(_future_columns(pieces, scale, glyphs))
+    return merge_same_style(_mark_future_columns(pieces, scale, glyphs))
 
 
-def merge_pieces(pieces: Sequence[Piece]) -> list[Piece]:
+def merge_same_style(pieces: Sequence[StyledText]) -> list[StyledText]:
     """Merge adjacent pieces of the same style, which makes drawing cheaper."""
     return [("".join(text for text, _ in alike), style) for style, alike in groupby(pieces, key=lambda piece: piece[1])]
 
 
-def _columns(row: Mapping[int, float], scale: Scale, *, least: bool) -> list[float | None]:
+def _extreme_per_column(row: Mapping[int, float], scale: TimeScale, *, least: bool) -> list[float | None]:
     """Return the highest or lowest value of each column. This is a plain loop, because it runs three times per redraw."""
     values: list[float | None] = [None] * scale.columns
     factor, last = scale.columns / max(scale.end_s - scale.begin_s, EPSILON_S), scale.columns - 1
@@ -138,11 +141,11 @@ def _columns(row: Mapping[int, float], scale: Scale, *, least: bool) -> list[flo
     return values
 
 
-def _future_columns(pieces: list[Piece], scale: Scale, glyphs: Glyphs) -> list[Piece]:
+def _mark_future_columns(pieces: list[StyledText], scale: TimeScale, glyphs: Glyphs) -> list[StyledText]:
     """Mark the columns that are still to come."""
-    begun = scale.column(scale.now_s) + 1 if scale.now_s < scale.end_s else scale.columns
+    begun = scale.column_at(scale.now_s) + 1 if scale.now_s < scale.end_s else scale.columns
     return [*pieces[:begun], *[(glyphs.ahead, "dim")] * (scale.columns - begun)]
 
 
-def _rank(state: str) -> int:
+def _node_state_severity(state: str) -> int:
     return {"True": 0, "False": 2}.get(state, 1)

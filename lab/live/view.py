@@ -15,84 +15,87 @@ from rich.text import Text
 
 from lab.core.errors import Unavailable
 from lab.history.history import Event
-from lab.live.frame import Canvas, figures, frame, pods
-from lab.live.keys import Keys, read_keys
-from lab.live.monitor import monitored
-from lab.live.printable import printable
-from lab.live.strips import ASCII, UNICODE
+from lab.live.frame import Canvas, format_pod_counts, lay_out_frame, sparkline_value_texts
+from lab.live.keys import KeyHandler, read_keys
+from lab.live.monitor import monitor_run
+from lab.live.printable import escape_control_characters
+from lab.live.strips import ASCII_GLYPHS, UNICODE_GLYPHS
 from lab.report.run.state import LinkStatus, RunState, RunTracker
 
 REFRESH_HZ = 1
 """The view counts in whole seconds, and each redraw takes CPU that the probes need."""
-LINE_EVERY_S = 10.0
+STATUS_LINE_INTERVAL_S = 10.0
 """Without a terminal, a status line is printed at this interval, which keeps a CI log short."""
-SPARE_LINES = 2
+FREE_LINES_BELOW_VIEW = 2
 """These lines stay free below the view, for the run's own progress and the cursor."""
 
 
-class Screen:
+class TerminalOutput:
     """Draws the view on a terminal whenever Rich refreshes it."""
 
-    def __init__(self, model: RunTracker, console: Console, keys: Keys) -> None:
-        self._model = model
+    def __init__(self, model: RunTracker, console: Console, keys: KeyHandler) -> None:
+        self._tracker = model
         self._console = console
         self.keys = keys
         self._seen = (0.0, console.get_time())
         self._frozen: RunState | None = None
 
     def observe(self, event: Event) -> None:
-        self._model.observe(event)
+        self._tracker.observe(event)
         self._seen = (event.at_s, self._console.get_time())
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        self._model.update_links(links)
+        self._tracker.update_links(links)
 
     def __rich__(self) -> RenderableType:
         """Draw the view. This never raises, because Rich also calls it when the run prints a line."""
         try:
-            return self._draw()
+            return self._render_current_state()
         except Exception as error:  # noqa: BLE001  # An error must not reach the run.
             return Text(f"error: the live view cannot be drawn ({type(error).__name__}: {error}); the run continues")
 
-    def _draw(self) -> RenderableType:
+    def _render_current_state(self) -> RenderableType:
         at_s, seen_s = self._seen
-        snapshot = (self.keys.paused and self._frozen) or self._model.snapshot(at_s + self._console.get_time() - seen_s)
+        snapshot = (self.keys.paused and self._frozen) or self._tracker.snapshot(at_s + self._console.get_time() - seen_s)
         self._frozen = snapshot if self.keys.paused else None
-        return draw(snapshot, self._console, self.keys.line(), self.keys.help())
+        return render_state(snapshot, self._console, self.keys.bottom_line(), self.keys.help_entries())
 
 
-class PlainLines:
+class PlainLineOutput:
     """Prints one line per change and a periodic status line, for output that is not a terminal."""
 
     def __init__(self, model: RunTracker, console: Console) -> None:
-        self._model = model
+        self._tracker = model
         self._console = console
-        self._next_s = LINE_EVERY_S
+        self._next_s = STATUS_LINE_INTERVAL_S
         self._lock = threading.Lock()
 
     def observe(self, event: Event) -> None:
-        message = self._model.observe(event)
+        message = self._tracker.observe(event)
         if message:
-            self._line(event.at_s, message)
+            self._print_timed_line(event.at_s, message)
         elif event.at_s >= self._next_s:
-            self._next_s = event.at_s + LINE_EVERY_S
-            self._line(event.at_s, summary(self._model.snapshot(event.at_s)))
+            self._next_s = event.at_s + STATUS_LINE_INTERVAL_S
+            self._print_timed_line(event.at_s, format_status_line(self._tracker.snapshot(event.at_s)))
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        for message in self._model.update_links(links):
-            self._line(self._model.state.at_s, message)
+        for message in self._tracker.update_links(links):
+            self._print_timed_line(self._tracker.state.at_s, message)
 
-    def _line(self, at_s: float, text: str) -> None:
+    def _print_timed_line(self, at_s: float, text: str) -> None:
         with self._lock:
             self._console.print(
-                f"{at_s - self._model.state.origin_s:6.0f} s  {printable(text)}", markup=False, highlight=False, soft_wrap=True
+                f"{at_s - self._tracker.state.origin_s:6.0f} s  {escape_control_characters(text)}",
+                markup=False,
+                highlight=False,
+                soft_wrap=True,
             )
 
 
 class LiveView:
     """Receives the events of a run. Never raises, so that a problem of the view cannot harm the run."""
 
-    def __init__(self, output: Screen | PlainLines, console: Console) -> None:
+    def __init__(self, output: TerminalOutput | PlainLineOutput, console: Console) -> None:
         self._output = output
         self._console = console
         self._monitoring = contextlib.ExitStack()
@@ -104,21 +107,21 @@ class LiveView:
         return (self.observe,)
 
     def observe(self, event: Event) -> None:
-        self._guarded(lambda: self._output.observe(event))
+        self._show_or_disable_view(lambda: self._output.observe(event))
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        self._guarded(lambda: self._output.update_links(links))
+        self._show_or_disable_view(lambda: self._output.update_links(links))
 
     def opened(self, folder: Path) -> None:
         """Start judging the links of the run in `folder`. If that is not possible, the view goes on without them."""
         with contextlib.suppress(Unavailable):
-            self._monitoring.enter_context(monitored(folder, self.update_links))
+            self._monitoring.enter_context(monitor_run(folder, self.update_links))
 
     def close(self) -> None:
         """Stop judging the links."""
         self._monitoring.close()
 
-    def _guarded(self, show: Callable[[], object]) -> None:
+    def _show_or_disable_view(self, show: Callable[[], object]) -> None:
         """If showing something fails, report it once and show nothing more, so that the run can go on and heal."""
         if self._failed:
             return
@@ -133,45 +136,48 @@ class LiveView:
 @contextmanager
 def live_view(console: Console) -> Iterator[LiveView]:
     """Show the run of this process on `console` while the block runs. The abort key does the same as Ctrl-C: heal all faults, and stop."""
-    keys = Keys(abort=lambda: os.kill(os.getpid(), signal.SIGINT))
-    with display(RunTracker(), console, keys) as output, contextlib.closing(LiveView(output, console)) as view:
+    keys = KeyHandler(abort=lambda: os.kill(os.getpid(), signal.SIGINT))
+    with open_output(RunTracker(), console, keys) as output, contextlib.closing(LiveView(output, console)) as view:
         yield view
 
 
 @contextmanager
-def display(model: RunTracker, console: Console, keys: Keys) -> Iterator[Screen | PlainLines]:
+def open_output(model: RunTracker, console: Console, keys: KeyHandler) -> Iterator[TerminalOutput | PlainLineOutput]:
     """Show `model` while the block runs: as a picture with keys if the console can redraw one, otherwise as lines."""
     if not console.is_interactive:
-        yield PlainLines(model, console)
+        yield PlainLineOutput(model, console)
         return
-    screen = Screen(model, console, keys)
+    screen = TerminalOutput(model, console, keys)
     with Live(screen, console=console, refresh_per_second=REFRESH_HZ) as live, read_keys(keys, live.refresh):
         try:
             yield screen
         finally:
-            keys.over()
+            keys.note_run_ended()
 
 
-def draw(snapshot: RunState, console: Console, keys: str = "", help_lines: Sequence[tuple[str, str]] = ()) -> RenderableType:
+def render_state(snapshot: RunState, console: Console, keys: str = "", help_lines: Sequence[tuple[str, str]] = ()) -> RenderableType:
     """Draw the state in the current size of the terminal. The last column stays free, because some terminals wrap there."""
-    glyphs = UNICODE if console.encoding.startswith("utf") else ASCII
-    page = Canvas(console.size.width - 1, max(console.size.height - SPARE_LINES, 1), glyphs, keys, help_lines)
+    glyphs = UNICODE_GLYPHS if console.encoding.startswith("utf") else ASCII_GLYPHS
+    page = Canvas(console.size.width - 1, max(console.size.height - FREE_LINES_BELOW_VIEW, 1), glyphs, keys, help_lines)
     segments = []  # The lines already fit, and Rich would spend most of the time measuring them.
-    for line in frame(snapshot, page):
-        segments += [Segment.line(), *(Segment(printable(text), console.get_style(style) if style else None) for text, style in line)]
+    for line in lay_out_frame(snapshot, page):
+        segments += [
+            Segment.line(),
+            *(Segment(escape_control_characters(text), console.get_style(style) if style else None) for text, style in line),
+        ]
     return Segments(segments[1:])
 
 
-def summary(snapshot: RunState) -> str:
+def format_status_line(snapshot: RunState) -> str:
     """Return the state of a run in one line."""
     down = sorted(name for name, changes in snapshot.nodes.items() if changes[-1][1] != "True")
     ready = f"{len(snapshot.nodes) - len(down)} of {len(snapshot.nodes)} Ready{' (not: ' + ', '.join(down) + ')' if down else ''}"
-    texts = figures(snapshot)
+    texts = sparkline_value_texts(snapshot)
     allowed = "" if (planned_s := snapshot.planned_s(snapshot.phase)) is None else f" of {planned_s:.0f} s"
     parts = [
         f"{'SIMULATED, ' if snapshot.simulated else ''}phase: {snapshot.phase}, {snapshot.phase_s:.0f} s{allowed}",
         f"nodes: {ready if snapshot.nodes else '?'}",
-        f"pods: {pods(snapshot)}",
+        f"pods: {format_pod_counts(snapshot)}",
         f"Consul read p99: {texts['p99']}",
         f"members: {texts['members']}",
         f"log backlog: {texts['backlog']}",

@@ -10,24 +10,24 @@ from rich.console import Console
 from lab.core.clock import Clock
 from lab.history.history import Event, History
 from lab.history.tail import HistoryTail
-from lab.live.keys import Keys
+from lab.live.keys import KeyHandler
 from lab.live.link_status import judge_links
-from lab.live.view import PlainLines, Screen, display, draw
+from lab.live.view import PlainLineOutput, TerminalOutput, open_output, render_state
 from lab.report.run.state import RunTracker
 from lab.report.serve.growing_run import Replay
 
-TICK_S = 0.5
+HISTORY_POLL_INTERVAL_S = 0.5
 """The history is read at this interval, which is half the refresh interval."""
-CPU_SHARE = 0.01
+JUDGING_CPU_SHARE = 0.01
 """Judging a run in progress may use this share of one core. It is low, because the machine is being measured."""
-CPU_SHARE_REPLAY = 0.05
+REPLAY_JUDGING_CPU_SHARE = 0.05
 """Judging a replay may use this share of one core, so that links appear near their time even at 20 times the speed."""
 
 
-class _Feeder:
+class _EventForwarder:
     """Passes events to the view, and judges the links from time to time."""
 
-    def __init__(self, output: Screen | PlainLines, clock: Clock, cpu_share: float) -> None:
+    def __init__(self, output: TerminalOutput | PlainLineOutput, clock: Clock, cpu_share: float) -> None:
         self._output = output
         self._clock = clock
         self._cpu_share = cpu_share
@@ -35,7 +35,7 @@ class _Feeder:
         self._next_s = clock.now_s()
         self._unjudged = False
 
-    def show(self, events: Sequence[Event]) -> None:
+    def forward_events(self, events: Sequence[Event]) -> None:
         """Show more of the history. Judge it if the CPU share allows, and always when the run has ended."""
         for event in events:
             self._output.observe(event)
@@ -48,7 +48,7 @@ class _Feeder:
             self._next_s = now_s + (self._clock.now_s() - now_s) / self._cpu_share
 
 
-def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool]) -> str:
+def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bool]) -> str:
     """Show a run in progress, until it ends, its process is gone, or the user leaves.
 
     Args:
@@ -64,29 +64,29 @@ def follow(run: Path, console: Console, clock: Clock, alive: Callable[[], bool])
         Refused: there is no history, or it is damaged.
     """
     tail, model, left = HistoryTail.for_run(run), RunTracker(), threading.Event()
-    with display(model, console, Keys(leave=left.set)) as output:
-        feeder = _Feeder(output, clock, CPU_SHARE)
+    with open_output(model, console, KeyHandler(leave=left.set)) as output:
+        feeder = _EventForwarder(output, clock, JUDGING_CPU_SHARE)
         while True:
             written = alive()  # Ask before reading, so that the last events are not missed.
             events = tail.read_new_events()
-            feeder.show(events)
+            feeder.forward_events(events)
             if model.state.ended:
                 return f"the run has ended: {run}"
             if not written and not events:
                 end_s = model.state.at_s - model.state.origin_s
                 return f"the run was killed: its history ends at {end_s:.0f} s; heal its faults with: lab heal"
-            if left.wait(TICK_S):
+            if left.wait(HISTORY_POLL_INTERVAL_S):
                 return f"stopped watching; the run continues. To watch again: lab watch {quote(str(run))}"
 
 
-def replay(run: Path, console: Console, clock: Clock, speed: float) -> str:
-    """Replay a stored run at `speed` times its speed. Returns and raises like `follow`."""
+def replay_run(run: Path, console: Console, clock: Clock, speed: float) -> str:
+    """Replay a stored run at `speed` times its speed. Returns and raises like `follow_run`."""
     source, model, left = Replay(HistoryTail.for_run(run).read_new_events(), clock, speed), RunTracker(), threading.Event()
-    with display(model, console, Keys(leave=left.set)) as output:
-        feeder = _Feeder(output, clock, CPU_SHARE_REPLAY)
+    with open_output(model, console, KeyHandler(leave=left.set)) as output:
+        feeder = _EventForwarder(output, clock, REPLAY_JUDGING_CPU_SHARE)
         while not source.finished:
-            feeder.show(source.read_due_events())
-            if left.wait(TICK_S):
+            feeder.forward_events(source.read_due_events())
+            if left.wait(HISTORY_POLL_INTERVAL_S):
                 return f"stopped watching {run}"
     return f"end of {run}"
 
@@ -105,5 +105,5 @@ def print_state(run: Path, console: Console, at_s: float | None, *, from_steady:
     for event in events:
         model.observe(event)
     model.update_links(judge_links(events))
-    console.print(draw(model.snapshot(at_s or 0.0), console))
+    console.print(render_state(model.snapshot(at_s or 0.0), console))
     console.line()

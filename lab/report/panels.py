@@ -100,7 +100,7 @@ def legend_rows(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
 
 
 def legend_row(line: ChartLine, unit: str, times: RunTimes | None) -> dict[str, str]:
-    """Return one row of `figures`."""
+    """Return one row of `legend_rows`."""
     shown = line.points if line.own is None else line.own
     steady = format_range(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""

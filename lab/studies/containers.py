@@ -91,7 +91,7 @@ class ContainerRunner:
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
-        sizing = None if self._target else self._sizing(group, group_folders)
+        sizing = None if self._target else self._sizing_for_group(group, group_folders)
         self._verify_inputs()  # each run reads the components and the images again
         plan, folder = self._study.plan, self._study.folder / planned.folder
         if folder.exists():
@@ -110,9 +110,9 @@ class ContainerRunner:
             self._console.line(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
         return verdict
 
-    def _sizing(self, group: int, folders: Iterable[Path]) -> Sizing:
+    def _sizing_for_group(self, group: int, folders: Iterable[Path]) -> Sizing:
         if group not in self._sizings:
-            stored = (Sizing.of_run(folder) for folder in folders if is_conclusive(folder))
+            stored = (Sizing.of_run(folder) for folder in folders if has_conclusive_run(folder))
             self._sizings[group] = next(filter(None, stored), None) or kind_runner.measure_sizing(self._base_experiment(), self._console)
         return self._sizings[group]
 
@@ -137,10 +137,12 @@ class ContainerRunner:
         local = containers.image_ids() if engine.find() else {}
         pushed = self._cluster.installation.digests if self._cluster else {}
         sources = {"the image": local, "the pushed image": pushed}
-        self._study.verify({f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids})
+        self._study.verify_and_record_inputs(
+            {f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids}
+        )
 
 
-def is_conclusive(folder: Path) -> bool:
+def has_conclusive_run(folder: Path) -> bool:
     """Return whether the folder has a completed run whose verdict is not unknown."""
     verdict = completed_verdict(folder)
     return verdict is not None and verdict.verdict != "unknown"

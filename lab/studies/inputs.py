@@ -53,18 +53,18 @@ def _kustomize_files(folder: Path, visited: set[Path]) -> Iterator[Path]:
         content = YAML(typ="safe", pure=True).load(kustomization)
     except YAMLError:  # kustomize reports the syntax error
         return
-    for text in _strings(content):
+    for text in _nested_strings(content):
         path = folder / text.rpartition("=")[2]  # generators name a file as KEY=PATH
         with contextlib.suppress(OSError, ValueError):  # an inline patch is not a valid path
             yield from [path] if path.is_file() else _kustomize_files(path, visited)
 
 
-def _strings(node: object) -> Iterator[str]:
+def _nested_strings(node: object) -> Iterator[str]:
     if isinstance(node, str):
         yield node
     elif isinstance(node, dict | list):
         for child in node.values() if isinstance(node, dict) else node:
-            yield from _strings(child)
+            yield from _nested_strings(child)
 
 
 def _digest(contents: Iterable[bytes]) -> str:

@@ -42,7 +42,7 @@ def main() -> int:
     """Wait, remove the cluster, and return 0 if it is gone."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
-    command_log.begin(["reaper", *sys.argv[1:]])
+    command_log.open_log(["reaper", *sys.argv[1:]])
     sys.stdin.buffer.read()
     code = 0
     try:
@@ -50,7 +50,7 @@ def main() -> int:
     except LabError as error:
         terminal().error(error)
         code = error.exit_code
-    command_log.end(code)
+    command_log.close_log(code)
     return code
 
 

@@ -25,7 +25,7 @@ from lab.report.template import render_template
 
 _FIELDS_NOT_IN_SETTINGS_TABLE = ("experiment", "fidelity", "cause")
 SHORT_KEY_FIGURE_LABELS = ("nodes NotReady", "of the pods evicted", "Consul read p99", "gossip churn")
-"""The large screen has these labels for the figures of `tiles`."""
+"""The large screen has these labels for the figures of `key_figure_tiles`."""
 
 
 def render_report(history: History, verdict: Verdict, control: ControlRun | None = None) -> str:

@@ -1,6 +1,6 @@
 """Computes the state of a run from its events, independently of drawing, clocks and files.
 
-Pass each event to `RunTracker.see`; `RunTracker.snapshot` returns the state at a given moment.
+Pass each event to `RunTracker.observe`; `RunTracker.snapshot` returns the state at a given moment.
 """
 
 import math

@@ -6,7 +6,7 @@ from typing import Literal
 
 from lab.checkers.verdict import Verdict
 from lab.studies.edge.estimate import Axis, Estimate, estimate, runs_needed
-from lab.studies.sweep.plan import ATTEMPTS_MAX
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
 
 NODES_LOST, NO_RECOVERY = 3, 10
 """These are the numbers of the two links whose thresholds are searched."""
@@ -89,7 +89,7 @@ class Search:
     @property
     def inconclusive(self) -> bool:
         """Return whether the search has no conclusive run, or gave up because its last runs were all unknown."""
-        return all(run.fired(NODES_LOST) is None for run in self.runs[-ATTEMPTS_MAX:])
+        return all(run.fired(NODES_LOST) is None for run in self.runs[-RUN_ATTEMPTS_MAX:])
 
     def survives(self, value: float) -> bool | None:
         """Return whether the runs show that no node is lost up to this value, or None if they cannot tell yet."""

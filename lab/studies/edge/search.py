@@ -23,7 +23,7 @@ from lab.studies.edge.estimate import PRECISION, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
 from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun, Variant
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
 
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
@@ -59,7 +59,7 @@ class _Bisection:
 
     def next_value(self) -> float | None:
         """Return the value of the next run, or None if the search is over. The required value is tried if no run decides it."""
-        if self.unknown_in_a_row >= ATTEMPTS_MAX:
+        if self.unknown_in_a_row >= RUN_ATTEMPTS_MAX:
             return None
         required = self.spec.at_least
         return self._bisect() or (required if required and self.search.survives(required) is None else None)
@@ -123,20 +123,20 @@ def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConso
         Refused: the simulator does not support the experiment, or an input has changed.
     """
     from lab.backends import simulator  # noqa: PLC0415  # it takes seconds to load
-    from lab.studies.sweep.in_simulator import TIMEOUT_S, read_run, simulate  # noqa: PLC0415
+    from lab.studies.sweep.in_simulator import TIMEOUT_S, read_simulated_run, simulate_and_store  # noqa: PLC0415
 
     for experiment in spec.experiments_at(spec.axis.harmful):
         refuse_unsupported(experiment, "sim")
     simulator.ensure_compiled(console)
     folder.mkdir(parents=True, exist_ok=True)
-    runs = {file.stem: run for file in folder.glob("[0-9]*-*.json") if (run := read_run(file))}
+    runs = {file.stem: run for file in folder.glob("[0-9]*-*.json") if (run := read_simulated_run(file))}
     stored = {name: Trial(value, run.verdict) for name, run in runs.items() for value in _values_of(spec.field, run.settings)}
     with console.step(f"Simulating {spec.plan.experiment}", TIMEOUT_S) as step:
 
         def execute(run: PlannedRun, value: float) -> Trial:
             step.say(run.variant.title)
-            study.verify()
-            return Trial(value, simulate(folder, run, spec.experiment(run.variant, run.round)))
+            study.verify_and_record_inputs()
+            return Trial(value, simulate_and_store(folder, run, spec.experiment(run.variant, run.round)))
 
         return _search(spec, {}, stored, execute, publish)
 

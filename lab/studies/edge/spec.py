@@ -9,7 +9,7 @@ from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, load_experiment, parse_location
 from lab.studies.edge.estimate import Axis
-from lab.studies.sweep.plan import Plan, PlannedRun, Variant, parse_variants
+from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,14 +24,14 @@ class SearchSpec:
         at_least: the value that the nodes must survive, if the user gave one.
     """
 
-    plan: Plan
+    plan: StudyPlan
     source: ExperimentSource
     axis: Axis
     is_integer: bool = False
     at_least: float | None = None
 
     @classmethod
-    def parse(cls, plan: Plan, source: ExperimentSource, at_least: str | None) -> "SearchSpec":
+    def parse(cls, plan: StudyPlan, source: ExperimentSource, at_least: str | None) -> "SearchSpec":
         """Parse the `FIELD=FROM..TO` in `plan.varied`, and check the experiment at both ends of the range.
 
         Raises:

@@ -19,8 +19,8 @@ from lab.live.console import LabConsole
 from lab.report.sweep.page import PlottedRun
 from lab.report.sweep.tables import SimulatedRun, simulated_runs_csv, simulated_runs_markdown
 from lab.studies.study import Study
-from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun
-from lab.studies.sweep.results import summary, write_results
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun
+from lab.studies.sweep.results import format_table_and_paths, write_results
 
 TIMEOUT_S = 86_400.0
 """A day is enough for any sweep that people wait for. Finished runs are kept, and the same command continues."""
@@ -28,7 +28,7 @@ RETRY_SEED_OFFSET = 1_000_000
 """The same seed gives the same verdict, so an unknown run is repeated with a seed that no round uses."""
 
 
-def sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | None) -> int:
+def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | None) -> int:
     """Simulate the missing runs, and return the number of runs whose verdict stays unknown. An interrupt also writes the tables.
 
     Args:
@@ -44,30 +44,30 @@ def sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | None)
     runs = [PlannedRun(number, variant) for number in range(1, rounds + 1) for variant in study.experiments]
     failures: dict[PlannedRun, str] = {}
     try:
-        for attempt in range(ATTEMPTS_MAX):
-            pending = {run: experiment for run in runs if run not in failures and (experiment := _next_attempt(study, run))}
+        for attempt in range(RUN_ATTEMPTS_MAX):
+            pending = {run: experiment for run in runs if run not in failures and (experiment := _experiment_for_next_attempt(study, run))}
             if not pending:
                 break
             if scheduler is None and not attempt:
                 ensure_compiled(console)
-            study.verify()
+            study.verify_and_record_inputs()
             with console.step(f"Simulating {len(pending)} of {len(runs)} runs", TIMEOUT_S) as step:
-                for done, (run, result) in enumerate(_as_finished(pending, scheduler), 1):
+                for done, (run, result) in enumerate(_simulate_in_parallel(pending, scheduler), 1):
                     if isinstance(result, LabError):
                         failures[run] = f"{', '.join((*run.variant.settings, f'seed={pending[run].seed}'))}: {result}"
                     else:
-                        _store(study.folder, run, result)
+                        _store_simulated_run(study.folder, run, result)
                     step.say(f"{done} of {len(pending)}")
     finally:
         finished = _write_results(study, runs)
-    for line in (summary(study.folder), *failures.values()):
+    for line in (format_table_and_paths(study.folder), *failures.values()):
         console.line(line)
     if failures:
         raise Aborted("finish the sweep", f"{len(failures)} of {len(runs)} runs failed", "remove their settings")
     return sum(run.verdict.verdict == "unknown" for run in finished)
 
 
-def simulate(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
+def simulate_and_store(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
     """Simulate one run in this process, store it, and return its verdict.
 
     Raises:
@@ -76,11 +76,11 @@ def simulate(folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
     result = simulate_for_sweep(create_jobs({run: experiment})[run], run.variant.settings)
     if isinstance(result, LabError):
         raise result
-    _store(folder, run, result)
+    _store_simulated_run(folder, run, result)
     return result.verdict
 
 
-def read_run(file: Path) -> SimulatedRun | None:
+def read_simulated_run(file: Path) -> SimulatedRun | None:
     """Return a stored run, or None if its file is missing or damaged."""
     try:
         return SimulatedRun.model_validate_json(file.read_text(encoding="utf-8"))
@@ -88,17 +88,17 @@ def read_run(file: Path) -> SimulatedRun | None:
         return None
 
 
-def _next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
+def _experiment_for_next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
     """Return the experiment with the seed of the run's next attempt, or None if the run is conclusive or out of attempts."""
     seed = study.plan.seed + run.round - 1
-    if stored := read_run(study.folder / f"{run.folder}.json"):
-        if stored.verdict.verdict != "unknown" or stored.seed >= seed + (ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET:
+    if stored := read_simulated_run(study.folder / f"{run.folder}.json"):
+        if stored.verdict.verdict != "unknown" or stored.seed >= seed + (RUN_ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET:
             return None
         seed = stored.seed + RETRY_SEED_OFFSET
     return study.experiments[run.variant].model_copy(update={"seed": seed})
 
 
-def _as_finished(
+def _simulate_in_parallel(
     experiments: Mapping[PlannedRun, Experiment], scheduler: str | None
 ) -> Iterator[tuple[PlannedRun, SimulatedRun | LabError]]:
     calls = {run: partial(simulate_for_sweep, job, run.variant.settings) for run, job in create_jobs(experiments).items()}
@@ -107,7 +107,7 @@ def _as_finished(
     return dask_cluster.run_jobs_on_dask(calls, scheduler, TIMEOUT_S)
 
 
-def _store(folder: Path, run: PlannedRun, result: SimulatedRun) -> None:
+def _store_simulated_run(folder: Path, run: PlannedRun, result: SimulatedRun) -> None:
     """Write the run's file atomically, because its existence means that the run is finished."""
     write_atomically(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
 
@@ -116,7 +116,7 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRu
     """Write the tables and the page, and return the finished runs."""
     finished: dict[tuple[str, ...], list[SimulatedRun]] = {variant.values: [] for variant in study.experiments}
     for run in runs:
-        if result := read_run(study.folder / f"{run.folder}.json"):
+        if result := read_simulated_run(study.folder / f"{run.folder}.json"):
             finished[run.variant.values].append(result)
     plotted = {values: [PlottedRun(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
     write_results(study, simulated_runs_markdown(study.plan.columns, finished), simulated_runs_csv(study.plan.columns, finished), plotted)

@@ -14,13 +14,13 @@ from lab.live.console import LabConsole
 from lab.report.sweep.page import PlottedRun
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
-from lab.studies.containers import ContainerRunner, is_conclusive
+from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import ATTEMPTS_MAX, PlannedRun, shuffled_runs
-from lab.studies.sweep.results import summary, write_results
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, shuffled_runs
+from lab.studies.sweep.results import format_table_and_paths, write_results
 
 
-def sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsole) -> int:
+def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsole) -> int:
     """Execute the runs that are missing or unknown, and return the number of runs whose verdict stays unknown.
 
     Raises:
@@ -28,7 +28,7 @@ def sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsol
         LabError: a run was refused, interrupted or not healed, which ends the sweep.
     """
     runs = list(shuffled_runs(list(study.experiments), rounds, study.plan.seed))
-    pending = [run for run in runs if not is_conclusive(study.folder / run.folder)]
+    pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
     if pending:
         runner.prepare(list(study.experiments.values()), rounds)
     clock = SystemClock()
@@ -38,7 +38,7 @@ def sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsol
         console.line(f"run {len(runs) - len(pending) + done + 1} of {len(runs)}: {run.variant.title}{remaining}")
         same_round = [study.folder / other.folder for other in runs if other.round == run.round]
         try:
-            for _ in range(ATTEMPTS_MAX):
+            for _ in range(RUN_ATTEMPTS_MAX):
                 if runner.run(run, study.experiments[run.variant], run.round, same_round).verdict != "unknown":
                     break
         except LabError as error:
@@ -48,10 +48,10 @@ def sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsol
             failed += 1
         _write_results(study, runs)
     _write_results(study, runs)
-    console.line(summary(study.folder))
+    console.line(format_table_and_paths(study.folder))
     if failed:
         raise Aborted("finish the sweep", f"{failed} of {len(pending)} runs failed", "run the same command again to retry them")
-    return sum(not is_conclusive(study.folder / run.folder) for run in pending)
+    return sum(not has_conclusive_run(study.folder / run.folder) for run in pending)
 
 
 def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
@@ -60,17 +60,17 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
     caps = set()
     for run in runs:
         if verdict := completed_verdict(study.folder / run.folder):
-            cap_cores, steady_start_s = _read_preparation(study.folder / run.folder)
+            cap_cores, steady_start_s = _read_cpu_cap_and_steady_start(study.folder / run.folder)
             stored[run.variant.values].append(verdict)
             href = f"{quote(run.folder)}/report.html"
-            plotted[run.variant.values].append(PlottedRun(f"round {run.round}", _shift_links(verdict, steady_start_s), href))
+            plotted[run.variant.values].append(PlottedRun(f"round {run.round}", _shift_link_times(verdict, steady_start_s), href))
             if cap_cores is not None and verdict.verdict != "unknown":
                 caps.add(cap_cores)
     table = container_runs_markdown(study.plan.columns, {values: [run.verdict for run in row] for values, row in plotted.items()})
-    write_results(study, table + _describe_caps(sorted(caps)), container_runs_csv(study.plan.columns, stored), plotted)
+    write_results(study, table + _describe_cpu_caps(sorted(caps)), container_runs_csv(study.plan.columns, stored), plotted)
 
 
-def _shift_links(verdict: Verdict, origin_s: float) -> Verdict:
+def _shift_link_times(verdict: Verdict, origin_s: float) -> Verdict:
     """Count the times of the links from `origin_s`. The run clock includes the preparation, whose length differs from run to run."""
     links = []
     for link in verdict.links:
@@ -79,7 +79,7 @@ def _shift_links(verdict: Verdict, origin_s: float) -> Verdict:
     return verdict.model_copy(update={"links": links})
 
 
-def _describe_caps(caps: Sequence[float]) -> str:
+def _describe_cpu_caps(caps: Sequence[float]) -> str:
     """Return a sentence on the sorted CPU caps of the app nodes, which can change between rounds. An existing cluster has none."""
     if not caps:
         return ""
@@ -88,7 +88,7 @@ def _describe_caps(caps: Sequence[float]) -> str:
     return f"\nApp nodes had {caps[0]:g} to {caps[-1]:g} cores, depending on the run.\n"
 
 
-def _read_preparation(folder: Path) -> tuple[float | None, float]:
+def _read_cpu_cap_and_steady_start(folder: Path) -> tuple[float | None, float]:
     """Return the CPU cap of a run's app nodes and the start of its steady phase, without reading the complete history."""
     cap_cores = None
     with open_stored(folder / HISTORY_FILE) as lines:

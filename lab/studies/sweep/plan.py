@@ -16,14 +16,14 @@ import numpy as np
 from lab.core.errors import Refused
 from lab.experiments.load import parse_location
 
-SLUG_MAX = 200
+SLUG_CHARACTERS_MAX = 200
 """File names can have 255 bytes, including the number of the round and an extension."""
-ATTEMPTS_MAX = 3
+RUN_ATTEMPTS_MAX = 3
 """A run whose verdict is unknown is tried this often. A cause that outlasts three runs needs the user's attention."""
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class StudyPlan:
     """Holds the arguments of a sweep or an edge search. The field names are keys of sweep.json.
 
     Args:
@@ -80,7 +80,7 @@ class Variant:
     @property
     def slug(self) -> str:
         """Return the variant's name for folders."""
-        return "+".join(re.sub(r"[^A-Za-z0-9.-]+", "-", value) for value in self.values)[:SLUG_MAX]
+        return "+".join(re.sub(r"[^A-Za-z0-9.-]+", "-", value) for value in self.values)[:SLUG_CHARACTERS_MAX]
 
 
 @dataclass(frozen=True, slots=True)

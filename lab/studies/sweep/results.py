@@ -20,7 +20,7 @@ def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, .
     )
 
 
-def summary(folder: Path) -> str:
+def format_table_and_paths(folder: Path) -> str:
     """Return the sweep's table, followed by the paths of its files."""
     table = (folder / TABLE_FILE).read_text(encoding="utf-8")
     return f"{table}\npage: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}, runs: {folder / CSV_FILE}"

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.backends.kind import reaper
-from lab.testing import Lab
+from lab.testing import CascadeLabFixture
 from tests.fakes import FakeClock
 
 
@@ -30,7 +30,7 @@ def test_the_reaper_heals_first_with_a_time_limit(heals: bool, monkeypatch: pyte
 def test_an_existing_or_kept_cluster_gets_no_reaper(is_up: bool, keep: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: is_up)
-    lab = Lab(keep=keep, say=print)
+    lab = CascadeLabFixture(keep=keep, say=print)
     lab._prepare_cluster()
     assert lab._reaper is None
 

@@ -16,7 +16,7 @@ LAB = [sys.executable, "-c", "from lab.cli.main import main; main()"]
 
 @pytest.fixture(autouse=True)
 def _own_logs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(command_log, "folder", lambda: tmp_path / "logs")
+    monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "logs")
 
 
 def test_help_and_version_are_available(lab) -> None:
@@ -30,7 +30,7 @@ def run(tmp_path: Path) -> Path:
 
 
 def logs() -> list[Path]:
-    return sorted(command_log.folder().glob("*.log"), key=lambda path: path.stat().st_mtime_ns)
+    return sorted(command_log.log_folder().glob("*.log"), key=lambda path: path.stat().st_mtime_ns)
 
 
 def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -44,7 +44,7 @@ def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytes
 def test_the_log_has_the_command_and_its_error(lab) -> None:
     lab("judge", "runs/no such run")
     lab("experiments", "list")
-    text = command_log.last_failed().read_text()
+    text = command_log.last_failed_command_log().read_text()
     assert text.startswith("lab judge 'runs/no such run'\n")
     assert "no such file" in text
     assert text.endswith("exit code 2\n")
@@ -54,19 +54,19 @@ def test_help_leaves_no_log_and_only_the_newest_of_a_command_are_kept(lab, tmp_p
     folder = tmp_path / "logs"
     assert lab("judge", "--help").code == 0
     assert logs() == []
-    for number in range(command_log.FILES_KEPT + 5):
+    for number in range(command_log.FILES_KEPT_PER_COMMAND + 5):
         (folder / f"judge-20200101T000000Z-{number + 100}.log").touch()
     (folder / "run-20200101T000000Z-1.log").touch()
     lab("judge", "none")
     kept = sorted(path.name for path in folder.glob("judge-*"))
-    assert len(kept) == command_log.FILES_KEPT
+    assert len(kept) == command_log.FILES_KEPT_PER_COMMAND
     assert not kept[-1].startswith("judge-2020")
     assert (folder / "run-20200101T000000Z-1.log").exists()
 
 
 def test_a_log_that_cannot_be_written_stops_nothing(lab, monkeypatch: pytest.MonkeyPatch, run: Path, tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    monkeypatch.setattr(command_log, "folder", lambda: tmp_path / "file" / "logs")
+    monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "file" / "logs")
     assert lab("judge", str(run)).code in (0, 3)
 
 

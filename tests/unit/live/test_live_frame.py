@@ -7,8 +7,8 @@ from stories import LINK_STATUSES, RUN, STORY, event, phase, sample, snapshot_of
 
 from lab.checkers.links.table import LINKS
 from lab.history.history import Event
-from lab.live.frame import Canvas, fault, frame
-from lab.live.strips import ASCII, UNICODE
+from lab.live.frame import Canvas, describe_active_fault, lay_out_frame
+from lab.live.strips import ASCII_GLYPHS, UNICODE_GLYPHS
 from lab.report.run.state import LinkStatus, OpenFault
 
 KEYS = "p: pause, a: abort, ?: help"
@@ -16,7 +16,10 @@ ALL = [LinkStatus(link, f"title of {link}", "fired", 100.0 + link, None) for lin
 
 
 def lines(story: list[Event], width: int, height: int, links: list[LinkStatus] | None = LINK_STATUSES, now_s: float = 77) -> list[str]:
-    return ["".join(text for text, _ in line) for line in frame(snapshot_of(story, now_s, links), Canvas(width, height, UNICODE, KEYS))]
+    return [
+        "".join(text for text, _ in line)
+        for line in lay_out_frame(snapshot_of(story, now_s, links), Canvas(width, height, UNICODE_GLYPHS, KEYS))
+    ]
 
 
 def many_nodes(count: int) -> list[Event]:
@@ -77,7 +80,7 @@ def test_longest_counts_are_not_truncated(width: int, message: list[str]) -> Non
 
 @given(width=st.integers(1, 200), height=st.integers(1, 60), nodes=st.integers(0, 60), lit=st.sampled_from([None, LINK_STATUSES, ALL]))
 def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list[LinkStatus] | None) -> None:
-    shown = frame(snapshot_of(many_nodes(nodes), 77, lit), Canvas(width, height, UNICODE, KEYS))
+    shown = lay_out_frame(snapshot_of(many_nodes(nodes), 77, lit), Canvas(width, height, UNICODE_GLYPHS, KEYS))
     assert len(shown) <= height
     assert all(sum(len(text) for text, _ in line) <= width for line in shown)
 
@@ -128,18 +131,18 @@ def test_ended_run_shows_its_status() -> None:
 
 def test_overdue_heal_is_shown() -> None:
     one = OpenFault("x", "injected", 100.0)
-    assert fault(one, 104.0) == "x injected, heal due 4 s ago (watchdog at 130 s)"
-    assert fault(OpenFault("x", "open", None), 104.0) == "x open"
+    assert describe_active_fault(one, 104.0) == "x injected, heal due 4 s ago (watchdog at 130 s)"
+    assert describe_active_fault(OpenFault("x", "open", None), 104.0) == "x open"
 
 
 def test_help_explains_every_key_and_sign() -> None:
-    page = Canvas(79, 22, ASCII, "any key: back", [("p", "pause the view, never the run")])
-    shown = ["".join(text for text, _ in line) for line in frame(snapshot_of(STORY, 77), page)]
+    page = Canvas(79, 22, ASCII_GLYPHS, "any key: back", [("p", "pause the view, never the run")])
+    shown = ["".join(text for text, _ in line) for line in lay_out_frame(snapshot_of(STORY, 77), page)]
     assert shown[:2] == ["keys", "p       pause the view, never the run"]
     assert "#       node not Ready: its kubelet said so" in shown
     assert shown[-1] == "any key: back"
 
 
 def test_an_expected_link_stands_out_from_one_that_is_not() -> None:
-    line = frame(snapshot_of([RUN, phase(1, "steady")], 2, LINK_STATUSES[2:]), Canvas(79, 22, UNICODE))[-1]
+    line = lay_out_frame(snapshot_of([RUN, phase(1, "steady")], 2, LINK_STATUSES[2:]), Canvas(79, 22, UNICODE_GLYPHS))[-1]
     assert [style for text, style in line if "NotReady" in text or "no calm" in text] == ["", "dim"]

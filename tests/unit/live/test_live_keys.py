@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.live.keys import Keys
+from lab.live.keys import KeyHandler
 
 
 @pytest.fixture
@@ -11,35 +11,35 @@ def called() -> list[str]:
 
 
 @pytest.fixture
-def keys(called: list[str]) -> Keys:
-    keys = Keys(abort=lambda: called.append("abort"))
-    keys.listen()
+def keys(called: list[str]) -> KeyHandler:
+    keys = KeyHandler(abort=lambda: called.append("abort"))
+    keys.note_keyboard_available()
     return keys
 
 
-def test_an_abort_is_done_once(keys: Keys, called: list[str]) -> None:
+def test_an_abort_is_done_once(keys: KeyHandler, called: list[str]) -> None:
     for key in "ayay":
         keys.press(key)
-    assert (called, keys.line()) == (["abort"], "aborting: healing all faults first")
+    assert (called, keys.bottom_line()) == (["abort"], "aborting: healing all faults first")
 
 
-def test_help_is_left_by_any_key_which_does_nothing_else(keys: Keys, called: list[str]) -> None:
+def test_help_is_left_by_any_key_which_does_nothing_else(keys: KeyHandler, called: list[str]) -> None:
     keys.press("?")
-    assert dict(keys.help())["p"] == "pause the view, never the run"
+    assert dict(keys.help_entries())["p"] == "pause the view, never the run"
     keys.press("p")
-    assert (keys.help(), keys.paused, called) == ((), False, [])
+    assert (keys.help_entries(), keys.paused, called) == ((), False, [])
 
 
 def test_a_watcher_can_leave_and_cannot_abort(called: list[str]) -> None:
-    watcher = Keys(leave=lambda: called.append("left"))
-    watcher.listen()
+    watcher = KeyHandler(leave=lambda: called.append("left"))
+    watcher.note_keyboard_available()
     for key in "ayq":
         watcher.press(key)
-    assert (called, watcher.line()) == (["left"], "p: pause, q: quit, ?: help")
+    assert (called, watcher.bottom_line()) == (["left"], "p: pause, q: quit, ?: help")
 
 
-def test_without_a_keyboard_and_after_the_run_no_key_is_offered(keys: Keys) -> None:
-    assert Keys(abort=lambda: None).line() == ""
+def test_without_a_keyboard_and_after_the_run_no_key_is_offered(keys: KeyHandler) -> None:
+    assert KeyHandler(abort=lambda: None).bottom_line() == ""
     keys.press("p")
-    keys.over()
-    assert (keys.line(), keys.paused) == ("", False)
+    keys.note_run_ended()
+    assert (keys.bottom_line(), keys.paused) == ("", False)

@@ -10,7 +10,7 @@ from rich.console import Console
 from stories import LINK_STATUSES, STORY, event, sample
 
 from lab.history.history import Event
-from lab.live.view import PlainLines, live_view
+from lab.live.view import PlainLineOutput, live_view
 from lab.report.run.state import RunTracker
 
 
@@ -61,7 +61,7 @@ def test_status_line_has_the_same_facts_as_the_screen() -> None:
 
 def test_a_link_that_fires_is_a_line() -> None:
     shown = console(terminal=False)
-    lines = PlainLines(RunTracker(), shown)
+    lines = PlainLineOutput(RunTracker(), shown)
     lines.update_links(LINK_STATUSES)
     lines.update_links(LINK_STATUSES)
     assert [line.strip() for line in text(shown).splitlines()] == [
@@ -82,7 +82,7 @@ def test_a_view_that_does_not_understand_an_event_gives_up_once_and_the_run_goes
 
 
 def test_drawing_error_is_shown_and_not_raised(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.live.view.frame", lambda *_: 1 / 0)
+    monkeypatch.setattr("lab.live.view.lay_out_frame", lambda *_: 1 / 0)
     assert "error: the live view cannot be drawn (ZeroDivisionError: division by zero); the run continues" in told(
         console(terminal=True), STORY
     )

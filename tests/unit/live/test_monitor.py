@@ -13,7 +13,7 @@ from lab.adapters.site import listen
 from lab.core.errors import Refused
 from lab.history.history import Event
 from lab.live.link_status import judge_links
-from lab.live.monitor import live_page, monitored
+from lab.live.monitor import monitor_run, serve_live_page
 from tests import histories
 
 CASCADE = histories.cascade().history()
@@ -38,7 +38,7 @@ def get(address: str, path: str = "/", host: str = "localhost") -> tuple[int, st
 
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.live.monitor.END_WITHIN_S", 120.0)  # The child has the lowest priority.
+    monkeypatch.setattr("lab.live.monitor.EXIT_TIMEOUT_S", 120.0)  # The child has the lowest priority.
 
 
 def test_fired_links_stay_fired_as_the_history_grows() -> None:
@@ -53,7 +53,7 @@ def test_fired_links_stay_fired_as_the_history_grows() -> None:
 def test_monitor_without_a_page_judges_the_last_events_before_it_exits(tmp_path: Path) -> None:
     append(tmp_path, [event for event in CASCADE.events if event.at_s <= 100])
     changes: queue.Queue = queue.Queue()
-    with monitored(tmp_path, changes.put):
+    with monitor_run(tmp_path, changes.put):
         assert 3 not in fired(changes.get(timeout=120))
         append(tmp_path, [event for event in CASCADE.events if event.at_s > 100])
     assert fired(changes.queue[-1]) == histories.FIRED
@@ -62,12 +62,12 @@ def test_monitor_without_a_page_judges_the_last_events_before_it_exits(tmp_path:
 def test_page_is_served_before_during_and_after_the_run_on_another_port_if_the_first_is_taken(tmp_path: Path, monkeypatch) -> None:
     changes: queue.Queue = queue.Queue()
     with listen(0) as taken:
-        monkeypatch.setattr("lab.live.monitor.PORT", taken.getsockname()[1])
-        with live_page() as address:
+        monkeypatch.setattr("lab.live.monitor.LIVE_PAGE_PORT", taken.getsockname()[1])
+        with serve_live_page() as address:
             assert "Waiting for the run" in get(address)[1]
             assert (get(address, host="other.example")[0], get(address, "/history.jsonl")[0]) == (403, 404)
             append(tmp_path, [event for event in CASCADE.events if event.at_s <= 130])
-            with monitored(tmp_path, changes.put):
+            with monitor_run(tmp_path, changes.put):
                 assert 3 in fired(changes.get(timeout=120))
                 assert 'class="active" data-link="3"' in get(address, "/?wait=1")[1]
             (tmp_path / "report.html").write_text("the report")
@@ -81,5 +81,5 @@ def test_run_goes_on_without_a_free_port(monkeypatch: pytest.MonkeyPatch) -> Non
         raise Refused("listen", "Address already in use", "")
 
     monkeypatch.setattr("lab.live.monitor.listen", refuse)
-    with live_page() as address:
+    with serve_live_page() as address:
         assert address is None
