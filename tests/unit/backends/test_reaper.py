@@ -48,7 +48,7 @@ def test_the_reaper_notices_a_killed_session(tmp_path: Path) -> None:
         bring_up.is_up = lambda: False
         engine.find = lambda: None
         sys.executable = {str(tmp_path / "python")!r}
-        lab = testing.Lab(keep=False, say=print)
+        lab = testing.CascadeLabFixture(keep=False, say=print)
         lab._prepare_cluster()
         lab.close() if sys.argv[1:] else os.kill(os.getpid(), signal.SIGKILL)
     """
