@@ -9,6 +9,10 @@ PLATFORM_GIB, POD_GIB = 2.0, 0.083
 """These come from the measured peak of the whole machine: 4.1 GiB with 25 pods, and 7 GiB with 60."""
 EXTRA_AGENT_GIB = 0.025
 """This is an estimate for each Consul agent after a pod's first."""
+COMPARED_SHIPPER_GIB = 0.035
+"""This is the mean peak of one container of the stock shippers in `log-loss`."""
+APP_NODES = 5
+"""A DaemonSet has one pod on each app node of kind-config.yaml."""
 NEIGHBOUR_CLUSTER_GIB = 0.7
 """This is an estimate for the control plane and the empty node of a further cluster."""
 HEADROOM_GIB = 1.0
@@ -27,7 +31,9 @@ def needed_bytes(pods: int = CASCADE_PODS, agents_per_pod: int = 1, neighbour_cl
 def needed_bytes_for(experiment: Experiment) -> int:
     """Return the memory that a run of this experiment needs."""
     workload, neighbour = experiment.workload, experiment.neighbour
-    return needed_bytes(workload.pods, workload.agents_per_pod, neighbour.clusters if neighbour.pods else 0, neighbour.pods)
+    containers = sum(APP_NODES if shipper.per_node else workload.pods for shipper in workload.shippers[1:])
+    base_bytes = needed_bytes(workload.pods, workload.agents_per_pod, neighbour.clusters if neighbour.pods else 0, neighbour.pods)
+    return base_bytes + round(containers * COMPARED_SHIPPER_GIB * GIB)
 
 
 def setting_gb(needed: int) -> int:

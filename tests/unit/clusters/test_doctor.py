@@ -133,6 +133,12 @@ def cascade(**workload):
     return experiment.model_copy(update={"workload": experiment.workload.model_copy(update=workload)})
 
 
+def test_log_loss_fits_8_gb_but_not_6_because_of_its_compared_shippers() -> None:
+    doctor.require_memory(load_experiment("log-loss"), {"MemTotal": int(7.65 * GIB)})
+    with pytest.raises(Refused, match="GiB needed"):
+        doctor.require_memory(load_experiment("log-loss"), {"MemTotal": int(5.7 * GIB)})
+
+
 def test_lab_up_requires_the_memory_of_cascade() -> None:
     assert memory.needed_bytes() == memory.needed_bytes_for(cascade())
 
