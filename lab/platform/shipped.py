@@ -3,7 +3,7 @@
 import re
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import groupby
 
 from lab.adapters.kafka_topic import Batch, TopicReader, split_batches
@@ -71,6 +71,11 @@ class Arrivals:
         if self._gaps() != gaps_before:
             self.gaps_changed_s = now_s
 
+    def forget_pods_except(self, pods: Collection[str]) -> None:
+        """Stop counting the lines of all other pods."""
+        for pod in self.seen.keys() - pods:
+            del self.seen[pod], self.distinct[pod]
+
     def _lines(self, batch: Batch) -> list[tuple[bytes, bytes]]:
         lines = LINE_ID_PATTERN.findall(batch.payload) or LINE_START.findall(batch.payload)
         if batch.records and not lines:
@@ -111,6 +116,8 @@ class TopicFollower:
     def poll(self, timeout_s: float) -> None:
         """Read all topics up to their current ends, taking turns so that no shipper seems slower than another.
 
+        Each turn includes the topics that were read to their end, because a shipper that returns late would otherwise seem later still.
+
         Raises:
             Unavailable: the broker does not answer, or the time is up. The next call continues where this one stopped.
         """
@@ -122,7 +129,7 @@ class TopicFollower:
                 if self._clock.now_s() > deadline_s:
                     progress = f"at offset {self.arrivals[behind[0].name].offset} after {timeout_s:g} s"
                     raise Unavailable(f"read topic {behind[0].topic}", progress, "run it again when the machine is less busy")
-                for shipper in behind:
+                for shipper in self.shippers:
                     arrivals = self.arrivals[shipper.name]
                     raw, end = self._reader.fetch(shipper.topic, arrivals.offset)
                     ends.setdefault(shipper.name, end)

@@ -43,11 +43,14 @@ def count_arrived(topics: TopicFollower, tallies: Mapping[str, Tally], running: 
         Unavailable: a topic cannot be read.
     """
     deadline_s = clock.now_s() + CATCH_UP_ALLOWED_S
+    pods_of_run = {*tallies, *running, *(pod for _, written in topics.checkpoints for pod in written)}
     while True:
         topics.poll(READ_TIMEOUT_S)
         now_s, counts, done = clock.now_s(), {}, True
         for shipper in topics.shippers:
             arrivals = topics.arrivals[shipper.name]
+            if shipper.per_node:  # The kubelet keeps the logs of the previous run's pods for up to a minute, and a DaemonSet ships them.
+                arrivals.forget_pods_except(pods_of_run)
             settled = now_s - arrivals.gaps_changed_s >= SETTLE_S
             counts[shipper.name] = account(tallies, arrivals, running, acks=shipper.topic == TOPIC, settled=settled)
             done &= not counts[shipper.name].backlog or _is_stalled(arrivals, now_s)

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import project
+from lab.experiments.experiment import Workload
 from lab.platform.shipped import Arrivals, TopicFollower
 from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeClock
@@ -93,6 +94,20 @@ def test_follower_reads_each_record_once_and_resumes_after_an_error(monkeypatch)
             follower.poll(1.0)
     follower.poll(1.0)
     assert (follower.lines(), follower.arrivals["rsyslog"].duplicates) == (3, 0)
+
+
+def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_read(monkeypatch):
+    clock = FakeClock()
+    reader = FakeTopics(clock)
+    follower = TopicFollower(Workload(shipper="rsyslog", compared_shippers=["filebeat"]).shippers, reader, clock)
+    for seq in range(1, 100):
+        reader.send("logs", [line("a", seq)])
+    reader.send("logs-filebeat", [line("a", 1)], after_s=4)
+    fetch = reader.fetch
+    monkeypatch.setattr(reader, "fetch", lambda *args: clock.sleep(1) or fetch(*args))
+    with pytest.raises(Unavailable):
+        follower.poll(10.0)
+    assert follower.arrivals["filebeat"].distinct == {"a": 1}
 
 
 BENCHMARK = """

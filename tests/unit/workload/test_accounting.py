@@ -84,6 +84,15 @@ def test_gaps_of_a_shipper_that_is_still_filling_them_at_the_time_limit_are_not_
     assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, delivered.CATCH_UP_ALLOWED_S)
 
 
+def test_logs_that_an_earlier_run_left_on_the_node_are_neither_written_nor_lost():
+    clock = FakeClock(0.0)
+    reader = FakeTopics(clock)
+    reader.send("logs", [line("earlier", 900), line("a", 1)])
+    follower = TopicFollower(Workload(shipper="filebeat-daemonset").shippers, reader, clock)
+    lines = delivered.count_arrived(follower, {"a": parse(tally_file(1))}, ["a"], clock)
+    assert (lines["written"], lines["delivered"], lines["gone_with_pod"]) == (1, 1, 0)
+
+
 def test_compared_shippers_are_counted_separately():
     sends = [("logs", 0, [1, 2, 3, 4, 4]), ("logs-fluent-bit", 0, [1, 4])]
     lines, _ = count(delivered.count_arrived, sends, shipper="syslog-ng", compared_shippers=["fluent-bit"])
