@@ -43,12 +43,13 @@ def run_experiment(
 
         return simulator.simulate_and_report(experiment, out, console)
     from lab.backends.existing import runner as existing_runner  # noqa: PLC0415
-    from lab.backends.existing.remote import deployed  # noqa: PLC0415
+    from lab.backends.existing.remote import deployed, without_unavailable_shippers  # noqa: PLC0415
     from lab.backends.kind import runner  # noqa: PLC0415
 
     if target is None:
         return runner.run(experiment, out, command, console)
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A bad folder fails before the installation.
+    experiment = without_unavailable_shippers(experiment, console)
     with deployed(target, [experiment], console) as cluster:
         return existing_runner.run(cluster, experiment, out, command, console)
 

@@ -10,13 +10,18 @@ from lab.experiments.experiment import Experiment
 from lab.images import build, containers, golang, pull
 from lab.images.parts import last_made
 from lab.images.table import ON_REQUEST, Image
-from lab.shippers.table import SHIPPERS, Shipper
+from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, STOCK, Shipper
 
 
 def lab_images(shippers: Iterable[Shipper]) -> list[Image]:
     """Return the images of these shippers that the lab pulls or builds on request."""
     tags = {shipper.image for shipper in shippers}
     return [image for image in ON_REQUEST if image.tag in tags]
+
+
+def has_stock_image(shipper: Shipper) -> bool:
+    """Return whether the shipper runs the image of a stock shipper, and not the user's image or the lab's own logger."""
+    return any(shipper.image == stock.image for stock in STOCK if stock.image)
 
 
 def provide(progress: Progress, shippers: Iterable[Shipper]) -> None:
@@ -65,10 +70,9 @@ def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Exp
 
 def _is_available(progress: Progress, shipper: Shipper) -> bool:
     """Return whether the lab can make the shipper's image or the engine has it. A stock image is pulled if a registry answers."""
-    is_stock = any(shipper.image == stock.image for stock in SHIPPERS.values())
-    if not shipper.image or (is_stock and shipper.image.startswith("cascade-lab/")) or containers.image_id(shipper.image):
+    if shipper.image in ("", SHIPPERS[DEFAULT_SHIPPER].image) or lab_images([shipper]) or containers.image_id(shipper.image):
         return True
-    if not is_stock or not pull.pulled_parts():
+    if not has_stock_image(shipper) or not pull.pulled_parts():
         return False
     with progress.step(f"Pulling {shipper.image}", pull.PULL_S_MAX):
         return shell.attempt(["docker", "pull", "--quiet", shipper.image], timeout_s=pull.PULL_S_MAX).code == 0

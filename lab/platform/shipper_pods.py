@@ -1,5 +1,6 @@
 """Finds the shippers' containers in pods, explains why one does not work, and keeps a user's config inside the lab's network."""
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import urlencode
@@ -14,6 +15,8 @@ from lab.shippers.table import DEFAULT_SHIPPER, Shipper
 SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR})"
 """This label selector matches all pods that can have a shipper."""
 LOG_LINES = 12
+_IMAGE_IS_MISSING = re.compile(r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)", re.IGNORECASE)
+"""This matches the reason and message of a waiting container whose image will not arrive by itself, unlike after a time-out."""
 _EGRESS_RULES = [
     f"FORWARD -s 198.19.0.0/17 {destination} -m conntrack --ctstate NEW -j REJECT"
     for destination in ("! -d 198.19.0.0/16", "-d 198.19.176.1", "-d 198.19.177.0/24")
@@ -23,7 +26,7 @@ _EGRESS_RULES = [
 
 @dataclass(frozen=True, slots=True)
 class ShipperContainer:
-    """Describes one container of a shipper. `id` is None unless it runs, and `last_exit` is Kubernetes' record of its latest exit."""
+    """Describes one container of a shipper. `id` is None unless it runs, and `last_exit` and `waiting` are Kubernetes' container states."""
 
     shipper: str
     pod: str
@@ -32,6 +35,7 @@ class ShipperContainer:
     id: str | None
     restarts: int
     last_exit: Object
+    waiting: Object
 
 
 def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
@@ -49,17 +53,23 @@ def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
                     status["containerID"].rpartition("//")[2] if "running" in status["state"] else None,
                     status.get("restartCount", 0),
                     status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {},
+                    status["state"].get("waiting") or {},
                 )
 
 
 def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
-    """Check that no shipper in these starting pods has exited twice. The lab's own logger only fails on an overloaded machine.
+    """Check that no shipper in these starting pods lacks its image or has exited twice. The lab's own logger is not checked.
 
     Raises:
         Refused: a shipper does not start; the message has the end of its log.
     """
     for container in shipper_containers(pods):
-        if container.shipper != DEFAULT_SHIPPER and container.id is None and container.restarts:
+        if container.shipper == DEFAULT_SHIPPER:  # It only fails on an overloaded machine.
+            continue
+        if _IMAGE_IS_MISSING.search(waiting := f"{container.waiting.get('reason')}: {container.waiting.get('message')}"):
+            advice = "docker pull or docker build the image, so that the lab can copy it, and run again"
+            raise Refused(f"start the shipper {container.shipper}", waiting, advice)
+        if container.id is None and container.restarts:
             exited = f"it exited with code {container.last_exit.get('exitCode')} ({container.last_exit.get('reason')})"
             cause = f"{exited}; its log ends with:\n{_indented(container.last_exit.get('message', ''))}"
             raise Refused(f"start the shipper {container.shipper}", cause, "correct its config or command, and run again")

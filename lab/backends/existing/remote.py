@@ -67,7 +67,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
         Refused: a check failed, or the plan was not confirmed; the cluster is unchanged.
         LabError: the lab did not start, or could not be uninstalled.
     """
-    wanted = [one for experiment in experiments for one in experiment.workload.shippers if shippers.lab_images([one])]
+    wanted = [one for experiment in experiments for one in experiment.workload.shippers if shippers.has_stock_image(one)]
     if wanted and engine.find():
         shippers.provide(console, wanted)
     with connect(target.context, console) as kube:
@@ -93,6 +93,15 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
                     cluster.mark_pristine(1)
                     cleanup.pop_all()
                 yield cluster
+
+
+def without_unavailable_shippers(experiment: Experiment, console: LabConsole) -> Experiment:
+    """Leave out the compared shippers whose image this machine cannot push. Without Docker, assume that the registry has all images."""
+    if experiment.workload.compared_shippers and engine.find():
+        experiment, left_out = shippers.without_unavailable(console, experiment)
+        for line in left_out:
+            console.line(line)
+    return experiment
 
 
 def print_plan(target: RemoteTarget, experiments: Sequence[Experiment], console: LabConsole, runs: int = 1) -> None:

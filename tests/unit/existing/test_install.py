@@ -72,6 +72,15 @@ def install_and_exit(console, target=TARGET, experiments=(CASCADE,)):
         pass
 
 
+def test_missing_fluent_bit_image_is_noticed_before_the_installation(console, monkeypatch):
+    monkeypatch.setattr(plan.engine, "find", lambda: True)
+    monkeypatch.setattr("lab.images.containers.image_id", lambda _: None)
+    compared = remote.without_unavailable_shippers(load_experiment("log-loss"), console).workload.compared_shippers
+    assert ("filebeat" in compared, "fluent-bit" in compared, "left out fluent-bit" in console.text) == (True, False, True)
+    with pytest.raises(Refused, match="does not have the image"):
+        install_and_exit(console, experiments=[load_experiment("cascade", ["workload.shipper=fluent-bit"])])
+
+
 def test_a_run_creates_labelled_objects_in_its_namespace_and_leaves_nothing(api, console, tmp_path):
     before, login = copy.deepcopy(api.objects), tmp_path / "login.json"
     login.write_text(json.dumps({"auths": {"registry.example": {"password": "ours"}, "other.example": {"password": "theirs"}}}))

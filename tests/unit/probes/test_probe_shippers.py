@@ -78,6 +78,16 @@ def test_usage_adds_cpu_takes_the_largest_container_and_survives_an_oom_kill(clo
     assert set(sampled(probe).values()) == {"timed out"}
 
 
+def test_shipper_whose_image_is_not_in_the_registry_is_refused_but_a_slow_registry_is_not():
+    starting = shipper_pod("a", "c", running=False)
+    state = starting["status"]["containerStatuses"][0]["state"]
+    state["waiting"] = {"reason": "ErrImagePull", "message": "failed to pull registry.example/vector:1: i/o timeout"}
+    refuse_crashing_shipper([starting])
+    state["waiting"]["message"] = "failed to pull registry.example/vector:1: not found"
+    with pytest.raises(Refused, match="vector:1: not found"):
+        refuse_crashing_shipper([starting])
+
+
 def test_shipper_that_keeps_exiting_is_refused_with_the_end_of_its_log():
     refuse_crashing_shipper([shipper_pod("a", "c", running=False), shipper_pod("b", "c", "kafka-python", 3, running=False)])
     with pytest.raises(Refused, match=r"(?s)syslog-ng.*code 1.*unknown option"):
