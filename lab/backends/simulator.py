@@ -213,4 +213,4 @@ def load_or_compile() -> None:
     with (compiled.cache_folder() / "lock").open("w", encoding="utf-8") as lock:
         with suppress(OSError):  # Some network file systems have no locks; processes then compile side by side.
             fcntl.flock(lock, fcntl.LOCK_EX)
-        GossipPool(PoolSize(3, 3), Rules(), np.random.default_rng(0)).run(0.1)
+        GossipPool(PoolSize(3, 3), Rules(), np.random.default_rng(0)).run_until(0.1)

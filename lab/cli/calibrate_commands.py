@@ -194,7 +194,7 @@ def _simulate_and_judge(experiment: Experiment, costs: Costs) -> worlds.Compared
 
 
 def _describe_comparison_inputs(runs: list[Path], calibration: Calibration, place: Path, seeds: int) -> list[str]:
-    seen = [folder.resolve().name for folder in runs if calibration.used(history_sha256(folder))]
+    seen = [folder.resolve().name for folder in runs if calibration.includes_run(history_sha256(folder))]
     fitted = f"NOT an independent test: the simulator was fitted to {', '.join(seen)}."
     return [
         (

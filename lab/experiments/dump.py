@@ -36,7 +36,7 @@ def copy_with_overrides(target: Path, base: str, overrides: Sequence[str]) -> st
         Refused: `base` does not exist, or the result is not a valid experiment.
     """
     source = read_source(base)
-    tree = source.tree()
+    tree = source.parse_tree()
     tree["name"] = experiment_name_for(target)
     changed = apply_overrides(tree, overrides)
     validate_experiment(tree, changed, source.name)

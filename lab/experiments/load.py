@@ -47,7 +47,7 @@ class ExperimentSource:
     name: str
     text: str
 
-    def tree(self) -> CommentedMap:
+    def parse_tree(self) -> CommentedMap:
         """Parse the text, keeping comments and line numbers.
 
         Raises:
@@ -63,7 +63,7 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
         Refused: it does not exist, cannot be read or is not a valid experiment; the message lists every error.
     """
     written = read_source(source) if isinstance(source, str) else source
-    tree = written.tree()
+    tree = written.parse_tree()
     changed = apply_overrides(tree, overrides)
     experiment = validate_experiment(tree, changed, written.name)
     values = dict(_leaf_values(experiment.model_dump()))

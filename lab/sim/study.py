@@ -55,7 +55,7 @@ class PoolArm:
     per_node: bool = False
     pools: int = 1
 
-    def members(self, agents: int) -> int:
+    def members_per_pool(self, agents: int) -> int:
         """Return the number of members of one pool, without the servers."""
         return max(10, math.ceil(agents / (PODS_PER_NODE if self.per_node else 1) / self.pools))
 
@@ -79,16 +79,16 @@ def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str
     Came back: how often a member accepted an ended process as alive again.
     """
     rng = np.random.default_rng(seed)
-    size, actions = _build_churn_script(arm, arm.members(agents), rng, costs)
+    size, actions = _build_churn_script(arm, arm.members_per_pool(agents), rng, costs)
     end_s = CALM_PHASE_S + CHURN_PHASE_S + RECOVERY_PHASE_S
     pool = create_pool(size, Rules(push_pulls_max=arm.push_pulls_max), rng, actions)
     shares, queued, counts = [], [], []
     for at_s in range(1, end_s + 1):
-        pool.run(at_s)
+        pool.run_until(at_s)
         shares.append(_phantom_share(pool))
-        queued.append(pool.total("queued_n", pool.running) / pool.total("running"))
+        queued.append(pool.sum_counter("queued_n", pool.running) / pool.sum_counter("running"))
         if at_s in (CALM_PHASE_S, CALM_PHASE_S + CHURN_PHASE_S):
-            counts.append([pool.total("false_positives"), pool.total("packets")])
+            counts.append([pool.sum_counter("false_positives"), pool.sum_counter("packets")])
     false_positives, packets = (after - before for before, after in zip(*counts, strict=True))
     bad = [at_s for at_s, share in enumerate(shares, 1) if at_s > CALM_PHASE_S + CHURN_PHASE_S and share >= PHANTOM_SHARE_MAX]
     forgot_s = max(bad) + 1 - (CALM_PHASE_S + CHURN_PHASE_S) if bad else 0
@@ -101,7 +101,7 @@ def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str
         "forgotten after": "not within the run" if end_s in bad else f"{forgot_s} s",
         "per member: packets/s": f"{packets / (size.members * CHURN_PHASE_S):.1f}",
         "queued": f"{max(queued):.1f}",
-        "came back": f"{pool.total('resurrections') / size.members:.3g}",
+        "came back": f"{pool.sum_counter('resurrections') / size.members:.3g}",
     }
 
 

@@ -116,7 +116,7 @@ class Comparison:
         return float(np.mean(self.simulated))
 
     @property
-    def interval(self) -> tuple[float, float]:
+    def confidence_interval(self) -> tuple[float, float]:
         """Return the 95 % interval of the mean by Student's t. It is infinite with fewer than two seeds."""
         count = len(self.simulated)
         if count < 2:
@@ -132,7 +132,7 @@ class Comparison:
         return self.low <= self.mean <= self.high
 
     @property
-    def residual(self) -> float:
+    def relative_error(self) -> float:
         """Return the relative difference between the simulated and the published value."""
         return self.mean / self.published - 1 if self.published else math.inf
 
@@ -240,9 +240,9 @@ def simulate_anomaly(anomaly: Anomaly, lifeguard: Lifeguard, rng: np.random.Gene
     pool = GossipPool(size, paper_rules(lifeguard), rng, blocking_actions(anomaly, PAPER_RUN_S))
     anomalous = np.arange(PAPER_MEMBERS) < anomaly.members
     pool.mark_anomalous(range(anomaly.members))
-    pool.run(PAPER_RUN_S)
-    counts = {name: pool.total(name) for name in ("false_positives", "packets", "bytes")}
-    return Counter({**counts, "healthy": pool.total("false_positives", ~anomalous)})
+    pool.run_until(PAPER_RUN_S)
+    counts = {name: pool.sum_counter(name) for name in ("false_positives", "packets", "bytes")}
+    return Counter({**counts, "healthy": pool.sum_counter("false_positives", ~anomalous)})
 
 
 SWIM_RULES = Rules(Timing(probe_interval_ms=2000, relays=1, gossip_nodes=0, retransmit_mult=3), SWIM)
@@ -255,7 +255,7 @@ def packets_per_period(members: int, periods: int, rng: np.random.Generator) -> 
     pool = GossipPool(PoolSize(members, members), SWIM_RULES, rng)
     sent = [pool.arrays.members["packets"].copy()]
     for period in range(1, periods + 1):
-        pool.run(period * SWIM_PERIOD_S)
+        pool.run_until(period * SWIM_PERIOD_S)
         sent.append(pool.arrays.members["packets"].copy())
     return np.asarray(np.diff(sent, axis=0), np.int64)
 
@@ -265,7 +265,7 @@ def measure_detection_s(members: int, rules: Rules, rng: np.random.Generator, wa
     at_s = 2.0 + float(rng.uniform(0, rules.timing.probe_interval_ms / 1000))
     actions = [Action(round(at_s * 1000), script.KILL, 0)]
     pool = GossipPool(PoolSize(members, members), rules, rng, actions)
-    pool.run(at_s + watch_s)
+    pool.run_until(at_s + watch_s)
     name = pool.arrays.members[0]
     first, failed = (float("nan") if name[of] < 0 else int(name[of]) / 1000 - at_s for of in ("first_suspected_ms", "first_failed_ms"))
     return first, failed
@@ -281,17 +281,17 @@ def measure_coverage(members: int, updates_per_s: float, seconds: int, rng: np.r
     pool = GossipPool(PoolSize(members, members), Rules(), rng, actions)
     queued = []
     for at_s in (seconds // 2, seconds):
-        pool.run(at_s)
-        queued.append(pool.total("queued_n") / members)
-    heard = pool.total("updates") / (count * (members - 1))
+        pool.run_until(at_s)
+        queued.append(pool.sum_counter("queued_n") / members)
+    heard = pool.sum_counter("updates") / (count * (members - 1))
     return heard, queued[1] / max(1.0, queued[0])
 
 
 def exchanges_per_s(members: int, seconds: int, rng: np.random.Generator) -> float:
     """Return the push/pulls of a quiet pool, per second of simulated time."""
     pool = GossipPool(PoolSize(members, members), Rules(), rng)
-    pool.run(seconds)
-    return pool.total("exchanges") / seconds
+    pool.run_until(seconds)
+    return pool.sum_counter("exchanges") / seconds
 
 
 KNOWN_DEVIATIONS = {
@@ -316,8 +316,8 @@ def render_table(rows: Sequence[Comparison]) -> str:
 
 def format_cells(row: Comparison) -> tuple[str, ...]:
     """Return one row of the table in words."""
-    low, high = row.interval
-    verdict = "pass" if row.passes else f"NOT passing, {100 * row.residual:+.0f} %"
+    low, high = row.confidence_interval
+    verdict = "pass" if row.passes else f"NOT passing, {100 * row.relative_error:+.0f} %"
     return row.target, f"{row.published:.4g}", f"{row.mean:.4g}", f"{low:.4g} .. {high:.4g}", f"{row.low:.4g} .. {row.high:.4g}", verdict
 
 

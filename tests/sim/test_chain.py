@@ -38,7 +38,7 @@ def shared(rigid: float, greedy: list[float]) -> tuple[AppNodes, np.ndarray]:
 def test_a_node_with_spare_cpu_meets_every_demand() -> None:
     node, got = shared(0.2, [0.3, 0.1])
     assert list(got) == pytest.approx([0.3, 0.1])
-    assert (node.work_share[0], node.kubelet_share[0], node.rigid_share[0], node.full[0]) == (1.0, 1.0, 1.0, False)
+    assert (node.work_share[0], node.kubelet_share[0], node.rigid_share[0], node.is_full[0]) == (1.0, 1.0, 1.0, False)
     assert node.load[0] == pytest.approx(0.65)
 
 
@@ -56,7 +56,7 @@ def test_a_node_is_full_when_more_is_asked_of_it_for_some_seconds_in_a_row() -> 
     node, seen = one_node(), []
     for asked in (5.0, 5.0, 0.0, 5.0, 5.0, 5.0, 5.0, 0.0):
         node.share_cpu(np.array([asked]), np.array([0.2]), np.zeros(0, int), np.zeros(0), COSTS)
-        seen.append(bool(node.full[0]))
+        seen.append(bool(node.is_full[0]))
     assert seen == [False] * 5 + [True, True, False]
 
 
@@ -69,7 +69,7 @@ def test_the_runtimes_own_work_fills_a_node_and_does_not_starve_its_kubelet() ->
 def ends(share: float, call_s: float, spread: float, timeout_s: float = 1000.0) -> int:
     """Simulate 400 s of one kubelet's loop with a period of 2 s."""
     loop, chance = KubeletLoop(2.0, timeout_s, np.array([2.0])), np.random.default_rng(2)
-    return sum(len(loop.step(np.array([share]), call_s, spread, chance)) for _ in range(400))
+    return sum(len(loop.simulate_second(np.array([share]), call_s, spread, chance)) for _ in range(400))
 
 
 def test_a_kubelet_loop_slows_down_with_less_cpu() -> None:
@@ -94,7 +94,7 @@ def starved(seconds: int, pods: int = 10) -> Platform:
     platform = Platform(pods, 5, 1.5, COSTS, np.random.default_rng(1), 0)
     for at_s in range(seconds):
         platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 10.0
-        platform.step(float(at_s), Demand())
+        platform.simulate_second(float(at_s), Demand())
     return platform
 
 
@@ -104,24 +104,24 @@ def test_a_silent_node_is_lost_after_the_grace_and_its_pods_move_after_the_toler
     assert starved(22).evictions == 0
     moved = starved(40)
     assert moved.evictions == 2
-    assert moved.pods.count(EVICTED) == 2
-    assert starved(90).pods.count(RUNNING) == 10
+    assert moved.pods.count_in_state(EVICTED) == 2
+    assert starved(90).pods.count_in_state(RUNNING) == 10
 
 
 def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
     platform = starved(40)
     platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 1.0
     for at_s in range(40, 80):
-        platform.step(float(at_s), Demand())
+        platform.simulate_second(float(at_s), Demand())
     assert platform.nodes.ready[0]
-    assert platform.pods.count(EVICTED, STOPPING, REMOVING) == 0
+    assert platform.pods.count_in_state(EVICTED, STOPPING, REMOVING) == 0
 
 
 def test_pod_rows_are_reused_but_pod_numbers_are_not() -> None:
     pods = Pods()
-    first = pods.add(3)
-    pods.put(first[:1], FREE)
-    assert list(pods.add(1)) == [first[0]]
+    first = pods.add_pending(3)
+    pods.set_state(first[:1], FREE)
+    assert list(pods.add_pending(1)) == [first[0]]
     assert sorted(pods.number[pods.state != FREE]) == [1, 2, 3]
 
 
@@ -138,12 +138,12 @@ def with_fault(fault: dict[str, object]) -> Scenario:
 def test_each_fault_acts_when_the_experiment_says() -> None:
     paused = with_fault({"fault": "pause-broker"})
     begin = paused.outage
-    assert [paused.broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [True, False, False, True]
+    assert [paused.is_broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [True, False, False, True]
     flapping = with_fault({"fault": "flap-broker", "away_s": 15.0, "back_s": 5.0})
-    assert [flapping.broker_up(begin + at_s) for at_s in (0, 14, 15, 19, 20)] == [False, False, True, True, False]
+    assert [flapping.is_broker_up(begin + at_s) for at_s in (0, 14, 15, 19, 20)] == [False, False, True, True, False]
     churning = with_fault({"fault": "churn-pods", "pods_low": 5, "pods_high": 25, "half_period_s": 15.0})
     assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [25, 5, 25, 5, 25]
-    assert with_fault({"fault": "stress-node", "nodes": 1, "workers": 2}).burners(begin) == [2, 0, 0, 0, 0]
+    assert with_fault({"fault": "stress-node", "nodes": 1, "workers": 2}).stress_workers_by_node(begin) == [2, 0, 0, 0, 0]
 
 
 def test_more_agents_mean_more_nodes_and_more_traffic_and_the_same_load_on_each() -> None:

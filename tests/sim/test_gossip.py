@@ -40,46 +40,46 @@ def others(pool: GossipPool, member: int) -> np.ndarray:
 
 def test_a_quiet_pool_sends_a_ping_and_an_ack_a_second_and_loses_nobody() -> None:
     pool = a_pool(40)
-    pool.run(60)
-    assert pool.total("packets") == 2 * pool.total("pings") == pytest.approx(2 * 40 * 60, abs=2 * 40)
+    pool.run_until(60)
+    assert pool.sum_counter("packets") == 2 * pool.sum_counter("pings") == pytest.approx(2 * 40 * 60, abs=2 * 40)
     assert (pool.states == ALIVE).all()
 
 
 def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_and_forgotten_later() -> None:
     pool = a_pool(40, [Action(5000, script.KILL, 3)])
-    pool.run(25)
+    pool.run_until(25)
     assert (others(pool, 3) == DEAD).all()
-    assert [int(event) for event in pool.notes[:, 3]] == [DEAD]
-    assert 11_400 < pool.notes[0, 0] < 25_000
-    assert pool.total("false_positives") == 0
-    pool.run(75)
+    assert [int(event) for event in pool.observer_log[:, 3]] == [DEAD]
+    assert 11_400 < pool.observer_log[0, 0] < 25_000
+    assert pool.sum_counter("false_positives") == 0
+    pool.run_until(75)
     assert 0 < (others(pool, 3) == ABSENT).mean() < 1
-    pool.run(180)
+    pool.run_until(180)
     assert (others(pool, 3) == ABSENT).all()
 
 
 def test_a_member_that_leaves_gracefully_is_not_marked_failed() -> None:
     pool = a_pool(30, [Action(5000, script.LEAVE, 3), Action(11_000, script.KILL, 3)])
-    pool.run(40)
-    assert [int(event) for event in pool.notes[:, 3]] == [LEFT]
+    pool.run_until(40)
+    assert [int(event) for event in pool.observer_log[:, 3]] == [LEFT]
 
 
 def test_a_join_spreads_quickly_unless_the_seed_member_is_blocked() -> None:
     actions = [Action(1000, script.START, 30, 7), Action(900, script.BLOCK, 0, 5000), Action(1000, script.START, 31, 0)]
     pool = a_pool(30, actions, names=32)
-    pool.run(8)
+    pool.run_until(8)
     assert (pool.states[:31, 30] == ALIVE).all()
     assert (pool.states[:30, 31] == ABSENT).all()
-    pool.run(45)
+    pool.run_until(45)
     assert (pool.states == ALIVE).all()
 
 
 def test_a_short_block_is_refuted_and_after_a_long_one_a_member_is_taken_back() -> None:
     pool = a_pool(40, [Action(5000, script.BLOCK, 3, 8000), Action(5000, script.BLOCK, 4, 45_000)])
-    pool.run(44)
+    pool.run_until(44)
     assert (others(pool, 3) == ALIVE).all()
     assert (np.delete(pool.states[:, 4], [3, 4]) == DEAD).all()
-    pool.run(60)
+    pool.run_until(60)
     assert (pool.states == ALIVE).all()
 
 
@@ -88,8 +88,8 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
         actions = [Action(at_ms, script.BLOCK, 3, at_ms + 15_000) for at_ms in range(5000, 120_000, 15_100)]
         pool = a_pool(60, actions, rules)
         pool.mark_anomalous([3])
-        pool.run(120)
-        return pool.total("false_positives")
+        pool.run_until(120)
+        return pool.sum_counter("false_positives")
 
     assert wrong(Rules()) < wrong(Rules(lifeguard=SWIM))
 
@@ -101,26 +101,26 @@ def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
         Action(120_000, script.ACCEPT_KEYS, member, 1) for member in half
     ]
     pool = a_pool(24, cut + heal)
-    pool.run(119)
+    pool.run_until(119)
     assert set(np.unique(pool.states[:12, 12:])) <= {DEAD, ABSENT}
     assert (pool.states[:12, :12] == ALIVE).all()
-    pool.run(200)
+    pool.run_until(200)
     assert (pool.states == ALIVE).all()
 
 
 def test_a_forgotten_dead_member_is_resurrected_by_a_peer_that_missed_its_death() -> None:
     pool = a_pool(40, [Action(1000, script.KILL, 3), Action(500, script.BLOCK, 9, 125_000)])
-    pool.run(120)
-    assert pool.total("resurrections") == 0
-    pool.run(400)
-    assert pool.total("resurrections") > 0
+    pool.run_until(120)
+    assert pool.sum_counter("resurrections") == 0
+    pool.run_until(400)
+    assert pool.sum_counter("resurrections") > 0
 
 
 @pytest.mark.parametrize(("push_pulls_max", "late"), [(0, False), (PUSH_PULLS_MAX, True)])
 def test_newer_versions_refuse_push_pulls_beyond_their_limit(push_pulls_max: int, late: bool) -> None:
     crowd = [Action(2000, script.START, name, 0) for name in range(50, 450)]
     pool = a_pool(50, crowd, Rules(push_pulls_max=push_pulls_max), names=450)
-    pool.run(2.1)
+    pool.run_until(2.1)
     assert (pool.arrays.members["list_n"][50:] == 1).any() == late
 
 
@@ -138,7 +138,7 @@ def check_arrays(pool: GossipPool) -> None:
 def test_counters_lists_and_queues_stay_consistent_under_random_actions(seed: int) -> None:
     pool = a_pool(40, churn(40, 60, seed), names=60, seed=seed)
     for until_s in (20, 45, 90, 150):
-        pool.run(until_s)
+        pool.run_until(until_s)
         check_arrays(pool)
 
 
@@ -146,8 +146,8 @@ def test_the_same_seed_gives_the_same_bytes_and_another_seed_does_not() -> None:
     runs = []
     for seed in (3, 3, 4):
         pool = a_pool(40, churn(40, 60, 1), names=60, seed=seed)
-        pool.run(60)
-        parts = (pool.arrays.heard, pool.arrays.pairs["serf"], pool.arrays.members["packets"], pool.notes)
+        pool.run_until(60)
+        parts = (pool.arrays.heard, pool.arrays.pairs["serf"], pool.arrays.members["packets"], pool.observer_log)
         runs.append(hashlib.sha256(b"".join(part.astype(np.int64).tobytes() for part in parts)).hexdigest()[:16])
     assert runs[0] == runs[1] != runs[2]
     assert runs[0] == GOLDEN

@@ -25,28 +25,28 @@ def failing(count: int) -> list[tuple[int, str]]:
 
 def test_the_leaders_loop_does_one_change_a_commit() -> None:
     found = servers(Costs(write_ms=100.0))
-    found.step(1, failing(300), [], 0.0)
+    found.simulate_second(1, failing(300), [], 0.0)
     assert PODS - int(found.node.sum()) == 10
-    found.step(2, [], [], 0.0)
+    found.simulate_second(2, [], [], 0.0)
     assert PODS - int(found.node.sum()) == 20
 
 
 def test_a_full_pass_finds_what_was_dropped() -> None:
     found = servers()
-    found.step(1, failing(300), [], 0.0)
+    found.simulate_second(1, failing(300), [], 0.0)
     for at_s in range(2, 60):
-        found.step(at_s, [], [], 0.0)
+        found.simulate_second(at_s, [], [], 0.0)
     assert PODS - int(found.node.sum()) == RECONCILE_QUEUE_SIZE
     for at_s in range(60, 64):
-        found.step(at_s, [], [], 0.0)
+        found.simulate_second(at_s, [], [], 0.0)
     assert PODS - int(found.node.sum()) == 300
 
 
 def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -> None:
     found = servers()
-    found.step(1, [], [], 2000.0)
+    found.simulate_second(1, [], [], 2000.0)
     assert found.wait_ms() == pytest.approx(1000, rel=0.05)
-    found.step(2, [], [], 2000.0)
+    found.simulate_second(2, [], [], 2000.0)
     assert (found.leader_changes, found.write_ms(2), found.read_ms(2)) == (1, None, None)
     assert found.write_ms(5) is not None
 
@@ -54,38 +54,40 @@ def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -
 def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends() -> None:
     found = servers()
     found.service_s[7] = np.inf
-    found.step(1, [], [ClusterChange("pod", "a", "running", 7)], 0.0)
-    assert not found.passing(1)[7]
-    assert found.passing(11)[7]
-    found.step(12, [], [ClusterChange("pod", "a", "stopping", 7)], 0.0)
-    assert not found.passing(30)[7]
+    found.simulate_second(1, [], [ClusterChange("pod", "a", "running", 7)], 0.0)
+    assert not found.passing_instances(1)[7]
+    assert found.passing_instances(11)[7]
+    found.simulate_second(12, [], [ClusterChange("pod", "a", "stopping", 7)], 0.0)
+    assert not found.passing_instances(30)[7]
 
 
 def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones_do_not() -> None:
     found = ConsulServers(1, PODS, EXACT, np.random.default_rng(1), BlockingQueries(0, 1, CORE_CAP, EXACT))
     new = range(1, PODS)
-    found.step(1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [ClusterChange("pod", "a", "running", pod) for pod in new], 0.0)
+    found.simulate_second(
+        1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [ClusterChange("pod", "a", "running", pod) for pod in new], 0.0
+    )
     assert found.node.sum() < RECONCILE_QUEUE_SIZE
-    assert np.flatnonzero(~found.passing(11)).tolist() == [1]
+    assert np.flatnonzero(~found.passing_instances(11)).tolist() == [1]
 
 
 def test_a_change_wakes_all_blocking_queries_and_delays_other_requests() -> None:
     found, each_s = servers(watches=700), EXACT.watch_answer_s / 0.1
-    found.step(1, [], [], 0.0)
+    found.simulate_second(1, [], [], 0.0)
     assert found.wait_ms() == 0
-    found.step(2, failing(1), [], 0.0)
+    found.simulate_second(2, failing(1), [], 0.0)
     assert found.wait_ms() == pytest.approx(1000 * (700 * each_s - 1))
     assert found.read_ms(2) == pytest.approx(EXACT.server_read_ms + found.wait_ms())
     for at_s in range(3, 3 + round(700 * each_s)):
-        found.step(at_s, [], [], 0.0)
+        found.simulate_second(at_s, [], [], 0.0)
     assert found.wait_ms() == 0
 
 
 def test_a_waiting_query_is_not_woken_twice() -> None:
     found = servers(watches=700)
-    found.step(1, [], [], 0.0)
+    found.simulate_second(1, [], [], 0.0)
     for at_s in range(2, 20):
-        found.step(at_s, [(at_s, "failed")], [], 0.0)
+        found.simulate_second(at_s, [(at_s, "failed")], [], 0.0)
     assert found.watches.waiting == pytest.approx(700 - found.watches.answers_per_s)
 
 
@@ -93,8 +95,8 @@ def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> No
     one, ten = (BlockingQueries(700, times, CORE_CAP, EXACT) for times in (1, 10))
     assert (ten.per_service, ten.total, ten.answers_per_s) == (700, 7000, 10 * one.answers_per_s)
     here = np.ones(350, bool)
-    ten.step(here)
-    ten.step(np.arange(350) > 1)
+    ten.simulate_second(here)
+    ten.simulate_second(np.arange(350) > 1)
     assert ten.waiting == pytest.approx(1400 - ten.answers_per_s)
 
 
@@ -104,13 +106,13 @@ def vault() -> VaultModel:
 
 def run(found: VaultModel, of: ConsulServers, seconds: range, owner_failed_at: int | None = None) -> None:
     for at_s in seconds:
-        found.step(at_s, of, owner_failed=at_s == owner_failed_at)
+        found.simulate_second(at_s, of, owner_failed=at_s == owner_failed_at)
 
 
 def test_at_rest_the_first_instance_leads_and_renews_its_session() -> None:
     found, of = vault(), servers()
     run(found, of, range(100))
-    assert found.health(100, of) == [ACTIVE, STANDBY]
+    assert found.health_codes(100, of) == [ACTIVE, STANDBY]
     assert found.renewed_s >= 90
     assert found.login_ms(100, of) == pytest.approx(EXACT.login_ms + 10 * EXACT.write_ms, rel=0.05)
 
@@ -132,7 +134,7 @@ def test_a_session_that_nobody_can_renew_expires_after_twice_its_ttl() -> None:
     assert found.leader == 0
     run(found, of, range(37, 40))
     assert found.leader is None
-    assert found.health(40, of) == [None, None]
+    assert found.health_codes(40, of) == [None, None]
 
 
 def test_a_storage_error_in_a_take_over_makes_vault_seal_itself() -> None:
@@ -141,55 +143,55 @@ def test_a_storage_error_in_a_take_over_makes_vault_seal_itself() -> None:
     of.leaderless_until_s = 29.0
     run(found, of, range(27, 29))
     assert len(found.sealed) == 1
-    assert SEALED in found.health(28, of)
+    assert SEALED in found.health_codes(28, of)
 
 
 def balancer(of: ConsulServers) -> BalancerModel:
-    return BalancerModel(of.passing(0).copy())
+    return BalancerModel(of.passing_instances(0).copy())
 
 
 def test_a_change_is_loaded_after_a_second_of_quiet_and_at_the_latest_after_three() -> None:
     of = servers()
     found = balancer(of)
-    found.step(0, of)
+    found.simulate_second(0, of)
     of.critical[0] = True
     for at_s in (1, 2):
-        found.step(at_s, of)
+        found.simulate_second(at_s, of)
     assert (found.renders, found.differs, int(found.loaded.sum())) == (2, 0, PODS - 1)
     for at_s in (3, 4, 5, 6):  # something changes every second
         of.critical[at_s] = True
-        found.step(at_s, of)
+        found.simulate_second(at_s, of)
     assert found.renders == 3
 
 
 def test_without_a_leader_the_balancer_keeps_serving_a_stale_configuration() -> None:
     of = servers()
     found = balancer(of)
-    found.step(1, of)
+    found.simulate_second(1, of)
     of.critical[:500] = True
     of.leaderless_until_s = 1000.0
     for at_s in range(2, 30):
-        found.step(at_s, of)
+        found.simulate_second(at_s, of)
     assert (found.in_sync_at_s, found.renders, found.differs) == (1, 1, 500)
-    assert found.live(np.ones(PODS, bool)) == PODS
+    assert found.count_live_backends(np.ones(PODS, bool)) == PODS
 
 
 def test_a_deploy_takes_its_login_a_write_and_the_quiescence_and_fails_where_nobody_answers() -> None:
     of, chance = servers(), np.random.default_rng(1)
     found, leads = Deploys(chance), vault()
     front = balancer(of)
-    front.step(10, of)
-    took_ms, reason = found.try_one(10, leads, of, front)
+    front.simulate_second(10, of)
+    took_ms, reason = found.simulate_deploy(10, leads, of, front)
     assert took_ms is not None
     assert 1000 < took_ms < 3500
     assert reason == ""
     leads.leader = None
-    assert found.try_one(14, leads, of, front) == (None, "failed at token: no answer, or too late")
+    assert found.simulate_deploy(14, leads, of, front) == (None, "failed at token: no answer, or too late")
     assert found.failed["token"] == 1
 
 
 def test_deploys_fail_at_the_serve_step_if_the_template_cannot_reach_consul() -> None:
     of = servers()
     found, front = Deploys(np.random.default_rng(1)), balancer(of)
-    front.step(10, of)
-    assert found.try_one(40, vault(), of, front)[1].startswith("failed at serve")
+    front.simulate_second(10, of)
+    assert found.simulate_deploy(40, vault(), of, front)[1].startswith("failed at serve")

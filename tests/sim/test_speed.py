@@ -30,7 +30,7 @@ def churned(members: int, seconds: int) -> tuple[GossipPool, float]:
         PoolSize(members, members + len(moments)), Rules(), np.random.default_rng(2), np.concatenate([kills, starts]), observers=[0]
     )
     begin_s = time.process_time()
-    pool.run(seconds)
+    pool.run_until(seconds)
     return pool, time.process_time() - begin_s
 
 

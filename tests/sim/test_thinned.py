@@ -39,9 +39,9 @@ def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> 
         actions = story(np.random.default_rng([seed, 1]))
         names = max(MEMBERS, 1 + max(action.member for action in actions))
         pool = kind(PoolSize(MEMBERS, names, times=times), Rules(), np.random.default_rng([seed, 2]), actions)
-        pool.run(SECONDS)
+        pool.run_until(SECONDS)
         listed = (pool.arrays.members[count][pool.running].mean() * times / MEMBERS for count in ("alive_n", "failed_n"))
-        found.append([pool.total("packets") / MEMBERS, pool.total("updates") / MEMBERS**2, *listed])
+        found.append([pool.sum_counter("packets") / MEMBERS, pool.sum_counter("updates") / MEMBERS**2, *listed])
     return dict(zip(("packets", "updates", "alive", "failed"), np.mean(found, axis=0), strict=True))
 
 
@@ -54,14 +54,14 @@ def test_a_pool_thinned_by_four_matches_the_exact_pool(story: Story) -> None:
 def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_the_complete_pool() -> None:
     deaths = [Action(5000, script.KILL, member) for member in range(103, 403)]
     pool = ThinnedPool(PoolSize(2000, 2000, 500, 5), Rules(), np.random.default_rng(1), deaths, observers=[0])
-    pool.run(60)
-    noted = pool.notes[:, 2]
+    pool.run_until(60)
+    noted = pool.observer_log[:, 2]
     assert len(noted) == 60
     assert pool.is_kept(noted).all()
     assert ((noted >= 103) & (noted < 403)).all()
-    each = pool.packets_of(np.arange(2000))
+    each = pool.packets_sent_by(np.arange(2000))
     assert (each[3:8] == each[3]).all()
-    assert pool.total("pings") == pytest.approx(1700 * 60, rel=0.1)
+    assert pool.sum_counter("pings") == pytest.approx(1700 * 60, rel=0.1)
 
 
 def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
@@ -71,7 +71,7 @@ def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
 
 def tell(extrapolation: Extrapolation, does: np.ndarray, status: np.ndarray) -> list[int]:
     told = []
-    for member, now in extrapolation.changes(does, status):
+    for member, now in extrapolation.draw_status_changes(does, status):
         status[member] = now
         told.append(member)
     return told
@@ -82,7 +82,7 @@ def test_status_changes_are_extrapolated_to_members_in_the_same_state() -> None:
     does = np.array([LIVE, LIVE, LIVE, GONE, LIVE, LIVE], np.int8)
     status = np.array([state.DEAD, state.ALIVE, state.ALIVE, state.DEAD, state.DEAD, state.ALIVE], np.int8)
     extrapolation = Extrapolation(3, others, np.random.default_rng(1))
-    extrapolation.noted(LIVE, state.ALIVE, state.DEAD)
+    extrapolation.record_status_change(LIVE, state.ALIVE, state.DEAD)
     told = tell(extrapolation, does, status)
     assert len(told) == 2
     assert set(told) <= {1, 2, 5}

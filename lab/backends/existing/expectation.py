@@ -28,4 +28,4 @@ def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str
 
 
 def _expected(source: ExperimentSource) -> Any:
-    return coerce_to_field_types(to_plain_data(source.tree())).get("expected")
+    return coerce_to_field_types(to_plain_data(source.parse_tree())).get("expected")

@@ -44,7 +44,7 @@ def render_page(rows: Sequence[Comparison]) -> str:
 
 def plot_geometry(row: Comparison) -> PlotGeometry:
     """Return the geometry of one row."""
-    low, high = row.interval
+    low, high = row.confidence_interval
     has_interval = math.isfinite(low) and math.isfinite(high) and row.published > 0
     return PlotGeometry(
         band=(_x_percent(row.low, row.published), _x_percent(row.high, row.published)),

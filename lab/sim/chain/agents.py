@@ -58,12 +58,12 @@ class Extrapolation:
     rng: np.random.Generator
     pending: Counter[tuple[int, int, int]] = field(default_factory=Counter)
 
-    def noted(self, process_state: int, was: int, now: int) -> None:
+    def record_status_change(self, process_state: int, was: int, now: int) -> None:
         """Record that the observer changed the status of a simulated member whose process is in the state `process_state`."""
         if was != now and (process_state, was, now) not in STATUS_CORRECTIONS:
             self.pending[process_state, was, now] += self.times - 1
 
-    def changes(self, process_state: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
+    def draw_status_changes(self, process_state: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
         """Yield members and their new status. The caller must update `status` before it takes the next one.
 
         Args:
@@ -72,7 +72,7 @@ class Extrapolation:
         """
         others = self.others[: len(status)]
         for (doing, was, now), count in sorted(self.pending.items()):
-            drawn = self._pick(others & (status == was) & (process_state == doing), count)
+            drawn = self._pick_random_members(others & (status == was) & (process_state == doing), count)
             self.pending[doing, was, now] -= len(drawn)
             yield from ((int(member), now) for member in drawn)
         self.pending = +self.pending
@@ -82,9 +82,9 @@ class Extrapolation:
                 continue
             share = int((wrongly & ~others).sum()) / max(1, int((alike & ~others).sum()))
             surplus = int((wrongly & others).sum()) - math.ceil(share * int((alike & others).sum()))
-            yield from ((int(member), right) for member in self._pick(wrongly & others, max(0, surplus)))
+            yield from ((int(member), right) for member in self._pick_random_members(wrongly & others, max(0, surplus)))
 
-    def _pick(self, among: NDArray[np.bool_], count: int) -> NDArray[np.int64]:
+    def _pick_random_members(self, among: NDArray[np.bool_], count: int) -> NDArray[np.int64]:
         """Return `count` random members of the mask, or all if there are fewer, ordered by number."""
         places = np.flatnonzero(among)
         return np.sort(self.rng.choice(places, min(count, len(places)), replace=False)) if count and len(places) else places[:0]
@@ -127,21 +127,21 @@ class PodAgents:
         if isinstance(self.pool, ThinnedPool):
             self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
 
-    def step(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
+    def simulate_second(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
         """Simulate the second that starts at `at_s`. Returns what the observer noted: seconds, pod, state."""
         begin_ms = 1000 * at_s
         lives = np.array(list(self._lifecycle_actions(begin_ms, changes)), np.int64).reshape(-1, 4)
-        self.pool.add(np.concatenate([lives, self._block_actions(begin_ms, platform)]))
-        self.pool.run(at_s + 1)
-        notes = self.pool.notes[self._notes_read :]
+        self.pool.add_actions(np.concatenate([lives, self._cpu_stall_actions(begin_ms, platform)]))
+        self.pool.run_until(at_s + 1)
+        notes = self.pool.observer_log[self._notes_read :]
         self._notes_read += len(notes)
-        noted = [self._note(int(note[0]) / 1000, int(note[2]), int(note[3])) for note in notes]
+        noted = [self._record_status(int(note[0]) / 1000, int(note[2]), int(note[3])) for note in notes]
         if self.extrapolation is not None:
-            alike = self.extrapolation.changes(self.process_state[: self.names_used], self.status[: self.names_used])
-            noted += [self._note(at_s + 1.0, member, now, kept=False) for member, now in alike]
+            alike = self.extrapolation.draw_status_changes(self.process_state[: self.names_used], self.status[: self.names_used])
+            noted += [self._record_status(at_s + 1.0, member, now, kept=False) for member, now in alike]
         return noted
 
-    def _note(self, at_s: float, member: int, now: int, *, kept: bool = True) -> tuple[float, int, str]:
+    def _record_status(self, at_s: float, member: int, now: int, *, kept: bool = True) -> tuple[float, int, str]:
         """Record that the observer changed the state of a member. `kept` means that the pool simulates the member, which represents
         others.
         """
@@ -150,11 +150,11 @@ class PodAgents:
             self.back[member] = True
             self.returned += 1
         if kept and self.extrapolation is not None and member >= SERVER_COUNT:
-            self.extrapolation.noted(int(self.process_state[member]), was, now)
+            self.extrapolation.record_status_change(int(self.process_state[member]), was, now)
         self.status[member] = now
         return (at_s, member - SERVER_COUNT, STATE_NAMES[now])
 
-    def seen(self, joins: int) -> dict[tuple[str, str], float]:
+    def observer_samples(self, joins: int) -> dict[tuple[str, str], float]:
         """Return the samples of what the observer lists now, by series and target."""
         status, running, back = (array[: self.names_used] for array in (self.status, self.running, self.back))
         alive, failed = status == state.ALIVE, status == state.DEAD
@@ -185,7 +185,7 @@ class PodAgents:
         sends.
         """
         members, names = SERVER_COUNT + platform.pods.number, len(self.running)
-        return np.where(members < names, 2.0 * self.pool.packets_of(np.minimum(members, names - 1)), 0.0)
+        return np.where(members < names, 2.0 * self.pool.packets_sent_by(np.minimum(members, names - 1)), 0.0)
 
     def _lifecycle_actions(self, begin_ms: int, changes: Iterable[ClusterChange]) -> Iterable[tuple[int, int, int, int]]:
         """Yield the script rows for the pods' changes. An agent starts with its pod's containers, leaves when the kubelet stops them,
@@ -206,12 +206,12 @@ class PodAgents:
                 self.process_state[member] = LEAVING if self.running[member] else GONE
                 yield begin_ms, script.LEAVE if change.what == "stopping" else script.KILL, member, 0
 
-    def _block_actions(self, begin_ms: int, platform: Platform) -> NDArray[np.int64]:
+    def _cpu_stall_actions(self, begin_ms: int, platform: Platform) -> NDArray[np.int64]:
         """Return (S, 4) script rows that block the agents on full nodes. Each waits for the CPU, log-normal around `turn_ms`, then runs
         for the rest of the second.
         """
-        rows = platform.pods.of(STARTING, RUNNING, EVICTED, STOPPING)
-        members = SERVER_COUNT + platform.pods.number[rows][platform.nodes.full[platform.pods.node[rows]]]
+        rows = platform.pods.rows_in_state(STARTING, RUNNING, EVICTED, STOPPING)
+        members = SERVER_COUNT + platform.pods.number[rows][platform.nodes.is_full[platform.pods.node[rows]]]
         members = members[members < len(self.running)]
         members = members[self.blocked_ms[members] <= begin_ms]
         waits_ms = np.ceil(self.costs.turn_ms * self.rng.lognormal(0, self.costs.turn_spread, len(members))).astype(np.int64)

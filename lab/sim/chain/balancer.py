@@ -40,9 +40,9 @@ class BalancerModel:
     _first_s: float | None = None
     _last_s: float = 0.0
 
-    def step(self, at_s: int, servers: ConsulServers) -> None:
+    def simulate_second(self, at_s: int, servers: ConsulServers) -> None:
         """Simulate one second of the template."""
-        passing = servers.passing(at_s)
+        passing = servers.passing_instances(at_s)
         self.loaded = _pad_with_false(self.loaded, len(passing))
         self._seen = None if self._seen is None else _pad_with_false(self._seen, len(passing))
         if (read_ms := servers.read_ms(at_s)) is None or read_ms > QUERY_TIMEOUT_MS:
@@ -59,7 +59,7 @@ class BalancerModel:
         if self.differs == 0:
             self.in_sync_at_s = at_s
 
-    def live(self, answering: NDArray[np.bool_]) -> int:
+    def count_live_backends(self, answering: NDArray[np.bool_]) -> int:
         """Return the number of backends whose pod answers."""
         return int((self.loaded & answering).sum())
 

@@ -72,7 +72,7 @@ class BlockingQueries:
         self.waiting = 0.0
         self._passing: NDArray[np.bool_] | None = None
 
-    def step(self, passing: NDArray[np.bool_]) -> None:
+    def simulate_second(self, passing: NDArray[np.bool_]) -> None:
         """Simulate one second. `passing` (K,) says whether each known pod passes its checks in the catalog."""
         if not self.per_service:
             return
@@ -113,17 +113,17 @@ class ConsulServers:
         self.leaderless_until_s = -1.0
         self.leader_changes = 0
 
-    def step(self, at_s: int, noted: Iterable[tuple[int, str]], changes: Iterable[ClusterChange], other_writes: float) -> None:
+    def simulate_second(self, at_s: int, noted: Iterable[tuple[int, str]], changes: Iterable[ClusterChange], other_writes: float) -> None:
         """Simulate one second, with gossip's changes (pod, state), the changes of pods, and the number of other clients' writes."""
         self._queue_member_changes(noted)
         self._apply_pod_changes(at_s, changes)
-        if self.leaderless(at_s):
+        if self.is_leaderless(at_s):
             self.writes_per_s = 0.0
         else:
-            self._commit(at_s, other_writes)
-        self.watches.step(self.passing(at_s))
+            self._commit_writes(at_s, other_writes)
+        self.watches.simulate_second(self.passing_instances(at_s))
 
-    def leaderless(self, at_s: float) -> bool:
+    def is_leaderless(self, at_s: float) -> bool:
         """Return whether the servers have no leader."""
         return at_s < self.leaderless_until_s
 
@@ -133,18 +133,18 @@ class ConsulServers:
 
     def write_ms(self, at_s: float) -> float | None:
         """Return the latency of a write to the leader, or None if there is no leader."""
-        if self.leaderless(at_s):
+        if self.is_leaderless(at_s):
             return None
         busy = 1 - min(UTILISATION_MAX, self.writes_per_s / self.costs.raft_writes_per_s)
         return self.costs.write_ms / busy * float(self.rng.lognormal(0, self.costs.write_spread)) + self.wait_ms()
 
     def read_ms(self, at_s: float) -> float | None:
         """Return the latency of a consistent read, for which the leader asks its quorum, or None if there is no leader."""
-        if self.leaderless(at_s):
+        if self.is_leaderless(at_s):
             return None
         return self.costs.server_read_ms * float(self.rng.lognormal(0, self.costs.server_read_spread)) + self.wait_ms()
 
-    def passing(self, at_s: float) -> NDArray[np.bool_]:
+    def passing_instances(self, at_s: float) -> NDArray[np.bool_]:
         """Return (K,) whether each known pod is a passing instance: its service's check passes, and no check of its node fails.
 
         An agent registers its service itself, so a new instance does not wait for the leader's loop (consul agent/local/state.go
@@ -152,8 +152,8 @@ class ConsulServers:
         """
         return np.asarray(~self.critical[: self.names_used] & (self.service_s[: self.names_used] <= at_s))
 
-    def _commit(self, at_s: int, other_writes: float) -> None:
-        loop = self._reconcile(at_s)
+    def _commit_writes(self, at_s: int, other_writes: float) -> None:
+        loop = self._reconcile_members(at_s)
         coordinates = min(COORDINATE_BATCH, int(self.member[: self.names_used].sum()) / COORDINATE_INTERVAL_S) / COORDINATE_BATCH
         asked, self._own = loop + self._own + coordinates + other_writes, 0.0
         room = self.costs.raft_writes_per_s
@@ -186,7 +186,7 @@ class ConsulServers:
             elif change.what in ("stopping", "deleted"):
                 self.service_s[change.pod] = np.inf
 
-    def _reconcile(self, at_s: int) -> int:
+    def _reconcile_members(self, at_s: int) -> int:
         """Simulate one second of the leader's loop. Returns the number of its writes."""
         left_s, done = 1.0, 0
         if at_s % RECONCILE_INTERVAL_S == 0:

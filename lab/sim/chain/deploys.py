@@ -31,19 +31,19 @@ class Deploys:
     rng: np.random.Generator
     failed: dict[str, int] = field(default_factory=lambda: dict.fromkeys(DEPLOY_STEPS, 0))
 
-    def try_one(self, at_s: int, vault: VaultModel, servers: ConsulServers, balancer: BalancerModel) -> tuple[float | None, str]:
+    def simulate_deploy(self, at_s: int, vault: VaultModel, servers: ConsulServers, balancer: BalancerModel) -> tuple[float | None, str]:
         """Simulate one deploy. Return the milliseconds until its first answer, or None and the reason."""
         login_ms = vault.login_ms(at_s, servers)
         if login_ms is None or login_ms > STEP_TIMEOUT_MS:
-            return self._fail("token")
+            return self._count_failure("token")
         write_ms = servers.write_ms(at_s)
         if write_ms is None or write_ms > STEP_TIMEOUT_MS:
-            return self._fail("register")
+            return self._count_failure("register")
         quiet_ms = 1000 * float(self.rng.uniform(TEMPLATE_WAIT_S_MIN, TEMPLATE_WAIT_S_MAX))
         stale_ms = 1000 * max(0.0, at_s - balancer.reached_s)
         took_ms = login_ms + write_ms + quiet_ms + stale_ms + POLL_INTERVAL_MS / 2
-        return (took_ms, "") if took_ms <= DEPLOY_TIMEOUT_MS else self._fail("serve")
+        return (took_ms, "") if took_ms <= DEPLOY_TIMEOUT_MS else self._count_failure("serve")
 
-    def _fail(self, step: str) -> tuple[None, str]:
+    def _count_failure(self, step: str) -> tuple[None, str]:
         self.failed[step] += 1
         return None, f"failed at {step}: no answer, or too late"

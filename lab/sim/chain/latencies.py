@@ -34,26 +34,26 @@ class Latencies:
 
     def agent_read_ms(self, platform: Platform) -> float | None:
         """Return the latency of a read through the agent of a random running pod, or None if no pod runs."""
-        return self._draw_for_random_pod_ms("read", platform.pods.of(RUNNING), platform)
+        return self._draw_for_random_pod_ms("read", platform.pods.rows_in_state(RUNNING), platform)
 
     def page_ms(self, platform: Platform) -> float | None:
         """Return the latency of a page from a random serving pod, or None if no pod serves."""
-        return self._draw_for_random_pod_ms("page", platform.serving(), platform)
+        return self._draw_for_random_pod_ms("page", platform.serving_pod_rows(), platform)
 
     def cri_ms(self, platform: Platform, node: int) -> float:
         """Return the latency of a call to a node's runtime."""
-        return self._draw_ms("cri", platform, node)
+        return self._draw_latency_ms("cri", platform, node)
 
     def send_requests(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int]) -> None:
         """Simulate the users' requests of one second, each to a random serving pod. They fail if no pod serves."""
-        rows, costs = platform.serving(), self.costs
+        rows, costs = platform.serving_pod_rows(), self.costs
         for name, count in counts.items():
             written = min(count, REQUESTS_WRITTEN_MAX)
             moments_s = at_s + np.arange(written) / max(count, 1)
             if not len(rows):
                 self.requests += [f"{moment_s:.3f},{profile},{name},,0,connection refused" for moment_s in moments_s]
                 continue
-            full = platform.nodes.full[platform.pods.node[rows[self.rng.integers(0, len(rows), written)]]]
+            full = platform.nodes.is_full[platform.pods.node[rows[self.rng.integers(0, len(rows), written)]]]
             medians_ms = np.where(full, costs.starved_page_ms, costs.page_ms)
             spreads = np.where(full, costs.starved_page_spread, costs.page_spread)
             for moment_s, took_ms in zip(moments_s, medians_ms * self.rng.lognormal(0, spreads), strict=True):
@@ -61,9 +61,9 @@ class Latencies:
                 self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, TIMEOUT_MS):.2f},{end}")
 
     def _draw_for_random_pod_ms(self, what: str, rows: PodRows, platform: Platform) -> float | None:
-        return self._draw_ms(what, platform, platform.pods.node[rows[int(self.rng.integers(len(rows)))]]) if len(rows) else None
+        return self._draw_latency_ms(what, platform, platform.pods.node[rows[int(self.rng.integers(len(rows)))]]) if len(rows) else None
 
-    def _draw_ms(self, what: str, platform: Platform, node: int) -> float:
+    def _draw_latency_ms(self, what: str, platform: Platform, node: int) -> float:
         """Draw a latency. `what` is the prefix of a median and its spread in `Costs`."""
-        name = f"starved_{what}" if platform.nodes.full[node] else what
+        name = f"starved_{what}" if platform.nodes.is_full[node] else what
         return float(getattr(self.costs, f"{name}_ms") * self.rng.lognormal(0, getattr(self.costs, f"{name}_spread")))

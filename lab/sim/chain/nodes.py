@@ -61,7 +61,7 @@ class KubeletLoop:
         self.period_s, self.timeout_s, self.left_s = period_s, timeout_s, left_s
         self.remaining, self.tried_s = np.ones(len(left_s)), np.zeros(len(left_s))
 
-    def step(self, share: Floats, call_s: float, spread: float, rng: np.random.Generator) -> NDArray[np.int64]:
+    def simulate_second(self, share: Floats, call_s: float, spread: float, rng: np.random.Generator) -> NDArray[np.int64]:
         """Simulate one second. Returns the nodes whose calls ended in it.
 
         Args:
@@ -120,7 +120,7 @@ class AppNodes:
         self.load: Floats = np.zeros(count)
 
     @property
-    def full(self) -> NDArray[np.bool_]:
+    def is_full(self) -> NDArray[np.bool_]:
         """Return (N,) whether each node has needed more CPU than its cap for `FULL_AFTER_S`."""
         return self.over_s >= FULL_AFTER_S
 
@@ -156,12 +156,12 @@ class AppNodes:
 
     def run_kubelets(self, at_s: float, costs: Costs, rng: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
         """Simulate one second of every kubelet. Returns the nodes whose lease was renewed, and those whose status was posted."""
-        renewed = self.lease.step(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
-        posted = self.status.step(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
+        renewed = self.lease.simulate_second(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
+        posted = self.status.simulate_second(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
         self.renewed_at_s[renewed] = at_s
         return renewed, posted
 
-    def throttled(self, costs: Costs) -> Floats:
+    def throttled_ratios(self, costs: Costs) -> Floats:
         """Return the (N,) share of CFS periods in which each node was throttled. The formula is empirical, see `Costs`."""
         return np.asarray(self.load**costs.throttle_power)
 

@@ -58,27 +58,27 @@ class Scenario:
         bounds += [("flood", self.flood, self.recovery), ("recovery", self.recovery, self.end)]
         return [bound for bound in bounds if bound[2] > bound[1] or bound[0] == "recovery"]
 
-    def flooding(self, at_s: int) -> bool:
+    def is_flooding(self, at_s: int) -> bool:
         """Return whether the synthetic log burst is on in the second that starts at `at_s`."""
         return self.burst_requests_per_s > 0 and self.flood <= at_s < self.recovery
 
-    def broker_up(self, at_s: float) -> bool:
+    def is_broker_up(self, at_s: float) -> bool:
         """Return whether the broker answers."""
-        return not any(_stops_broker(fault, at_s - begin_s) for fault, begin_s in self._active(at_s))
+        return not any(_stops_broker(fault, at_s - begin_s) for fault, begin_s in self._active_faults(at_s))
 
-    def burners(self, at_s: float) -> list[int]:
+    def stress_workers_by_node(self, at_s: float) -> list[int]:
         """Return the (N,) number of busy processes on each node, or an empty list if no fault adds any."""
-        stresses = [fault for fault, _ in self._active(at_s) if isinstance(fault, StressNode)]
+        stresses = [fault for fault, _ in self._active_faults(at_s) if isinstance(fault, StressNode)]
         return [sum(fault.workers for fault in stresses if node < fault.nodes) for node in range(self.nodes)] if stresses else []
 
     def pods_wanted(self, at_s: float) -> int:
         """Return the number of replicas that the Deployment asks for. Churn starts with the lower number."""
-        for fault, begin_s in self._active(at_s):
+        for fault, begin_s in self._active_faults(at_s):
             if isinstance(fault, ChurnPods) and (at_s - begin_s) // fault.half_period_s % 2 == 0:
                 return round(self.pods * fault.pods_low / fault.pods_high)
         return self.pods
 
-    def _active(self, at_s: float) -> list[tuple[Fault, float]]:
+    def _active_faults(self, at_s: float) -> list[tuple[Fault, float]]:
         """Return the faults that act at that time, each with the second of its injection."""
         return [(fault, begin_s) for fault, begin_s, end_s in self.faults if begin_s <= at_s < end_s]
 

@@ -69,7 +69,7 @@ class LineCounts:
 
 
 class Platform:
-    """Holds all nodes and pods. `step` simulates one second and returns what changed."""
+    """Holds all nodes and pods. `simulate_second` simulates one second and returns what changed."""
 
     def __init__(self, pods: int, nodes: int, cap_multiple: float, costs: Costs, rng: np.random.Generator, lines_per_s: float) -> None:
         """Start with all pods running, spread evenly over the nodes. A node's cap is a multiple of the CPU that it used during
@@ -80,9 +80,9 @@ class Platform:
         rest_cores = costs.system_cores + pods_cores / nodes
         self.nodes = AppNodes(nodes, cap_multiple * costs.calibration_excess * rest_cores, self.timers, rng)
         self.pods = Pods()
-        rows = self.pods.add(pods)
+        rows = self.pods.add_pending(pods)
         self.pods.node[rows] = np.arange(pods) % nodes
-        self.pods.put(rows, RUNNING)
+        self.pods.set_state(rows, RUNNING)
         self.lines = LineCounts()
         self.logger_cores: NDArray[np.float64] = np.zeros(nodes)
         self.evictions = self._pages = 0
@@ -90,26 +90,26 @@ class Platform:
         self.changes: list[ClusterChange] = []
         self._running, self._ready, self._serving = rows, self.nodes.ready.copy(), rows
 
-    def step(self, at_s: float, demand: Demand) -> list[ClusterChange]:
+    def simulate_second(self, at_s: float, demand: Demand) -> list[ClusterChange]:
         """Simulate the second that starts at `at_s`."""
         self.at_s, self.changes = at_s, []
-        self._scale(demand.pods_wanted)
-        written = self._written(demand)
-        self._use_cpu(demand, written)
+        self._scale_deployment(demand.pods_wanted)
+        written = self._lines_to_write(demand)
+        self._distribute_cpu(demand, written)
         renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.rng)
         self._stop_evicted_pods(renewed)
         self._mark_ready(posted)
         if at_s % self.timers.monitor_s == 0:
             self._mark_not_ready()
-        self._evict()
-        self._schedule()
+        self._evict_pods()
+        self._schedule_pending_pods()
         return self.changes
 
-    def serving(self) -> PodRows:
+    def serving_pod_rows(self) -> PodRows:
         """Return the rows of the pods that get users' requests, which are those running on a Ready node. The result is cached, because
         it is needed three times a second.
         """
-        rows, ready = self.pods.of(RUNNING), self.nodes.ready
+        rows, ready = self.pods.rows_in_state(RUNNING), self.nodes.ready
         if rows is not self._running or not np.array_equal(ready, self._ready):
             self._running, self._ready, self._serving = rows, ready.copy(), rows[ready[self.pods.node[rows]]]
         return self._serving
@@ -118,26 +118,26 @@ class Platform:
         """Return the (N,) lines on each node that have not been shipped."""
         return sum_per_node(self.pods.node - NO_NODE, self.pods.backlog, 1 + len(self.nodes.names))[1:]
 
-    def _scale(self, wanted: int | None) -> None:
+    def _scale_deployment(self, wanted: int | None) -> None:
         """Add pods or remove the youngest ones, until the Deployment has the number that it asks for."""
-        alive = self.pods.of(PENDING, CREATING, STARTING, RUNNING)
+        alive = self.pods.rows_in_state(PENDING, CREATING, STARTING, RUNNING)
         if wanted is None or wanted == len(alive):
             return
         if wanted > len(alive):
-            self._create(wanted - len(alive))
+            self._create_pods(wanted - len(alive))
             return
         for row in alive[wanted:]:
-            self._end(row)
+            self._terminate_pod(row)
 
-    def _create(self, count: int) -> None:
-        for row in self.pods.add(count):
-            self._report(row, "created")
+    def _create_pods(self, count: int) -> None:
+        for row in self.pods.add_pending(count):
+            self._report_pod_change(row, "created")
 
-    def _written(self, demand: Demand) -> NDArray[np.float64]:
+    def _lines_to_write(self, demand: Demand) -> NDArray[np.float64]:
         """Return the (P,) lines that each pod is asked to write. The balancer sends pages to the pods in turn, and a NodePort sends the
         log burst to random ones.
         """
-        asked, serving = np.zeros(len(self.pods.state)), self.serving()
+        asked, serving = np.zeros(len(self.pods.state)), self.serving_pod_rows()
         if len(serving):
             pages = np.bincount((self._pages + np.arange(demand.pages)) % len(serving), minlength=len(serving))
             self._pages += demand.pages
@@ -145,28 +145,28 @@ class Platform:
             asked[serving] = self.costs.lines_per_request * pages + LINES_PER_BURST_REQUEST * bursts
         return asked
 
-    def _use_cpu(self, demand: Demand, asked: NDArray[np.float64]) -> None:
+    def _distribute_cpu(self, demand: Demand, asked: NDArray[np.float64]) -> None:
         costs, pods, count = self.costs, self.pods, len(self.nodes.names)
-        live = pods.of(RUNNING, EVICTED, STOPPING)
+        live = pods.rows_in_state(RUNNING, EVICTED, STOPPING)
         node, asked = pods.node[live], asked[live]
-        at_rest = np.where(self.nodes.full[node], costs.starved_pod_cores, costs.pod_cores)
+        at_rest = np.where(self.nodes.is_full[node], costs.starved_pod_cores, costs.pod_cores)
         rigid = at_rest + asked * costs.line_written_s
         if demand.messages_per_s is not None:
             rigid = rigid + demand.messages_per_s[live] * costs.message_s
-        starting = pods.of(STARTING)
+        starting = pods.rows_in_state(STARTING)
         ships = logger_demand_cores(pods.backlog[live] + asked, costs) if demand.broker_up else np.zeros(len(live))
         burners = np.repeat(np.arange(len(demand.burners)), demand.burners)
         of = np.concatenate([node, pods.node[starting], burners])
         greedy = np.concatenate([ships, np.full(len(starting), costs.start_cores), np.ones(len(burners))])
-        busy = pods.of(CREATING, STOPPING, REMOVING)
+        busy = pods.rows_in_state(CREATING, STOPPING, REMOVING)
         work = np.minimum(self.nodes.cap_cores, sum_per_node(pods.node[busy], pods.to_do_s[busy], count))
         rigid_demand = sum_per_node(node, rigid, count)
         got = self.nodes.share_cpu(work, rigid_demand, of, greedy, costs)
-        self._write_and_ship(live, asked, got[: len(live)])
-        self._start(starting, got[len(live) : len(live) + len(starting)])
-        self._work(busy, work * self.nodes.work_share)
+        self._write_and_ship_logs(live, asked, got[: len(live)])
+        self._advance_pod_starts(starting, got[len(live) : len(live) + len(starting)])
+        self._advance_runtime_work(busy, work * self.nodes.work_share)
 
-    def _write_and_ship(self, live: PodRows, asked: NDArray[np.float64], logger_cores: NDArray[np.float64]) -> None:
+    def _write_and_ship_logs(self, live: PodRows, asked: NDArray[np.float64], logger_cores: NDArray[np.float64]) -> None:
         """Add the written lines to each pod's backlog, and subtract those that its logger ships."""
         pods, node, backlog = self.pods, self.pods.node[live], self.pods.backlog[live]
         written = asked * self.nodes.rigid_share[node]
@@ -177,50 +177,50 @@ class Platform:
         self.lines.shipped_now = float(shipped.sum())
         self.lines.delivered += self.lines.shipped_now
 
-    def _start(self, starting: PodRows, cores: NDArray[np.float64]) -> None:
+    def _advance_pod_starts(self, starting: PodRows, cores: NDArray[np.float64]) -> None:
         self.pods.to_start_s[starting] -= cores
         for row in starting[self.pods.to_start_s[starting] <= 1e-9]:
-            self.pods.put(row, RUNNING)
-            self._report(row, "running")
+            self.pods.set_state(row, RUNNING)
+            self._report_pod_change(row, "running")
 
-    def _work(self, busy: PodRows, budget_s: NDArray[np.float64]) -> None:
+    def _advance_runtime_work(self, busy: PodRows, budget_s: NDArray[np.float64]) -> None:
         """The runtime creates and removes all pods of a node at the same time. They share its `budget_s` (N,) core seconds evenly."""
         pods = self.pods
         pods.to_do_s[busy] -= share_fairly(budget_s, pods.node[busy], pods.to_do_s[busy])
         for row in busy[pods.to_do_s[busy] <= 1e-9]:
             if pods.state[row] == CREATING:
-                pods.put(row, STARTING)
-                self._report(row, "started")
+                pods.set_state(row, STARTING)
+                self._report_pod_change(row, "started")
             elif pods.state[row] == STOPPING:
-                self._set_work(row, REMOVING, self.costs.remove_s)
-                self._report(row, "stopping")
+                self._assign_runtime_work(row, REMOVING, self.costs.remove_s)
+                self._report_pod_change(row, "stopping")
             else:
-                self._delete(row)
+                self._delete_pod(row)
 
     def _stop_evicted_pods(self, renewed: PodRows) -> None:
         """A kubelet that reaches the API learns which of its pods are deleted, and starts to stop them."""
-        evicted = self.pods.of(EVICTED)
+        evicted = self.pods.rows_in_state(EVICTED)
         for row in evicted[np.isin(self.pods.node[evicted], renewed)]:
-            self._end(row)
+            self._terminate_pod(row)
 
-    def _end(self, row: int) -> None:
+    def _terminate_pod(self, row: int) -> None:
         """Start to end these pods. A pod without containers has nothing to stop."""
         if self.pods.state[row] == PENDING:
-            self._delete(row)
+            self._delete_pod(row)
         elif self.pods.state[row] == CREATING:
-            self._set_work(row, REMOVING, self.costs.remove_s)
+            self._assign_runtime_work(row, REMOVING, self.costs.remove_s)
         else:
-            self._set_work(row, STOPPING, self.costs.stop_s)
+            self._assign_runtime_work(row, STOPPING, self.costs.stop_s)
 
-    def _set_work(self, row: int, state: int, mean_s: float) -> None:
-        self.pods.put(row, state)
+    def _assign_runtime_work(self, row: int, state: int, mean_s: float) -> None:
+        self.pods.set_state(row, state)
         self.pods.to_do_s[row] = mean_s * self.rng.lognormal(0, POD_WORK_SPREAD)
 
-    def _delete(self, row: int) -> None:
-        self._report(row, "deleted")
+    def _delete_pod(self, row: int) -> None:
+        self._report_pod_change(row, "deleted")
         self.lines.gone += float(self.pods.backlog[row])
         self.pods.backlog[row] = 0.0
-        self.pods.put(row, FREE)
+        self.pods.set_state(row, FREE)
         self.pods.node[row] = NO_NODE
 
     def _mark_ready(self, posted: PodRows) -> None:
@@ -236,30 +236,30 @@ class Platform:
             nodes.ready[node], nodes.lost_at_s[node] = False, self.at_s
             self.changes.append(ClusterChange("node", nodes.names[node], "Unknown"))
 
-    def _evict(self) -> None:
+    def _evict_pods(self) -> None:
         """After the toleration all pods of a lost node are deleted in the API; their containers keep running until the kubelet learns of
         it.
         """
         due = ~self.nodes.ready & (self.at_s - self.nodes.lost_at_s >= self.timers.toleration_s)
         if not due.any():
             return
-        placed = self.pods.of(CREATING, STARTING, RUNNING)
+        placed = self.pods.rows_in_state(CREATING, STARTING, RUNNING)
         gone = placed[due[self.pods.node[placed]]]
         for row in gone:
-            self._report(row, "evicting")
+            self._report_pod_change(row, "evicting")
             if self.pods.state[row] == CREATING:
-                self._end(row)
+                self._terminate_pod(row)
             else:
-                self.pods.put(row, EVICTED)
+                self.pods.set_state(row, EVICTED)
         self.evictions += len(gone)
-        self._create(len(gone))
+        self._create_pods(len(gone))
 
-    def _schedule(self) -> None:
+    def _schedule_pending_pods(self) -> None:
         """Assign each pending pod to the Ready node with the fewest pods that are not being deleted. If no node is Ready, the pod waits."""
-        waiting = self.pods.of(PENDING)
+        waiting = self.pods.rows_in_state(PENDING)
         if not len(waiting) or not self.nodes.ready.any():
             return
-        placed = self.pods.of(CREATING, STARTING, RUNNING)
+        placed = self.pods.rows_in_state(CREATING, STARTING, RUNNING)
         counts = np.bincount(self.pods.node[placed], minlength=len(self.nodes.names))
         heap = [(int(counts[node]), int(node)) for node in np.flatnonzero(self.nodes.ready)]
         heapq.heapify(heap)
@@ -268,8 +268,8 @@ class Platform:
             heapq.heappush(heap, (many + 1, node))
             self.pods.node[row] = node
             self.pods.to_start_s[row] = self.costs.start_s
-            self._set_work(row, CREATING, self.costs.create_s)
+            self._assign_runtime_work(row, CREATING, self.costs.create_s)
 
-    def _report(self, row: int, what: str) -> None:
+    def _report_pod_change(self, row: int, what: str) -> None:
         node = int(self.pods.node[row])
         self.changes.append(ClusterChange("pod", "" if node == NO_NODE else self.nodes.names[node], what, int(self.pods.number[row])))

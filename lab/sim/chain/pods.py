@@ -18,7 +18,7 @@ class Pods:
 
     Attributes:
         number: consecutive and never reused; the pod's agent has the same one.
-        state: see above. Change it only with `put`, because `of` caches its results.
+        state: see above. Change it only with `set_state`, because `rows_in_state` caches its results.
         node: index of its node, or NO_NODE.
         to_do_s: core seconds that the system still needs to create its containers, or to remove them.
         to_start_s: core seconds that the pod itself needs until it is ready.
@@ -32,12 +32,12 @@ class Pods:
         self.made = 0
         self._rows_of: dict[tuple[int, ...], NDArray[np.int64]] = {}
 
-    def put(self, rows: NDArray[np.int64] | int, state: int) -> None:
+    def set_state(self, rows: NDArray[np.int64] | int, state: int) -> None:
         """Change the state of pods."""
         self.state[rows] = state
         self._rows_of.clear()
 
-    def add(self, count: int) -> NDArray[np.int64]:
+    def add_pending(self, count: int) -> NDArray[np.int64]:
         """Add `count` pending pods, and return their rows in the order of their numbers."""
         free = np.flatnonzero(self.state == FREE)
         if len(free) < count:
@@ -48,24 +48,24 @@ class Pods:
         rows = free[:count]
         self.number[rows] = np.arange(self.made, self.made + count)
         self.made += count
-        self.put(rows, PENDING)
+        self.set_state(rows, PENDING)
         self.node[rows] = NO_NODE
         self.to_do_s[rows] = self.to_start_s[rows] = self.backlog[rows] = 0.0
         return rows
 
-    def of(self, *states: int) -> NDArray[np.int64]:
+    def rows_in_state(self, *states: int) -> NDArray[np.int64]:
         """Return the rows of pods in one of the states, ordered by number. Do not modify the result."""
         if states not in self._rows_of:
-            rows = np.flatnonzero(self._is(states))
+            rows = np.flatnonzero(self._state_mask(states))
             numbers = self.number[rows]
             self._rows_of[states] = rows if (numbers[1:] > numbers[:-1]).all() else rows[np.argsort(numbers, kind="stable")]
         return self._rows_of[states]
 
-    def count(self, *states: int) -> int:
+    def count_in_state(self, *states: int) -> int:
         """Return the number of pods in one of the states."""
-        return len(self.of(*states))
+        return len(self.rows_in_state(*states))
 
-    def _is(self, states: tuple[int, ...]) -> NDArray[np.bool_]:
+    def _state_mask(self, states: tuple[int, ...]) -> NDArray[np.bool_]:
         wanted = np.zeros(STATE_COUNT, bool)
         wanted[list(states)] = True
         return wanted[self.state]

@@ -30,7 +30,7 @@ DEFAULT_EVENT_RANK = 4
 
 
 class EventCollector:
-    """Collects the events of a simulated run in any order; `events` sorts them by time."""
+    """Collects the events of a simulated run in any order; `sorted_events` sorts them by time."""
 
     def __init__(self) -> None:
         self._events: list[tuple[float, int, int, str, dict[str, Any]]] = []
@@ -40,13 +40,13 @@ class EventCollector:
         """Add an event."""
         self._events.append((round(at_s, 4), EVENT_RANKS.get(kind, DEFAULT_EVENT_RANK), len(self._events), kind, fields))
 
-    def sample(self, at_s: float, series: str, target: str, value: float | None, reason: str = "timed out after 10 s") -> None:
+    def add_sample(self, at_s: float, series: str, target: str, value: float | None, reason: str = "timed out after 10 s") -> None:
         """Add a sample. None means that the value is missing, because of `reason`."""
         number, why = (None, {"reason": reason}) if value is None else (round(float(value), 4), {})
         self.add(at_s, "sample", series=series, target=target, value=number, probe="simulator", took_ms=0.0, **why)
         self.samples += 1
 
-    def events(self) -> list[Event]:
+    def sorted_events(self) -> list[Event]:
         """Return all events in order of time, with their numbers."""
         ordered = sorted(self._events, key=lambda event: event[:3])
         return [Event(seq, at_s, kind, None, fields) for seq, (at_s, _, _, kind, fields) in enumerate(ordered)]
@@ -97,7 +97,7 @@ def _count_log_lines(platform: Platform) -> dict[str, int]:
 
 def _record_load_events(record: EventCollector, plan: Scenario) -> None:
     record.add(plan.steady, "locust", change="start", profile="steady")
-    if plan.flooding(plan.flood):
+    if plan.is_flooding(plan.flood):
         for at_s, state, before, after in ((plan.flood, "begin", "steady", "flood"), (plan.recovery, "end", "flood", "steady")):
             record.add(at_s, "step", step="flood", state=state)
             record.add(at_s, "locust", change="stop", profile=before)

@@ -31,50 +31,50 @@ class Services:
         """Start with the first Vault instance as the leader, and with a balancer that matches the catalog."""
         self.servers = servers
         self.vault = VaultModel(servers.costs, servers.rng)
-        self.balancer = BalancerModel(servers.passing(0.0).copy())
+        self.balancer = BalancerModel(servers.passing_instances(0.0).copy())
         self.deploys = Deploys(servers.rng)
         self.writes = 0.0
 
-    def step(self, at_s: int, noted: Sequence[tuple[int, str]], changes: Sequence[ClusterChange]) -> None:
+    def simulate_second(self, at_s: int, noted: Sequence[tuple[int, str]], changes: Sequence[ClusterChange]) -> None:
         """Simulate one second, with the changes in the gossip pool and of pods."""
         usual = PROBE_WRITES_PER_S + LOGIN_WRITES / LOGIN_EVERY_S + WRITES_PER_DEPLOY / DEPLOY_EVERY_S
-        self.servers.step(at_s, noted, changes, usual + self.writes)
+        self.servers.simulate_second(at_s, noted, changes, usual + self.writes)
         failed = any(member == VAULT_SESSION_MEMBER and state == "failed" for member, state in noted)
-        self.writes = self.vault.step(at_s, self.servers, owner_failed=failed)
-        self.balancer.step(at_s, self.servers)
+        self.writes = self.vault.simulate_second(at_s, self.servers, owner_failed=failed)
+        self.balancer.simulate_second(at_s, self.servers)
 
-    def sample(self, record: EventCollector, at_s: int, latencies: Latencies, platform: Platform) -> None:
+    def record_samples(self, record: EventCollector, at_s: int, latencies: Latencies, platform: Platform) -> None:
         """Record what the probes measure in this second."""
-        servers, live = self.servers, self.balancer.live(self._answering(platform))
-        record.sample(at_s, "consul_read_ms", "servers", unless_timed_out(servers.read_ms(at_s)))
-        record.sample(at_s, "consul_write_ms", "servers", unless_timed_out(servers.write_ms(at_s)))
+        servers, live = self.servers, self.balancer.count_live_backends(self._answering_pods(platform))
+        record.add_sample(at_s, "consul_read_ms", "servers", unless_timed_out(servers.read_ms(at_s)))
+        record.add_sample(at_s, "consul_write_ms", "servers", unless_timed_out(servers.write_ms(at_s)))
         if at_s % PROBE_EVERY_S == 0:
-            record.sample(at_s, "leader_changes", "servers", servers.leader_changes)
-            for name, status in zip(INSTANCE_NAMES, self.vault.health(at_s, servers), strict=True):
+            record.add_sample(at_s, "leader_changes", "servers", servers.leader_changes)
+            for name, status in zip(INSTANCE_NAMES, self.vault.health_codes(at_s, servers), strict=True):
                 for series, value in {
                     "vault_health_code": status,
                     "vault_sealed": status == SEALED,
                     "vault_leader": status == ACTIVE,
                 }.items():
-                    record.sample(at_s, series, name, None if status is None else value, "timed out after 5 s")
-            record.sample(at_s, "lb_config_age_s", "balancer", max(0.0, at_s - 1 - self.balancer.in_sync_at_s))
-            record.sample(at_s, "lb_config_differs", "balancer", self.balancer.differs)
-            record.sample(at_s, "lb_backends_live", "balancer", live)
-            record.sample(at_s, "lb_rerenders", "balancer", self.balancer.renders)
+                    record.add_sample(at_s, series, name, None if status is None else value, "timed out after 5 s")
+            record.add_sample(at_s, "lb_config_age_s", "balancer", max(0.0, at_s - 1 - self.balancer.in_sync_at_s))
+            record.add_sample(at_s, "lb_config_differs", "balancer", self.balancer.differs)
+            record.add_sample(at_s, "lb_backends_live", "balancer", live)
+            record.add_sample(at_s, "lb_rerenders", "balancer", self.balancer.renders)
         if at_s % LOGIN_EVERY_S == 0:
-            record.sample(
+            record.add_sample(
                 at_s, "vault_login_ms", INSTANCE_NAMES[at_s // LOGIN_EVERY_S % len(INSTANCE_NAMES)], self.vault.login_ms(at_s, servers)
             )
-        record.sample(at_s, "lb_answer_ms", "balancer", unless_timed_out(latencies.page_ms(platform)) if live else None)
+        record.add_sample(at_s, "lb_answer_ms", "balancer", unless_timed_out(latencies.page_ms(platform)) if live else None)
         if at_s % DEPLOY_EVERY_S == 0:
-            record.sample(at_s, "deploy_ms", "canary", *self.deploys.try_one(at_s, self.vault, servers, self.balancer))
+            record.add_sample(at_s, "deploy_ms", "canary", *self.deploys.simulate_deploy(at_s, self.vault, servers, self.balancer))
             for step, count in self.deploys.failed.items():
-                record.sample(at_s, "deploys_failed", step, count)
+                record.add_sample(at_s, "deploys_failed", step, count)
 
-    def _answering(self, platform: Platform) -> np.ndarray:
+    def _answering_pods(self, platform: Platform) -> np.ndarray:
         """Return (K,) whether each pod that the balancer knows has containers that serve."""
         answering = np.zeros(len(self.balancer.loaded), bool)
-        numbers = platform.pods.number[platform.pods.of(RUNNING, EVICTED)]
+        numbers = platform.pods.number[platform.pods.rows_in_state(RUNNING, EVICTED)]
         answering[numbers[numbers < len(answering)]] = True
         return answering
 

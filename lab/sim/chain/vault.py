@@ -54,7 +54,7 @@ class VaultModel:
     restoring_until_s: float = 0.0
     _next: int | None = None
 
-    def step(self, at_s: int, servers: ConsulServers, *, owner_failed: bool) -> float:
+    def simulate_second(self, at_s: int, servers: ConsulServers, *, owner_failed: bool) -> float:
         """Simulate one second. Returns the number of writes to Consul.
 
         Args:
@@ -63,7 +63,7 @@ class VaultModel:
             owner_failed: gossip has just marked the session's node as failed.
         """
         if self._next is not None:
-            self._take_over(at_s, servers)
+            self._advance_takeover(at_s, servers)
         elif self.leader is None:
             self._try_lock(at_s, servers)
         elif owner_failed or at_s - self.renewed_s > SESSION_EXPIRY_S:
@@ -75,10 +75,11 @@ class VaultModel:
                 return 1.0
         return 0.0
 
-    def health(self, at_s: float, servers: ConsulServers) -> list[float | None]:
+    def health_codes(self, at_s: float, servers: ConsulServers) -> list[float | None]:
         """Return the status of each instance, or None where it does not answer, for example because Consul has no leader."""
         return [
-            self._status(number) if number in self.sealed or not servers.leaderless(at_s) else None for number in range(len(INSTANCE_NAMES))
+            self._health_code(number) if number in self.sealed or not servers.is_leaderless(at_s) else None
+            for number in range(len(INSTANCE_NAMES))
         ]
 
     def login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
@@ -89,17 +90,17 @@ class VaultModel:
         took_ms = self.costs.login_ms + sum(write for write in writes if write is not None)
         return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
 
-    def _status(self, number: int) -> float:
+    def _health_code(self, number: int) -> float:
         return SEALED if number in self.sealed else ACTIVE if number == self.leader else STANDBY
 
     def _try_lock(self, at_s: int, servers: ConsulServers) -> None:
         """Give the lock, if it is free, to a random instance that is not sealed."""
         unsealed = [number for number in range(len(INSTANCE_NAMES)) if number not in self.sealed]
-        if at_s >= self.free_from_s and unsealed and not servers.leaderless(at_s):
+        if at_s >= self.free_from_s and unsealed and not servers.is_leaderless(at_s):
             self._next = unsealed[int(self.rng.integers(len(unsealed)))]
             self.restoring_until_s = at_s + LEASE_RESTORE_S
 
-    def _take_over(self, at_s: int, servers: ConsulServers) -> None:
+    def _advance_takeover(self, at_s: int, servers: ConsulServers) -> None:
         took_ms = servers.write_ms(at_s)
         if took_ms is None or took_ms > LOGIN_TIMEOUT_MS:
             self.sealed.add(int(self._next or 0))

@@ -52,14 +52,14 @@ def simulate(
     """
     world = Simulation(experiment, costs, header or {})
     for at_s in range(world.plan.end):
-        world.second(at_s)
+        world.simulate_second(at_s)
         if on_progress is not None:
             on_progress(at_s + 1, world.plan.end)
-    return world.close()
+    return world.finish_run()
 
 
 class Simulation:
-    """Holds one simulated run. `second` simulates the next second."""
+    """Holds one simulated run. `simulate_second` simulates the next second."""
 
     def __init__(self, experiment: Experiment, costs: Costs, header: Mapping[str, Any]) -> None:
         rng = np.random.default_rng(experiment.seed)
@@ -78,35 +78,35 @@ class Simulation:
         self._record = EventCollector()
         record_run_start(self._record, experiment, plan, self.platform, header)
 
-    def second(self, at_s: int) -> None:
+    def simulate_second(self, at_s: int) -> None:
         """Simulate the second that starts at `at_s`, and take samples at its end."""
-        up = self.plan.broker_up(at_s)
-        pages, burst_requests = self._arrivals(at_s)
+        up = self.plan.is_broker_up(at_s)
+        pages, burst_requests = self._request_counts(at_s)
         demand = Demand(
             pages=pages,
             burst_requests=burst_requests,
             broker_up=up,
-            burners=tuple(self.plan.burners(at_s)),
+            burners=tuple(self.plan.stress_workers_by_node(at_s)),
             pods_wanted=self.plan.pods_wanted(at_s),
             messages_per_s=self.agents.messages_per_s(self.platform),
         )
-        changes = self.platform.step(float(at_s), demand)
+        changes = self.platform.simulate_second(float(at_s), demand)
         for change in changes:
             self._record_change(at_s, change)
-        noted = self.agents.step(at_s, self.platform, changes)
+        noted = self.agents.simulate_second(at_s, self.platform, changes)
         for moment_s, pod, state in noted:
             self._record.add(moment_s, "member_change", member=f"app-{pod}" if pod >= 0 else f"server-{SERVER_COUNT + pod}", state=state)
-        self._services.step(at_s, [(pod, state) for _, pod, state in noted], changes)
+        self._services.simulate_second(at_s, [(pod, state) for _, pod, state in noted], changes)
         self._latencies.send_requests(
-            at_s, self.platform, "flood" if self.plan.flooding(at_s) else "steady", {"page": pages, "log": burst_requests}
+            at_s, self.platform, "flood" if self.plan.is_flooding(at_s) else "steady", {"page": pages, "log": burst_requests}
         )
-        self._sample(at_s + 1, sum(state == "alive" for _, _, state in noted), up=up)
-        self._services.sample(self._record, at_s + 1, self._latencies, self.platform)
+        self._record_samples(at_s + 1, sum(state == "alive" for _, _, state in noted), up=up)
+        self._services.record_samples(self._record, at_s + 1, self._latencies, self.platform)
 
-    def close(self) -> SimulationOutput:
+    def finish_run(self) -> SimulationOutput:
         """End the history."""
         record_run_end(self._record, self.plan, self.platform)
-        events = self._record.events()
+        events = self._record.sorted_events()
         opening = events[0]
         runs = len(opening["calibration"].get("runs", ()))
         fitted = f"Costs and latencies are fitted to {runs} runs on containers, or chosen where these runs do not show them."
@@ -114,13 +114,13 @@ class Simulation:
         events[0] = Event(opening.seq, opening.at_s, opening.kind, opening.cause, {**opening.fields, "fidelity": fidelity})
         return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self._latencies.requests])
 
-    def _arrivals(self, at_s: int) -> tuple[int, int]:
+    def _request_counts(self, at_s: int) -> tuple[int, int]:
         """Return the number of page requests and of the flood's requests in this second. Users start in the steady phase."""
         if at_s < self.plan.steady:
             return 0, 0
         return arrivals_in_second(self.plan.requests_per_s, at_s), arrivals_in_second(
             self.plan.burst_requests_per_s, at_s
-        ) if self.plan.flooding(at_s) else 0
+        ) if self.plan.is_flooding(at_s) else 0
 
     def _record_change(self, at_s: int, change: ClusterChange) -> None:
         if change.kind == "node":
@@ -130,51 +130,51 @@ class Simulation:
                 at_s, "pod", pod=f"app-{change.pod}", node=change.node, change=change.what, reason=POD_CHANGE_REASONS[change.what]
             )
 
-    def _sample(self, at_s: int, joins: int, *, up: bool) -> None:
-        self._sample_broker(at_s, up=up)
-        self._sample_cluster(at_s, joins)
+    def _record_samples(self, at_s: int, joins: int, *, up: bool) -> None:
+        self._record_broker_samples(at_s, up=up)
+        self._record_cluster_samples(at_s, joins)
         backlog = self.platform.backlog_lines()
         shown = min(SAMPLED_NODES_MAX if self.agents.extrapolation is None else SAMPLED_NODES_MAX_THINNED, self.plan.nodes)
         for node in range(shown):
-            self._sample_node(at_s, node, float(backlog[node]))
+            self._record_node_samples(at_s, node, float(backlog[node]))
         if shown < self.plan.nodes:  # Link 1 compares the backlog of all nodes with what all of them ship.
-            self._record.sample(at_s, "log_backlog_bytes", "other-nodes", float(backlog[shown:].sum()) * self._costs.line_bytes)
+            self._record.add_sample(at_s, "log_backlog_bytes", "other-nodes", float(backlog[shown:].sum()) * self._costs.line_bytes)
         for offset_s in (-0.5, 0.0):
             took_ms = self._latencies.agent_read_ms(self.platform)
             if took_ms is None:
-                self._record.sample(at_s + offset_s, "agent_read_ms", "agents", None, "connection refused")
+                self._record.add_sample(at_s + offset_s, "agent_read_ms", "agents", None, "connection refused")
             else:
-                self._record.sample(
+                self._record.add_sample(
                     at_s + offset_s, "agent_read_ms", "agents", unless_timed_out(took_ms + self._services.servers.wait_ms())
                 )
 
-    def _sample_broker(self, at_s: int, *, up: bool) -> None:
+    def _record_broker_samples(self, at_s: int, *, up: bool) -> None:
         for series, target, value in (
             ("kafka_answer_ms", "broker", BROKER_LATENCY_MS * float(self._rng.lognormal(0, BROKER_LATENCY_SPREAD))),
             ("kafka_end_offset", "logs", self.platform.lines.delivered),
             ("shipped_lines_per_s", "logs", self.platform.lines.shipped_now),
         ):
-            self._record.sample(at_s, series, target, value if up else None, "timed out after 2 s")
+            self._record.add_sample(at_s, series, target, value if up else None, "timed out after 2 s")
 
-    def _sample_cluster(self, at_s: int, joins: int) -> None:
+    def _record_cluster_samples(self, at_s: int, joins: int) -> None:
         record, pods = self._record, self.platform.pods
-        record.sample(at_s, "nodes_not_ready", "cluster", int((~self.platform.nodes.ready).sum()))
-        record.sample(at_s, "pods_running", "lab", pods.count(RUNNING))
-        record.sample(at_s, "pods_pending", "lab", pods.count(PENDING, CREATING, STARTING))
-        record.sample(at_s, "pods_terminating", "lab", pods.count(EVICTED, STOPPING, REMOVING))
-        record.sample(at_s, "evictions_total", "lab", self.platform.evictions)
-        record.sample(at_s, "log_backlog_bytes_max", "pod-max", float(pods.backlog.max(initial=0.0)) * self._costs.line_bytes)
-        for (series, target), value in self.agents.seen(joins).items():
-            record.sample(at_s, series, target, value)
+        record.add_sample(at_s, "nodes_not_ready", "cluster", int((~self.platform.nodes.ready).sum()))
+        record.add_sample(at_s, "pods_running", "lab", pods.count_in_state(RUNNING))
+        record.add_sample(at_s, "pods_pending", "lab", pods.count_in_state(PENDING, CREATING, STARTING))
+        record.add_sample(at_s, "pods_terminating", "lab", pods.count_in_state(EVICTED, STOPPING, REMOVING))
+        record.add_sample(at_s, "evictions_total", "lab", self.platform.evictions)
+        record.add_sample(at_s, "log_backlog_bytes_max", "pod-max", float(pods.backlog.max(initial=0.0)) * self._costs.line_bytes)
+        for (series, target), value in self.agents.observer_samples(joins).items():
+            record.add_sample(at_s, series, target, value)
 
-    def _sample_node(self, at_s: int, node: int, backlog: float) -> None:
+    def _record_node_samples(self, at_s: int, node: int, backlog: float) -> None:
         record, platform, nodes, name = self._record, self.platform, self.platform.nodes, self.platform.nodes.names[node]
-        record.sample(at_s, "lease_gap_s", name, at_s - nodes.renewed_at_s[node])
-        record.sample(at_s, "log_backlog_bytes", name, backlog * self._costs.line_bytes)
-        record.sample(at_s, "sidecar_cpu_cores", name, platform.logger_cores[node])
+        record.add_sample(at_s, "lease_gap_s", name, at_s - nodes.renewed_at_s[node])
+        record.add_sample(at_s, "log_backlog_bytes", name, backlog * self._costs.line_bytes)
+        record.add_sample(at_s, "sidecar_cpu_cores", name, platform.logger_cores[node])
         if at_s % 2 == 0:
-            record.sample(at_s, "node_throttled_ratio", name, nodes.throttled(self._costs)[node])
-            record.sample(at_s, "node_cpu_cores", name, nodes.load[node] * nodes.cap_cores)
+            record.add_sample(at_s, "node_throttled_ratio", name, nodes.throttled_ratios(self._costs)[node])
+            record.add_sample(at_s, "node_cpu_cores", name, nodes.load[node] * nodes.cap_cores)
         if at_s % platform.timers.cri_every_s == 0:
             took_ms = self._latencies.cri_ms(platform, node)
-            record.sample(at_s, "cri_latency_ms", name, None if took_ms > platform.timers.cri_timeout_ms else took_ms)
+            record.add_sample(at_s, "cri_latency_ms", name, None if took_ms > platform.timers.cri_timeout_ms else took_ms)

@@ -79,21 +79,21 @@ def read_observations(folder: Path) -> RunObservations:
     settings = prepared[-1] if prepared else history.header["settings"]
     cap_cores = float(settings["caps"]["app_cap_cores"])
     grid = _TimeWindows(history, steady[0] + SETTLE_S)
-    throttled, cores, loggers = map(grid.of_nodes, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
-    at_rest = ~(grid.means("pods_pending", "lab") > 0)[:, None]
-    full, shipped_per_s = throttled >= FULL_THROTTLED_RATIO, grid.means("shipped_lines_per_s", "logs")
+    throttled, cores, loggers = map(grid.node_window_means, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
+    at_rest = ~(grid.window_means("pods_pending", "lab") > 0)[:, None]
+    full, shipped_per_s = throttled >= FULL_THROTTLED_RATIO, grid.window_means("shipped_lines_per_s", "logs")
     return RunObservations(
         cap_cores=cap_cores,
         calibrated_cores=float((settings.get("calibration") or {}).get("use_cores") or np.nan),
         shipped_per_s=shipped_per_s,
         cores=cores,
         logger_cores=loggers,
-        pods=grid.pods(),
+        pods=grid.pods_per_node(),
         full=full & at_rest,
         calm=(throttled < CALM_THROTTLED_RATIO) & at_rest & (shipped_per_s >= SHIPPING_MIN_PER_S)[:, None],
         load=np.stack([np.minimum(1.0, cores / cap_cores), throttled], axis=2),
-        renewals_s=grid.renewals_s(full & (loggers >= BUSY_LOGGERS_CAP_SHARE * cap_cores)),
-        latencies=grid.latencies(folder, throttled),
+        renewals_s=grid.renewal_gaps_s(full & (loggers >= BUSY_LOGGERS_CAP_SHARE * cap_cores)),
+        latencies=grid.latencies_by_load(folder, throttled),
         shape=Shape.model_validate(history.header["experiment"]["shape"]),
     )
 
@@ -106,27 +106,29 @@ class _TimeWindows:
         self.nodes = sorted({event["node"] for event in history.events_of("pod") if event.get("node")})
         self.count = int((history.end_s - begin_s) / WINDOW_S)
 
-    def points(self, series: str, target: str) -> tuple[Floats, Floats, NDArray[np.int64]]:
+    def known_samples(self, series: str, target: str) -> tuple[Floats, Floats, NDArray[np.int64]]:
         """Return the time, value and window of each known sample within the grid."""
-        return self._place([(sample.at_s, sample.value) for sample in self.history.samples(series, target) if sample.value is not None])
+        return self._assign_to_windows(
+            [(sample.at_s, sample.value) for sample in self.history.samples(series, target) if sample.value is not None]
+        )
 
-    def _place(self, samples: Sequence[tuple[float, float]]) -> tuple[Floats, Floats, NDArray[np.int64]]:
+    def _assign_to_windows(self, samples: Sequence[tuple[float, float]]) -> tuple[Floats, Floats, NDArray[np.int64]]:
         at_s, value = np.array(samples, float).reshape(-1, 2).T
         window = np.floor((at_s - self.begin_s) / WINDOW_S).astype(np.int64)
         inside = (window >= 0) & (window < self.count)
         return at_s[inside], value[inside], window[inside]
 
-    def means(self, series: str, target: str) -> Floats:
+    def window_means(self, series: str, target: str) -> Floats:
         """Return the (W,) mean of a series in each window."""
-        _, value, window = self.points(series, target)
+        _, value, window = self.known_samples(series, target)
         many = np.bincount(window, minlength=self.count)
         return np.asarray(np.divide(np.bincount(window, value, self.count), many, out=np.full(self.count, np.nan), where=many > 0))
 
-    def of_nodes(self, series: str) -> Floats:
+    def node_window_means(self, series: str) -> Floats:
         """Return the (W, N) mean of a series in each window, for each node."""
-        return np.stack([self.means(series, node) for node in self.nodes], axis=1)
+        return np.stack([self.window_means(series, node) for node in self.nodes], axis=1)
 
-    def pods(self) -> Floats:
+    def pods_per_node(self) -> Floats:
         """Return the (W, N) pods with containers on each node half way through a window."""
         events = [event for event in self.history.events_of("pod") if event["change"] in ("running", "evicting", "deleted")]
         here: dict[str, str] = {}
@@ -138,11 +140,11 @@ class _TimeWindows:
             counts[window] = [list(here.values()).count(node) for node in self.nodes]
         return counts
 
-    def renewals_s(self, crowded: NDArray[np.bool_]) -> Floats:
+    def renewal_gaps_s(self, crowded: NDArray[np.bool_]) -> Floats:
         """Return the times between two renewals of a node that was `crowded` (W, N) half way between them."""
         gaps_s = [np.zeros(0)]
         for number, node in enumerate(self.nodes):
-            at_s, gap_s, _ = self.points("lease_gap_s", node)
+            at_s, gap_s, _ = self.known_samples("lease_gap_s", node)
             moments = np.sort(at_s - gap_s)
             distinct = moments[np.diff(moments, prepend=-np.inf) > RENEWAL_GAP_S_MIN]
             middle = ((distinct[1:] + distinct[:-1]) / 2 - self.begin_s) / WINDOW_S
@@ -150,15 +152,15 @@ class _TimeWindows:
             gaps_s.append(np.diff(distinct)[crowded[window, number] & (middle >= 0)])
         return np.concatenate(gaps_s)
 
-    def latencies(self, folder: Path, throttled: Floats) -> dict[tuple[str, bool], Floats]:
+    def latencies_by_load(self, folder: Path, throttled: Floats) -> dict[tuple[str, bool], Floats]:
         """Return the latencies of reads and pages while all nodes were full or all calm, and those of calls to the runtime by the state
         of their node.
         """
         latencies_ms: dict[tuple[str, bool], Floats] = {}
-        prompt = np.asarray(self.means("consul_read_ms", "servers") <= SERVERS_SLOW_MS)
-        calls = [self.points("cri_latency_ms", node) for node in self.nodes]
-        _, read_ms, read_in = self.points("agent_read_ms", "agents")
-        page_ms, page_in = self._pages(folder)
+        prompt = np.asarray(self.window_means("consul_read_ms", "servers") <= SERVERS_SLOW_MS)
+        calls = [self.known_samples("cri_latency_ms", node) for node in self.nodes]
+        _, read_ms, read_in = self.known_samples("agent_read_ms", "agents")
+        page_ms, page_in = self._page_latencies(folder)
         for full, state in ((True, throttled >= FULL_THROTTLED_RATIO), (False, throttled < CALM_THROTTLED_RATIO)):
             everywhere = np.asarray(state.all(axis=1))
             latencies_ms["read", full] = read_ms[everywhere[read_in] & prompt[read_in]]
@@ -166,7 +168,7 @@ class _TimeWindows:
             latencies_ms["cri", full] = np.concatenate([took_ms[state[window, node]] for node, (_, took_ms, window) in enumerate(calls)])
         return latencies_ms
 
-    def _pages(self, folder: Path) -> tuple[Floats, NDArray[np.int64]]:
+    def _page_latencies(self, folder: Path) -> tuple[Floats, NDArray[np.int64]]:
         """Return the latency and window of users' page requests."""
         path = find_requests(folder)
         try:
@@ -174,7 +176,7 @@ class _TimeWindows:
         except (OSError, EOFError, ValueError) as error:
             cause = f"its file of requests cannot be read: {error}"
             raise Refused(f"learn from {folder}", cause, "restore the file, or leave out this run") from error
-        _, took_ms, window = self._place(
+        _, took_ms, window = self._assign_to_windows(
             [(sent.at_s, sent.latency_ms) for sent in requests if sent.name == "page" and not sent.failed and sent.latency_ms is not None]
         )
         return took_ms, window

@@ -40,7 +40,7 @@ class Calibration:
         """Return the simulator's costs, with the fitted values."""
         return Costs(**{name: estimate.value for name, estimate in self.parameters.items()})  # type: ignore[arg-type]
 
-    def used(self, sha256: str) -> bool:
+    def includes_run(self, sha256: str) -> bool:
         """Return whether a run with this history went into the fit."""
         return any(run.sha256 == sha256 for run in self.runs)
 

@@ -18,7 +18,7 @@ from lab.sim.gossip.wheel import (
 
 
 @compiled_entry_point
-def run_until(pool: PoolArrays, end_ms: int) -> None:
+def run_event_loop(pool: PoolArrays, end_ms: int) -> None:
     """Simulate from the pool's current time to `end_ms`."""
     clock = pool.clock[0]
     while clock.now < end_ms:

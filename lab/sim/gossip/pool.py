@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from lab.sim import formulas
 from lab.sim.constants import INDIRECT_NODES_MAX, Rules, Timing
 from lab.sim.gossip import script, state
-from lab.sim.gossip.loop import run_until
+from lab.sim.gossip.loop import run_event_loop
 from lab.sim.gossip.state import NONE, PoolArrays
 from lab.sim.gossip.wheel import TIMERS_PER_MEMBER
 
@@ -96,12 +96,12 @@ class GossipPool:
         self.handle = _pointer_to_arrays(self.arrays)
         script.start_steady_pool(self.handle, size.members)
 
-    def run(self, until_s: float) -> None:
+    def run_until(self, until_s: float) -> None:
         """Simulate up to `until_s`."""
         self._sent = self.arrays.members["packets"].copy()
-        run_until(self.handle, round(until_s * 1000))
+        run_event_loop(self.handle, round(until_s * 1000))
 
-    def add(self, actions: Actions) -> None:
+    def add_actions(self, actions: Actions) -> None:
         """Add actions at or after the current time. Earlier ones stay planned."""
         rest = self.arrays.script[self.arrays.clock["script_at"][0] :]
         rows = np.concatenate([rest, _sorted_action_rows(actions)])
@@ -114,17 +114,17 @@ class GossipPool:
         self.arrays.members["anomalous"][list(members)] = 1
 
     @property
-    def notes(self) -> NDArray[np.int64]:
+    def observer_log(self) -> NDArray[np.int64]:
         """Return the observers' (L, 4) log in order of time: ms, observer, subject, event."""
         return self.arrays.log[: self.arrays.clock["log_n"][0]]
 
-    def total(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
+    def sum_counter(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
         """Return the sum of one count of state.MEMBER_DTYPE over all members, or over those of a mask."""
         column = self.arrays.members[count]
         return int(column.sum() if members is None else column[members].sum())
 
-    def packets_of(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
-        """Return the (len(members),) packets that each of the members sent during the last call of `run`."""
+    def packets_sent_by(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
+        """Return the (len(members),) packets that each of the members sent during the last call of `run_until`."""
         return np.asarray((self.arrays.members["packets"] - self._sent)[members], np.float64)
 
     @property
@@ -154,53 +154,53 @@ class ThinnedPool(GossipPool):
     It cannot show events that affect fewer than k names, nor which names. News spreads to N / k members instead of N, which takes ln k
     fewer steps.
 
-    The first HOMES names are all kept, because newcomers join through them, and one of them is the observer. Of the others, the first of
-    the first k names is kept, the second of the next, and so on, so that the choice does not coincide with any other regular order. Members
-    have the same numbers as in the complete pool. Actions on members that are not kept are ignored.
+    The first SEED_MEMBERS names are all kept, because newcomers join through them, and one of them is the observer. Of the others, the
+    first of the first k names is kept, the second of the next, and so on, so that the choice does not coincide with any other regular
+    order. Members have the same numbers as in the complete pool. Actions on members that are not kept are ignored.
     """
 
-    HOMES = 3
-    OF_NAMES = ("updates", "false_positives", "resurrections")
+    SEED_MEMBERS = 3
+    PER_NAME_COUNTERS = ("updates", "false_positives", "resurrections")
 
     def __init__(
         self, size: PoolSize, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()
     ) -> None:
         self.times = size.times
         members, names = (int(self.is_kept(np.arange(count)).sum()) for count in (size.members, size.names))
-        super().__init__(PoolSize(members, names, size.notes, size.times), rules, chance, self._of_kept(actions), observers)
+        super().__init__(PoolSize(members, names, size.notes, size.times), rules, chance, self._actions_on_kept_members(actions), observers)
         self.size = size
 
-    def add(self, actions: Actions) -> None:
-        super().add(self._of_kept(actions))
+    def add_actions(self, actions: Actions) -> None:
+        super().add_actions(self._actions_on_kept_members(actions))
 
-    def total(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
-        return super().total(count, members) * self.times ** (2 if count in self.OF_NAMES else 1)
+    def sum_counter(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
+        return super().sum_counter(count, members) * self.times ** (2 if count in self.PER_NAME_COUNTERS else 1)
 
-    def packets_of(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
+    def packets_sent_by(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
         """Return the packets as in the exact pool. A member that is not kept gets those of the member that represents it."""
-        return super().packets_of(np.minimum(self._place_of(members), len(self.arrays.members) - 1))
+        return super().packets_sent_by(np.minimum(self._array_index_of(members), len(self.arrays.members) - 1))
 
     @property
-    def notes(self) -> NDArray[np.int64]:
-        notes = super().notes.copy()
-        block = notes[:, 2] - self.HOMES
-        notes[:, 2] = np.where(block < 0, notes[:, 2], self.HOMES + block * self.times + block % self.times)
+    def observer_log(self) -> NDArray[np.int64]:
+        notes = super().observer_log.copy()
+        block = notes[:, 2] - self.SEED_MEMBERS
+        notes[:, 2] = np.where(block < 0, notes[:, 2], self.SEED_MEMBERS + block * self.times + block % self.times)
         return notes
 
     def is_kept(self, members: NDArray[np.int64]) -> NDArray[np.bool_]:
         """Return a mask of the members that are kept."""
-        block, within = np.divmod(members - self.HOMES, self.times)
-        return np.asarray((members < self.HOMES) | (within == block % self.times))
+        block, within = np.divmod(members - self.SEED_MEMBERS, self.times)
+        return np.asarray((members < self.SEED_MEMBERS) | (within == block % self.times))
 
-    def _place_of(self, members: NDArray[np.int64]) -> NDArray[np.int64]:
+    def _array_index_of(self, members: NDArray[np.int64]) -> NDArray[np.int64]:
         """Return the place in the arrays of each member, or of the one that represents it."""
-        return np.where(members < self.HOMES, members, self.HOMES + (members - self.HOMES) // self.times)
+        return np.where(members < self.SEED_MEMBERS, members, self.SEED_MEMBERS + (members - self.SEED_MEMBERS) // self.times)
 
-    def _of_kept(self, actions: Actions) -> NDArray[np.int64]:
+    def _actions_on_kept_members(self, actions: Actions) -> NDArray[np.int64]:
         """Return the part of a script that is about kept members, with their places."""
         rows = _sorted_action_rows(actions)
         rows = rows[self.is_kept(rows[:, 2])]
-        rows[:, 2] = self._place_of(rows[:, 2])
+        rows[:, 2] = self._array_index_of(rows[:, 2])
         return rows
 
 
