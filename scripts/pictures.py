@@ -76,7 +76,7 @@ def record_replay_gif(browser: Browser, run: Path, picture: Path) -> None:
         route.fulfill(status=reply.status, content_type=reply.kind, body=reply.body)
 
     page.route("**/*", lambda route: polls.append(route) if "wait=" in route.request.url else answer(route))
-    page.goto(f"http://localhost/runs/{ListedRun(run.name).address}/replay?speed={RECORDING_SPEED}#large")
+    page.goto(f"http://localhost/runs/{ListedRun(run.name).url_segment}/replay?speed={RECORDING_SPEED}#large")
     frames: list[tuple[bytes, int]] = []
     while not page.locator("#links").count():
         if not polls:

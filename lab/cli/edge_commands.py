@@ -85,7 +85,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
         write_atomically(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
 
     runner = container_runner(study, spec.source, console, target)
-    study.open(console, dry_run=dry_run)
+    study.check_folder(console, dry_run=dry_run)
     if dry_run:
         action = "continue" if study.has_runs() else "start"
         console.line(

@@ -140,7 +140,7 @@ def serve(
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
     site = LocalSite(ReportSite(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port))
     terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
-    address = f"{site.address}runs/{ListedRun(replay.name).address}/replay?speed={speed:g}" if replay else site.address
+    address = f"{site.address}runs/{ListedRun(replay.name).url_segment}/replay?speed={speed:g}" if replay else site.address
     if replay:
         terminal().line(f"replay: {address}")
     if open_page:

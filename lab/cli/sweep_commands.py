@@ -85,7 +85,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         refuse_unsupported(variant_experiment, world, existing_cluster=target is not None)
     console = terminal()
     runner = container_runner(study, source, console, target)
-    study.open(console, dry_run=dry_run)
+    study.check_folder(console, dry_run=dry_run)
     if dry_run:
         console.line(f"This would run {pluralize(repeat, 'round')} of {pluralize(len(variants), 'variant')} in {out}.")
         if runner:

@@ -28,7 +28,7 @@ SPARKLINE_SCALES = {
 """The p99 ranges from a fast answer to the probes' time-out, in ms. A steady pod's backlog stays at the lowest level, and 500 waiting
 lines reach the highest.
 """
-LEGEND = (
+GLYPH_MEANINGS = (
     ("ready", "node Ready"),
     ("not_ready", "node not Ready: its kubelet said so"),
     ("unknown", "node not Ready: its kubelet is silent"),
@@ -113,7 +113,7 @@ def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     planned_s = snapshot.planned_s(snapshot.phase)
     where = (
         snapshot.ended
-        or f"{snapshot.phase} {format_duration(snapshot.phase_s)}{'' if planned_s is None else f' of {format_duration(planned_s)}'}"
+        or f"{snapshot.phase} {format_duration(snapshot.phase_elapsed_s)}{'' if planned_s is None else f' of {format_duration(planned_s)}'}"
     )
     left = "" if snapshot.left_s is None else f"{format_duration(snapshot.left_s)} left"
     dash = f" {canvas.glyphs.dash} "
@@ -235,7 +235,7 @@ def _link_cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> S
 
 
 def _help_lines(canvas: Canvas) -> list[StyledLine]:
-    signs = [(getattr(canvas.glyphs, name), meaning) for name, meaning in LEGEND]
+    signs = [(getattr(canvas.glyphs, name), meaning) for name, meaning in GLYPH_MEANINGS]
     signs.append((canvas.glyphs.levels[0] + canvas.glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"))
     keys, legend = ([[(f"{sign:8}{meaning}", "")] for sign, meaning in rows] for rows in (canvas.help, signs))
     return [[("keys", "bold")], *keys, [], [("signs", "bold")], *legend, *([[(canvas.keys, "dim")]] if canvas.keys else [])]

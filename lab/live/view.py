@@ -175,7 +175,7 @@ def format_status_line(snapshot: RunState) -> str:
     texts = sparkline_value_texts(snapshot)
     allowed = "" if (planned_s := snapshot.planned_s(snapshot.phase)) is None else f" of {planned_s:.0f} s"
     parts = [
-        f"{'SIMULATED, ' if snapshot.simulated else ''}phase: {snapshot.phase}, {snapshot.phase_s:.0f} s{allowed}",
+        f"{'SIMULATED, ' if snapshot.simulated else ''}phase: {snapshot.phase}, {snapshot.phase_elapsed_s:.0f} s{allowed}",
         f"nodes: {ready if snapshot.nodes else '?'}",
         f"pods: {format_pod_counts(snapshot)}",
         f"Consul read p99: {texts['p99']}",

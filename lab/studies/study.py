@@ -43,7 +43,7 @@ class Study:
     plan: StudyPlan
     experiments: Mapping[Variant, Experiment]
 
-    def open(self, console: LabConsole, *, dry_run: bool = False) -> None:
+    def check_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
         """Call `verify_and_record_inputs`, and warn if the stored runs come from a version that did not record their inputs."""
         if "inputs" not in self.verify_and_record_inputs(dry_run=dry_run):
             console.line(f"warning: {self.folder} does not record its components, manifests and images; they are assumed to be unchanged")

@@ -16,7 +16,7 @@ Outcome = Literal["passed", "failure", "error", "skipped"]
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class JunitCase:
     """Describes one test case. Its outcome is `error` if the result is unknown, `skipped` if it was not checked."""
 
     name: str
@@ -36,7 +36,9 @@ def export_junit(run: StoredRun) -> ExportedFiles:
     }
 
 
-def render_junit_xml(suite_name: str, cases: Sequence[Case], facts: Mapping[str, str], summary: str, times: Mapping[str, str]) -> bytes:
+def render_junit_xml(
+    suite_name: str, cases: Sequence[JunitCase], facts: Mapping[str, str], summary: str, times: Mapping[str, str]
+) -> bytes:
     """Return a JUnit file with one test suite.
 
     Args:
@@ -68,7 +70,7 @@ def render_junit_xml(suite_name: str, cases: Sequence[Case], facts: Mapping[str,
     return bytes(ET.tostring(root, encoding="utf-8", xml_declaration=True)) + b"\n"
 
 
-def build_test_cases(run: StoredRun) -> list[Case]:
+def build_test_cases(run: StoredRun) -> list[JunitCase]:
     """Return the test cases of the links, the limits and the run itself."""
     verdict = run.verdict
     reasons = "; ".join(verdict.reasons)
@@ -80,45 +82,45 @@ def build_test_cases(run: StoredRun) -> list[Case]:
         _link_order_case(verdict.evidence.out_of_order),
         _log_accounting_case(run),
         *(_shipper_case(result) for result in verdict.shippers),
-        Case("the run is as expected", outcome, f"{answer}: {reasons}"),
+        JunitCase("the run is as expected", outcome, f"{answer}: {reasons}"),
     ]
 
 
-def _link_case(result: LinkResult, expected: str, links: list[int]) -> Case:
+def _link_case(result: LinkResult, expected: str, links: list[int]) -> JunitCase:
     """Return a link's test case. An expected link must fire, and if no links are expected, none may fire. Other links always pass."""
     wanted = "fired" if result.link in links else "quiet" if expected == "held" else None
     name = f"link {result.link} {result.title}" + {"fired": ": fires", "quiet": ": stays quiet", None: ""}[wanted]
     message = f"{result.status}: {result.reason}"
     if result.status not in {"fired", "quiet"}:
-        return Case(name, "error" if wanted and result.status == "unknown" else "skipped", message)
-    return Case(name, "passed" if wanted in {None, result.status} else "failure", message, result.fired_at_s or 0.0)
+        return JunitCase(name, "error" if wanted and result.status == "unknown" else "skipped", message)
+    return JunitCase(name, "passed" if wanted in {None, result.status} else "failure", message, result.fired_at_s or 0.0)
 
 
-def _limit_case(result: LimitResult) -> Case:
+def _limit_case(result: LimitResult) -> JunitCase:
     outcomes: dict[str, Outcome] = {"kept": "passed", "broken": "failure", "unknown": "error"}
-    return Case(f"limit {result.name}", outcomes[result.status], result.reason)
+    return JunitCase(f"limit {result.name}", outcomes[result.status], result.reason)
 
 
-def _link_order_case(wrong: list[str]) -> Case:
-    return Case("links fire in order of cause", "failure" if wrong else "passed", "; ".join(wrong) or "each after one of its causes")
+def _link_order_case(wrong: list[str]) -> JunitCase:
+    return JunitCase("links fire in order of cause", "failure" if wrong else "passed", "; ".join(wrong) or "each after one of its causes")
 
 
-def _log_accounting_case(run: StoredRun) -> Case:
+def _log_accounting_case(run: StoredRun) -> JunitCase:
     name = "every log line is accounted for"
     logs = run.verdict.logs
     if logs is None:
-        return Case(name, "skipped", "the log lines were not counted")
+        return JunitCase(name, "skipped", "the log lines were not counted")
     counts = (
         f"{logs.written:,} written, {logs.delivered:,} delivered, {logs.backlog:,} in a backlog, {logs.gone_with_pod:,} gone with a pod"
     )
     dropped = f", {logs.dropped:,} dropped by a shipper" if logs.dropped else ""
-    return Case(name, "failure" if logs.unaccounted else "passed", f"{counts}{dropped}, {logs.unaccounted:,} unaccounted")
+    return JunitCase(name, "failure" if logs.unaccounted else "passed", f"{counts}{dropped}, {logs.unaccounted:,} unaccounted")
 
 
-def _shipper_case(result: ShipperResult) -> Case:
+def _shipper_case(result: ShipperResult) -> JunitCase:
     """Report a shipper's counts. Lost lines fail a run only through a limit on `shipper_lost_lines`, which is a case of its own."""
     counts = f"{result.lost:,} of {result.written:,} lost, {result.duplicates:,} duplicated, {result.backlog:,} still waiting"
-    return Case(f"the lines of the shipper {result.shipper} are counted", "passed", counts)
+    return JunitCase(f"the lines of the shipper {result.shipper} are counted", "passed", counts)
 
 
 def _suite_properties(run: StoredRun) -> dict[str, str]:

@@ -52,7 +52,7 @@ def status_board_context(history: History, state: RunState, links: Sequence[Link
     planned_s = state.planned_s(state.phase)
     return {
         "phase": PHASE_TITLES.get(state.phase, state.phase.capitalize()),
-        "phase_left": None if planned_s is None else format_minutes_seconds(planned_s - state.phase_s),
+        "phase_left": None if planned_s is None else format_minutes_seconds(planned_s - state.phase_elapsed_s),
         "left": None if state.left_s is None else format_minutes_seconds(state.left_s),
         "progress": _phase_progress(state),
         "faults": [_fault_title_and_countdown(fault, state.at_s) for fault in state.faults.values() if fault.change != "healed"],

@@ -95,7 +95,7 @@ class RunState:
         return self.begun.get("steady", 0.0)
 
     @property
-    def phase_s(self) -> float:
+    def phase_elapsed_s(self) -> float:
         """Return the seconds since the phase began."""
         return self.at_s - self.begun.get(self.phase, 0.0)
 

@@ -48,7 +48,7 @@ class ListedRun:
         return display_name(self.name)
 
     @property
-    def address(self) -> str:
+    def url_segment(self) -> str:
         """Return the name for use in a URL."""
         return quote(os.fsencode(self.name), safe="")
 

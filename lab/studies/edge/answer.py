@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from lab.core.formatting import NBSP, join_with_and, pluralize
-from lab.report.exports.junit import Case, Outcome, render_junit_xml
+from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
 from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, round_to_two_digits
 
 
@@ -102,7 +102,7 @@ def as_junit(experiment: str, world: str, searches: Sequence[Search], at_least: 
     cases = []
     for search in searches:
         name = "the edge is found" if at_least is None else f"nodes survive {search.field}={at_least:g}"
-        cases.append(Case(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), answer(search)))
+        cases.append(JunitCase(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), answer(search)))
     return render_junit_xml(f"{experiment}.edge", cases, {"world": world}, "\n".join(case.message for case in cases), {"time": "0.000"})
 
 

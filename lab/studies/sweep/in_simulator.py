@@ -119,5 +119,10 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRu
         if result := read_simulated_run(study.folder / f"{run.folder}.json"):
             finished[run.variant.values].append(result)
     plotted = {values: [PlottedRun(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
-    write_results(study, simulated_runs_markdown(study.plan.columns, finished), simulated_runs_csv(study.plan.columns, finished), plotted)
+    write_results(
+        study,
+        simulated_runs_markdown(study.plan.variant_columns, finished),
+        simulated_runs_csv(study.plan.variant_columns, finished),
+        plotted,
+    )
     return [run for row in finished.values() for run in row]

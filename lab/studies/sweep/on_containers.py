@@ -66,8 +66,8 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
             plotted[run.variant.values].append(PlottedRun(f"round {run.round}", _shift_link_times(verdict, steady_start_s), href))
             if cap_cores is not None and verdict.verdict != "unknown":
                 caps.add(cap_cores)
-    table = container_runs_markdown(study.plan.columns, {values: [run.verdict for run in row] for values, row in plotted.items()})
-    write_results(study, table + _describe_cpu_caps(sorted(caps)), container_runs_csv(study.plan.columns, stored), plotted)
+    table = container_runs_markdown(study.plan.variant_columns, {values: [run.verdict for run in row] for values, row in plotted.items()})
+    write_results(study, table + _describe_cpu_caps(sorted(caps)), container_runs_csv(study.plan.variant_columns, stored), plotted)
 
 
 def _shift_link_times(verdict: Verdict, origin_s: float) -> Verdict:

@@ -43,7 +43,7 @@ class StudyPlan:
     arms: tuple[str, ...] = ()
 
     @property
-    def columns(self) -> list[str]:
+    def variant_columns(self) -> list[str]:
         """Return the titles of the table columns that identify a variant."""
         return [*(["arm"] if self.arms else []), *(text.partition("=")[0] for text in self.varied)]
 

@@ -16,7 +16,7 @@ def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, .
     write_atomically(study.folder / TABLE_FILE, table)
     write_atomically(study.folder / CSV_FILE, csv)
     write_atomically(
-        study.folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.columns, runs, simulated=plan.world == "sim")
+        study.folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.variant_columns, runs, simulated=plan.world == "sim")
     )
 
 

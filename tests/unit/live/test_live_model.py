@@ -5,7 +5,7 @@ from stories import CASCADE, RUN, STORY, event, fault, phase, sample, snapshot_o
 
 def test_before_the_steady_phase_no_end_is_promised() -> None:
     snapshot = snapshot_of(STORY[:2], 10)
-    assert (snapshot.phase, snapshot.phase_s, snapshot.left_s) == ("prepare", 9, None)
+    assert (snapshot.phase, snapshot.phase_elapsed_s, snapshot.left_s) == ("prepare", 9, None)
 
 
 def test_a_run_that_takes_longer_than_planned_has_no_time_left() -> None:
