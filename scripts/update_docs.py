@@ -1,4 +1,4 @@
-"""Update the generated parts of the manual: `.venv/bin/python scripts/update_docs.py`.
+"""Updates the generated parts of the manual: `.venv/bin/python scripts/update_docs.py`.
 
 Each part is stored between `<!-- lab:NAME -->` and `<!-- end -->`, so that code hosts show it too. A test fails if one is out of date.
 """

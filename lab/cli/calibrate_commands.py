@@ -156,8 +156,7 @@ def compare_worlds(
     sim = run_on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_TIMEOUT_S, "fewer seeds: --seeds 5")
     comparison = worlds.compare_lab_with_simulator(lab, list(sim.values()))
     facts = _describe_comparison_inputs(runs, calibration, place, seeds)
-    for line in (*facts, *worlds.format_comparison(comparison)):
-        console.line(line)
+    console.line(*facts, *worlds.format_comparison(comparison))
     if out is not None:
         write_output(out, render_page(comparison, facts))
         console.line(f"page: {out}")
@@ -184,13 +183,13 @@ def _read_container_run(folder: Path) -> worlds.ComparedRun:
     history, verdict = read_and_judge(folder)
     if history.header.get("world") == "simulated":
         raise Refused(f"use {folder} as a run on containers", "it is a simulated run", "choose runs on containers")
-    return worlds.ComparedRun(folder.resolve().name, history, verdict)
+    return worlds.ComparedRun(history, verdict)
 
 
 def _simulate_and_judge(experiment: Experiment, costs: Costs) -> worlds.ComparedRun:
     outcome = simulate(experiment, costs)
     history = History(outcome.events)
-    return worlds.ComparedRun(f"seed {experiment.seed}", history, judge(history, parse_requests(outcome.requests)))
+    return worlds.ComparedRun(history, judge(history, parse_requests(outcome.requests)))
 
 
 def _describe_comparison_inputs(runs: list[Path], calibration: Calibration, place: Path, seeds: int) -> list[str]:

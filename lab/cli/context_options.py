@@ -5,7 +5,7 @@ import inspect
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 
 import typer
 
@@ -15,6 +15,9 @@ from lab.core.errors import Refused
 if TYPE_CHECKING:
     from lab.adapters.kubeconfig import Context
     from lab.backends.existing.remote import RemoteTarget
+
+OptionalRemoteTarget: TypeAlias = "RemoteTarget | None"
+"""Commands use this alias, because importing `RemoteTarget` would load the Kubernetes client."""
 
 ContextOption = Annotated[
     str | None,

@@ -4,12 +4,12 @@ import json
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from lab.backends.dispatch import refuse_unsupported
-from lab.cli.context_options import with_context_options
+from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
@@ -25,9 +25,6 @@ from lab.studies.edge.result import Search
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan
-
-if TYPE_CHECKING:
-    from lab.backends.existing.remote import RemoteTarget
 
 DEFAULT_SEARCH_RANGE = "outage_s=5..300"
 
@@ -60,7 +57,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="print only the result, as JSON; everything else goes to standard error")] = False,
-    target: "RemoteTarget | None",
+    target: OptionalRemoteTarget,
 ) -> None:
     """Find how long Kafka may be away until nodes are lost.
 

@@ -1,7 +1,8 @@
-"""`lab experiments`: lists, shows, creates and checks experiment files."""
+"""Implements `lab experiments`, which lists, shows, creates and checks experiment files."""
 
 import shlex
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -10,7 +11,8 @@ from rich.markup import escape
 from rich.table import Table
 
 from lab.cli import completion
-from lab.cli.help import LOADED_COMMANDS, help_epilog
+from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
+from lab.cli.output import JsonOption
 from lab.core.errors import Refused
 from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
@@ -38,7 +40,6 @@ SetOption = Annotated[
         autocompletion=completion.complete_setting,
     ),
 ]
-JsonOption = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
 PIPED_OUTPUT_COLUMNS = 10_000
 """Output into a pipe is this wide, which keeps each field on one line for grep."""
@@ -56,9 +57,8 @@ experiments_app = typer.Typer(
     ),
     invoke_without_command=True,
 )
-
-
 LOADED_COMMANDS.add_typer(experiments_app, name="experiments")
+register_subcommand = partial(register_command, group=experiments_app)
 
 
 @experiments_app.callback()
@@ -68,9 +68,7 @@ def list_if_no_subcommand(context: typer.Context) -> None:
         list_command()
 
 
-@experiments_app.command(
-    "list", epilog=help_epilog("lab experiments list", "lab experiments list --json", see=("lab experiments show", "lab run"))
-)
+@register_subcommand("lab experiments list", "lab experiments list --json", see=("lab experiments show", "lab run"), name="list")
 def list_command(as_json: JsonOption = False) -> None:
     """List the experiments that come with the lab.
 
@@ -87,16 +85,14 @@ def list_command(as_json: JsonOption = False) -> None:
         return
     width = max(map(len, builtins))
     for name, entry in builtins.items():
-        console.line(f"{name:<{width}}  {entry.title}; links that fire: {_expected(entry)}; {_duration_s(entry):.0f} s")
+        console.line(f"{name:<{width}}  {entry.title}; links that fire: {_format_expected_links(entry)}; {_duration_s(entry):.0f} s")
 
 
-@experiments_app.command(
-    "show",
-    epilog=help_epilog(
-        "lab experiments show cascade",
-        "lab experiments show baseline --set workload.pods=50 > mine.yaml",
-        see=("lab experiments new", "lab experiments fields"),
-    ),
+@register_subcommand(
+    "lab experiments show cascade",
+    "lab experiments show baseline --set workload.pods=50 > mine.yaml",
+    see=("lab experiments new", "lab experiments fields"),
+    name="show",
 )
 def show_command(experiment: ExperimentArgument, changes: SetOption = None, as_json: JsonOption = False) -> None:
     """Print an experiment with all defaults and changes.
@@ -111,13 +107,11 @@ def show_command(experiment: ExperimentArgument, changes: SetOption = None, as_j
         console.line(yaml_with_defaults(chosen).rstrip("\n"))
 
 
-@experiments_app.command(
-    "new",
-    epilog=help_epilog(
-        "lab experiments new mine.yaml",
-        "lab experiments new calm.yaml --from baseline --set workload.pods=20",
-        see=("lab experiments validate", "lab experiments fields", "lab run"),
-    ),
+@register_subcommand(
+    "lab experiments new mine.yaml",
+    "lab experiments new calm.yaml --from baseline --set workload.pods=20",
+    see=("lab experiments validate", "lab experiments fields", "lab run"),
+    name="new",
 )
 def new_command(
     file: Annotated[
@@ -139,14 +133,12 @@ def new_command(
     terminal().line(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
 
 
-@experiments_app.command(
-    "validate",
-    epilog=help_epilog(
-        "lab experiments validate mine.yaml",
-        "lab experiments validate cascade mine.yaml",
-        exits="0 all are valid, 2 at least one is not",
-        see=("lab experiments fields", "lab run"),
-    ),
+@register_subcommand(
+    "lab experiments validate mine.yaml",
+    "lab experiments validate cascade mine.yaml",
+    exits="0 all are valid, 2 at least one is not",
+    see=("lab experiments fields", "lab run"),
+    name="validate",
 )
 def validate_command(
     files: Annotated[list[str], typer.Argument(metavar="EXPERIMENT", help="names or files", autocompletion=completion.complete_experiment)],
@@ -164,16 +156,13 @@ def validate_command(
             wrong += 1
             console.error(error)
             continue
-        console.line(
-            f"{name}: valid ({chosen.name}, {len(chosen.faults)} faults, {_duration_s(chosen):.0f} s, links that fire: {_expected(chosen)})"
-        )
+        links = _format_expected_links(chosen)
+        console.line(f"{name}: valid ({chosen.name}, {len(chosen.faults)} faults, {_duration_s(chosen):.0f} s, links that fire: {links})")
     if wrong:
         raise typer.Exit(Refused.exit_code)
 
 
-@experiments_app.command(
-    "fields", epilog=help_epilog("lab experiments fields", "lab experiments fields --json", see=("lab experiments schema",))
-)
+@register_subcommand("lab experiments fields", "lab experiments fields --json", see=("lab experiments schema",), name="fields")
 def fields_command(as_json: JsonOption = False) -> None:
     """List every field of an experiment, for files and --set.
 
@@ -210,7 +199,7 @@ def _field_sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
     yield ("a limit", "", "", Limit.__doc__ or ""), limit_fields()
 
 
-@experiments_app.command("schema", epilog=help_epilog("lab experiments schema > experiment.schema.json", see=("lab experiments validate",)))
+@register_subcommand("lab experiments schema > experiment.schema.json", see=("lab experiments validate",), name="schema")
 def schema_command() -> None:
     """Print the JSON Schema of experiment files.
 
@@ -223,7 +212,7 @@ def _duration_s(experiment: Experiment) -> float:
     return experiment.steady_s + end_s(experiment)
 
 
-def _expected(experiment: Experiment) -> str:
+def _format_expected_links(experiment: Experiment) -> str:
     return ", ".join(map(str, experiment.expected.links)) or {"held": "none", "deviated": "any"}[experiment.expected.verdict]
 
 

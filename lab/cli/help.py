@@ -27,6 +27,8 @@ def help_epilog(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str
     return "\n\n".join([*([f"Exit codes: {exits}."] if exits else []), *shown, *([f"See also: {', '.join(see)}."] if see else [])])
 
 
-def register_command(*lines: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = (), name: str | None = None) -> Callable[[Any], Any]:
-    """Register a function as a command of `lab`, by default under the function's name. The other arguments go to `examples`."""
-    return LOADED_COMMANDS.command(name, epilog=help_epilog(*lines, exits=exits, see=see))
+def register_command(
+    *lines: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = (), name: str | None = None, group: typer.Typer = LOADED_COMMANDS
+) -> Callable[[Any], Any]:
+    """Register a function as a command of `group`, by default under the function's name. The other arguments go to `help_epilog`."""
+    return group.command(name, epilog=help_epilog(*lines, exits=exits, see=see))

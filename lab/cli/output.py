@@ -1,13 +1,15 @@
-"""Declares options that name files, and writes these files."""
+"""Declares the options for a command's output, and writes the files that they name."""
 
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import typer
 
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.core.paths import expand_user
+
+JsonOption = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
 
 def path_option(meaning: str) -> Any:

@@ -56,8 +56,7 @@ def pool(
     )
     opening, limits = study.describe_scenario(agents), study.caveats_for(agents)
     heads, rows = list(findings[0]), [list(finding.values()) for finding in findings]
-    for line in (opening, *map(" | ".join, [heads, *rows]), *limits):
-        console.line(line)
+    console.line(opening, *map(" | ".join, [heads, *rows]), *limits)
     if out is not None:
         write_output(
             out, render_template("pool.html.j2", None, agents=f"{agents:,}", opening=opening, heads=heads, rows=rows, limits=limits)

@@ -9,6 +9,7 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, listen
+from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.cli.help import register_command
 from lab.cli.output import path_option, write_output
 from lab.cli.run_commands import OpenBrowserOption, RunFolderArgument
@@ -27,7 +28,6 @@ from lab.report.run.sentence import is_simulated
 from lab.report.serve.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
 from lab.report.serve.run_index import ListedRun, RunIndex, display_name, read_header
 
-DEFAULT_RUNS_FOLDER = Path("runs")
 DEFAULT_SERVE_PORT = 8321
 """This port is unassigned, and the lab's cluster does not use it."""
 SERVER_NICENESS = 10
@@ -60,8 +60,7 @@ def why(
     if is_simulated(history):
         say("simulated: figures from a model")
     for answer in answers:
-        for text in causes.lines(answer, history.origin_s):
-            say(text)
+        say(*causes.lines(answer, history.origin_s))
     say(causes.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
 
 
@@ -84,9 +83,7 @@ def diff(
     ]
     target = page or second / f"diff-{first.resolve().name}.html"
     write_output(target, comparison.render_diff_page(*sides))
-    for text in comparison.format_diff_text(*sides):
-        terminal().line(text)
-    terminal().line(f"page: {target}")
+    terminal().line(*comparison.format_diff_text(*sides), f"page: {target}")
 
 
 @register_command(

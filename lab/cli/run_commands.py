@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import Annotated, Literal
 
 import typer
 
@@ -15,7 +15,7 @@ from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
-from lab.cli.context_options import with_context_options
+from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import VERDICT_EXIT_CODES, register_command
 from lab.cli.output import path_option
@@ -24,9 +24,6 @@ from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
 from lab.sim import COMPILE_TIME_TEXT
-
-if TYPE_CHECKING:
-    from lab.backends.existing.remote import RemoteTarget
 
 RunFolderArgument = Annotated[
     Path,
@@ -38,7 +35,6 @@ RunFolderArgument = Annotated[
     ),
 ]
 NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE = 1, 3
-"""These are exit codes."""
 ArmOption = Annotated[
     list[str] | None,
     typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),
@@ -85,7 +81,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     ] = False,
     open_page: OpenBrowserOption = False,
     *,
-    target: "RemoteTarget | None",
+    target: OptionalRemoteTarget,
 ) -> None:
     """Run an experiment, judge it, and write its report.
 

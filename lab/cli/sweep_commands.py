@@ -8,7 +8,7 @@ import typer
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
-from lab.cli.context_options import with_context_options
+from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
@@ -21,7 +21,6 @@ from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 
 if TYPE_CHECKING:
-    from lab.backends.existing.remote import RemoteTarget
     from lab.studies.containers import ContainerRunner
 
 
@@ -59,7 +58,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         ),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
-    target: "RemoteTarget | None",
+    target: OptionalRemoteTarget,
 ) -> None:
     """Run an experiment with several settings and compare them.
 
@@ -106,9 +105,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 
-def container_runner(
-    study: Study, source: ExperimentSource, console: LabConsole, target: "RemoteTarget | None"
-) -> "ContainerRunner | None":
+def container_runner(study: Study, source: ExperimentSource, console: LabConsole, target: OptionalRemoteTarget) -> "ContainerRunner | None":
     """Return the runner for a study on containers, or None for a simulated study."""
     if study.plan.world == "sim":
         return None

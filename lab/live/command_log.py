@@ -46,7 +46,7 @@ def log_folder() -> Path:
 
 
 def open_log(arguments: Sequence[str]) -> Path | None:
-    """Start writing `log` to a file; returns its path, or None if it cannot be written.
+    """Start writing `log` to a file, and return its path, or None if it cannot be written.
 
     Args:
         arguments: the command line without `lab`.
@@ -89,5 +89,4 @@ def _delete_old_logs(command: str) -> None:
     """Delete the oldest log files; their names are in order of time."""
     for old in sorted(log_folder().glob(f"{command}-2*.log"))[: -FILES_KEPT_PER_COMMAND + 1]:
         for path in (old, old.with_name(f"{old.name}.1")):
-            with suppress(FileNotFoundError):
-                path.unlink()
+            path.unlink(missing_ok=True)

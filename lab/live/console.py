@@ -73,16 +73,15 @@ class LabConsole:
             log.info("%s: %s %s %s", "done" if good else "FAILED", title, opened.elapsed_text, opened.detail)
             self.rich.print(f"{mark} {_escape_markup(title)} [dim]{opened.elapsed_text}[/]{detail}")
 
-    def line(self, text: str) -> None:
-        """Print one line."""
-        shown = escape_control_characters(text)
-        log.info("%s", shown)
-        self.rich.print(shown, markup=False)
+    def line(self, *texts: str) -> None:
+        """Print each text as one line."""
+        for shown in map(escape_control_characters, texts):
+            log.info("%s", shown)
+            self.rich.print(shown, markup=False)
 
     def error(self, error: LabError) -> None:
         """Print the error's notes, then what failed, why, and what to try."""
-        for note in getattr(error, "__notes__", ()):
-            self.line(note)
+        self.line(*getattr(error, "__notes__", ()))
         log.error("error: %s", error)
         self._errors.print(f"[bold red]error:[/] {_escape_markup(str(error))}")
 

@@ -1,4 +1,4 @@
-"""Lay out the live view as lines of a given width and height, and decide what to drop first on a small terminal."""
+"""Lays out the live view as lines of a given width and height, and decides what to drop first on a small terminal."""
 
 import textwrap
 from collections.abc import Sequence
@@ -54,6 +54,11 @@ class Canvas:
     glyphs: Glyphs
     keys: str = ""
     help: Sequence[tuple[str, str]] = ()
+
+    @property
+    def is_wide(self) -> bool:
+        """Return whether figures fit to the right of the rows."""
+        return self.width >= WIDE_LAYOUT_COLUMNS_MIN
 
 
 def lay_out_frame(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
@@ -111,34 +116,25 @@ def describe_active_fault(active: OpenFault, at_s: float, origin_s: float = 0.0)
 def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     title = str(snapshot.experiment.get("name") or "waiting for the run") + (" (SIMULATED)" if snapshot.simulated else "")
     planned_s = snapshot.planned_s(snapshot.phase)
-    where = (
-        snapshot.ended
-        or f"{snapshot.phase} {format_duration(snapshot.phase_elapsed_s)}{'' if planned_s is None else f' of {format_duration(planned_s)}'}"
-    )
+    planned = "" if planned_s is None else f" of {format_duration(planned_s)}"
+    where = snapshot.ended or f"{snapshot.phase} {format_duration(snapshot.phase_elapsed_s)}{planned}"
     left = "" if snapshot.left_s is None else f"{format_duration(snapshot.left_s)} left"
     dash = f" {canvas.glyphs.dash} "
     style = "bold" if not snapshot.ended else "bold yellow"
-    if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN:
-        return [
-            [
-                (title, style),
-                (dash + dash.join(part for part in (where, left, f"at {snapshot.at_s - snapshot.origin_s:.0f} s") if part), ""),
-            ]
-        ]
-    return [
-        [(title, style), (f"{dash}at {snapshot.at_s - snapshot.origin_s:.0f} s", "")],
-        [(dash.join(part for part in (where, left) if part), "")],
-    ]
+    clock, progress = f"{dash}at {snapshot.at_s - snapshot.origin_s:.0f} s", dash.join(filter(None, (where, left)))
+    if canvas.is_wide:
+        return [[(title, style), (dash + progress + clock, "")]]
+    return [[(title, style), (clock, "")], [(progress, "")]]
 
 
 def _time_scale(snapshot: RunState, canvas: Canvas) -> TimeScale:
-    columns = canvas.width - (LABEL_COLUMNS + VALUE_COLUMNS + 1 if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN else NARROW_LABEL_COLUMNS)
+    columns = canvas.width - (LABEL_COLUMNS + VALUE_COLUMNS + 1 if canvas.is_wide else NARROW_LABEL_COLUMNS)
     phases, end_s = snapshot.phase_schedule()
     return TimeScale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
 
 
 def _labelled_row(label: str, strip: Sequence[StyledText], value: str, canvas: Canvas) -> StyledLine:
-    if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN:
+    if canvas.is_wide:
         return [(label[: LABEL_COLUMNS - 1].ljust(LABEL_COLUMNS), "dim"), *strip, (f" {value}", "")]
     return [(label[: NARROW_LABEL_COLUMNS - 1].ljust(NARROW_LABEL_COLUMNS), "dim"), *strip]
 
@@ -176,33 +172,24 @@ def _sparkline_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     lines = []
     for name, row in snapshot.rows.items():
         strip = sparkline(row, scale, canvas.glyphs, SPARKLINE_SCALES[name])
-        label = (
-            name
-            if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN
-            else f"{name[:7]} {texts[name].split(' ', 1)[0] if name == 'members' else _shorten_figure(texts[name])}"
-        )
+        # A narrow label has only the number of members, or the number and the unit of another figure.
+        label = name if canvas.is_wide else f"{name[:7]} {''.join(texts[name].split(' ')[: 1 if name == 'members' else 2])}"
         lines.append(_labelled_row(label, strip, texts[name], canvas))
     return lines
 
 
-def _shorten_figure(figure: str) -> str:
-    """Shorten a figure to its number and unit."""
-    return "".join(figure.split(" ")[:2]) if figure != "?" else figure
-
-
 def _pod_count_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the pod counts in one line, or in two on a narrow terminal."""
-    width = LABEL_COLUMNS if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN else 6
+    width = LABEL_COLUMNS if canvas.is_wide else 6
     rows = textwrap.wrap(format_pod_counts(snapshot), max(canvas.width - width, 1)) or [""]
     return [[(("pods" if number == 0 else "").ljust(width), "dim"), (row, "")] for number, row in enumerate(rows[:2])]
 
 
 def _fault_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    texts = [(describe_active_fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()] or [
-        ("none open", "")
-    ]
-    width = LABEL_COLUMNS if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN else 6
-    if canvas.width >= WIDE_LAYOUT_COLUMNS_MIN:
+    texts = [(describe_active_fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()]
+    texts = texts or [("none open", "")]
+    width = LABEL_COLUMNS if canvas.is_wide else 6
+    if canvas.is_wide:
         return [[("faults".ljust(width) if number == 0 else " " * width, "dim"), entry] for number, entry in enumerate(texts)]
     lines: list[StyledLine] = []
     for text, style in texts:

@@ -92,7 +92,7 @@ class KeyHandler:
 
 @contextmanager
 def read_keys(keys: KeyHandler, changed: Callable[[], None]) -> Iterator[None]:
-    """Pass typed keys to `keys` while this block runs. Does nothing without a terminal, or in the background.
+    """Pass typed keys to `keys` while this block runs. Nothing is read without a terminal, or in the background.
 
     Args:
         keys: receives each key.

@@ -117,7 +117,7 @@ def monitor_run(run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Ite
 
 
 class _MonitorChildProcess:
-    """Implements the child's side."""
+    """Judges the links and serves the live page inside the child process."""
 
     def __init__(self) -> None:
         self._clock = SystemClock()

@@ -1,4 +1,4 @@
-"""Draw series over time as characters, one per column of the terminal."""
+"""Draws series over time as characters, one per column of the terminal."""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -114,12 +114,8 @@ def sparkline(row: Mapping[int, float], scale: TimeScale, glyphs: Glyphs, measur
         measure.scaled_value(max([measure.high, *(value for value in values if value is not None)])),
     )
     top = len(glyphs.levels) - 1
-    pieces = [
-        (" ", "")
-        if value is None
-        else (glyphs.levels[min(max(int((measure.scaled_value(value) - low) / (high - low) * (top + 1)), 0), top)], "cyan")
-        for value in values
-    ]
+    levels = [None if value is None else int((measure.scaled_value(value) - low) / (high - low) * (top + 1)) for value in values]
+    pieces = [(" ", "") if level is None else (glyphs.levels[min(max(level, 0), top)], "cyan") for level in levels]
     return merge_same_style(_mark_future_columns(pieces, scale, glyphs))
 
 

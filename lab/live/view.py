@@ -1,4 +1,4 @@
-"""Show a run on a terminal, or as plain lines anywhere else. Used by `lab run` and `lab watch`."""
+"""Shows a run on a terminal, or as plain lines anywhere else. Both `lab run` and `lab watch` use it."""
 
 import contextlib
 import os
@@ -93,7 +93,7 @@ class PlainLineOutput:
 
 
 class LiveView:
-    """Receives the events of a run. Never raises, so that a problem of the view cannot harm the run."""
+    """Receives the events of a run. It never raises, so that a problem of the view cannot harm the run."""
 
     def __init__(self, output: TerminalOutput | PlainLineOutput, console: Console) -> None:
         self._output = output

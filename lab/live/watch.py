@@ -1,4 +1,4 @@
-"""Watch a run from another process: in progress, replayed, or at one moment. Only reads its history."""
+"""Shows a run from another process: in progress, replayed, or at one moment. It only reads its history."""
 
 import threading
 from collections.abc import Callable, Sequence
@@ -54,8 +54,8 @@ def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bo
     Args:
         run: its folder.
         console: where to show it.
-        clock: of the machine.
-        alive: does a process still write the history?
+        clock: paces the judging.
+        alive: returns whether a process still writes the history.
 
     Returns:
         A sentence that says why it stopped.
@@ -80,7 +80,7 @@ def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bo
 
 
 def replay_run(run: Path, console: Console, clock: Clock, speed: float) -> str:
-    """Replay a stored run at `speed` times its speed. Returns and raises like `follow_run`."""
+    """Replay a stored run at `speed` times its speed. The result and the errors are those of `follow_run`."""
     source, model, left = Replay(HistoryTail.for_run(run).read_new_events(), clock, speed), RunTracker(), threading.Event()
     with open_output(model, console, KeyHandler(leave=left.set)) as output:
         feeder = _EventForwarder(output, clock, REPLAY_JUDGING_CPU_SHARE)

@@ -1,4 +1,4 @@
-"""Reads the history of a stored run and judges it. Writes no files."""
+"""Reads the history of a stored run and judges it, without writing files."""
 
 from pathlib import Path
 from shlex import quote

@@ -28,16 +28,11 @@ def render_template(name: str, chart_data: dict[str, Any] | None, **context: Any
     """Render the template `name`. `chart_data` is None for a page without charts. The output is deterministic."""
     return _JINJA_ENVIRONMENT.get_template(name).render(
         chart_data=json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c"),
-        css=_combined_style_sheets(),
+        css="".join(map(_read_asset, STYLE_SHEET_FILES)),
         scripts=[] if chart_data is None else list(map(_read_asset, SCRIPT_FILES)),
         **{name: getattr(formatting, name) for name in ("number", "seconds", "pluralize")},
         **context,
     )
-
-
-@cache
-def _combined_style_sheets() -> str:
-    return "".join(map(_read_asset, STYLE_SHEET_FILES))
 
 
 @cache

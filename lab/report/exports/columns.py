@@ -42,15 +42,8 @@ def event_rows(run: StoredRun) -> Iterable[Sequence[Any]]:
     """Yield one row (`EVENT_COLUMNS`) per event other than samples and requests, which are series; `fields` is JSON."""
     for event in run.history.events:
         if event.kind not in {"sample", "requests"}:
-            yield (
-                event.seq,
-                event.at_s,
-                event.kind,
-                event.cause,
-                describe_event(event),
-                json.dumps(dict(event.fields), ensure_ascii=False),
-                run.world,
-            )
+            fields = json.dumps(dict(event.fields), ensure_ascii=False)
+            yield event.seq, event.at_s, event.kind, event.cause, describe_event(event), fields, run.world
 
 
 def _result_rows(run: StoredRun, results: Iterable[object], names: Sequence[str]) -> Iterable[Sequence[Any]]:

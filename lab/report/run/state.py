@@ -62,7 +62,7 @@ class RunState:
 
     Args:
         experiment: as in the history; empty before the first event.
-        simulated: is it a run of the simulator?
+        simulated: whether the run is simulated.
         at_s: the moment.
         phase: name of the phase, or how the run ended.
         begun: start of each phase so far.
@@ -166,9 +166,7 @@ class RunTracker:
         with self._lock:
             before = {link_status.link for link_status in self.state.links or () if link_status.fired_at_s is not None}
             self.state.links = links
-        fired = sorted(
-            (link_status.fired_at_s, link_status.link, link_status.title) for link_status in links if link_status.fired_at_s is not None
-        )
+        fired = sorted((status.fired_at_s, status.link, status.title) for status in links if status.fired_at_s is not None)
         return [f"link {link} ({title}) fired at {at_s - self.state.origin_s:.0f} s" for at_s, link, title in fired if link not in before]
 
     def snapshot(self, now_s: float) -> RunState:

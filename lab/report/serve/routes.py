@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, History
@@ -35,7 +34,7 @@ class ReportSite:
 
     def __init__(self, index: RunIndex) -> None:
         self._index = index
-        self._clock: Clock = index.clock
+        self._clock = index.clock
         self._lock = threading.Lock()
         self._live: dict[tuple[str, float | None], tuple[LivePage, Replay | None]] = {}
 

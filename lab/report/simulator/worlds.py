@@ -25,7 +25,6 @@ RESAMPLING_INTERVAL_S = 5.0
 class ComparedRun:
     """Holds a judged run, real or simulated."""
 
-    name: str
     history: History
     verdict: Verdict
 

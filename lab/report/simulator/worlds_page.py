@@ -1,4 +1,4 @@
-"""Renders the page of `lab compare-worlds`: tables, and charts with the series of both worlds. Works offline."""
+"""Renders the page of `lab compare-worlds`: tables, and charts with the series of both worlds. The page works offline."""
 
 from collections.abc import Iterable, Sequence
 from statistics import fmean

@@ -48,16 +48,14 @@ def markdown_table(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
             **{f"limit {name}: broken": format_count(*count_runs_breaking_limit(name, verdicts)) for name in limits},
         }
 
-    titles = [*fields, *cells([])]
-    rows = [titles, ["---"] * len(titles), *([*values, *cells(verdicts).values()] for values, verdicts in runs.items())]
-    return [markdown_row(row) for row in rows]
+    return markdown_lines([*fields, *cells([])], [[*values, *cells(verdicts).values()] for values, verdicts in runs.items()])
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:
     """Return the CSV columns of one run. An unknown figure is empty, and a state that outlasted the run is `inf`."""
     links = {f"link_{link.link}": link.status for link in verdict.links}
-    times = {f"link_{link.link}_at_s": _csv_number(link.fired_at_s) for link in verdict.links}
-    numbers = {figure.name: _csv_number(figure.of(verdict)) for figure in FIGURES}
+    times = {f"link_{link.link}_at_s": format_csv_number(link.fired_at_s) for link in verdict.links}
+    numbers = {figure.name: format_csv_number(figure.of(verdict)) for figure in FIGURES}
     limits = {f"limit {limit.name}": limit.status for limit in verdict.limits}
     return {"verdict": verdict.verdict, "as_expected": str(verdict.as_expected).lower(), **links, **times, **numbers, **limits}
 
@@ -102,10 +100,12 @@ def _format_median(values: Sequence[float | None], unit: str) -> str:
     return format_median(median_with_interval([value for value in values if value is not None]), unit)
 
 
-def _csv_number(value: float | None) -> str:
+def format_csv_number(value: float | None) -> str:
+    """Format a value for a CSV file, in which an unknown value is empty."""
     return "" if value is None else f"{value:g}"
 
 
-def markdown_row(cells: Sequence[str]) -> str:
-    """Return one row of a Markdown table, with special characters escaped."""
-    return f"| {' | '.join(' '.join(cell.splitlines()).replace('|', chr(92) + '|') for cell in cells)} |"
+def markdown_lines(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
+    """Return the lines of a Markdown table, with special characters escaped."""
+    escaped = ((" ".join(cell.splitlines()).replace("|", "\\|") for cell in row) for row in (titles, ["---"] * len(titles), *rows))
+    return [f"| {' | '.join(row)} |" for row in escaped]

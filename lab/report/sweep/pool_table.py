@@ -8,7 +8,7 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.verdict import Evidence
 from lab.report.chain_figures import field_at_path
-from lab.report.sweep.link_table import markdown_row
+from lab.report.sweep.link_table import format_csv_number, markdown_lines
 from lab.report.sweep.order_statistics import MedianWithInterval, median_with_interval
 
 EvidenceByVariant = Mapping[tuple[str, ...], Sequence[Evidence]]
@@ -90,17 +90,13 @@ def _median_over_pools(path: str, pools: Sequence[Pool]) -> MedianWithInterval |
 
 
 def _markdown_table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[str]:
-    titles = [*fields, "runs", "level", *(title for title, _, _ in COLUMNS)]
-    lines = [markdown_row(titles), markdown_row(["---"] * len(titles))]
+    rows = []
     for values, arm in runs.items():
         pools = [pool for pool in arm if pool is not None]
         calm = _median_over_pools("calm_after_s", pools)
-        lines.append(
-            markdown_row(
-                [*values, str(len(pools)), f"{calm.level:.0%}" if calm else "-", *(_median_cell(path, pools) for _, _, path in COLUMNS)]
-            )
-        )
-    return lines
+        level = f"{calm.level:.0%}" if calm else "-"
+        rows.append([*values, str(len(pools)), level, *(_median_cell(path, pools) for _, _, path in COLUMNS)])
+    return markdown_lines([*fields, "runs", "level", *(title for title, _, _ in COLUMNS)], rows)
 
 
 def _neighbour_cells(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
@@ -111,8 +107,7 @@ def _neighbour_cells(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
 
 
 def _pool_csv_columns(pool: Pool | None) -> dict[str, str]:
-    by_name = {name: pool_figure(pool, path) for _, name, path in COLUMNS}
-    return {name: "" if value is None else f"{value:g}" for name, value in by_name.items()}
+    return {name: format_csv_number(pool_figure(pool, path)) for _, name, path in COLUMNS}
 
 
 def _format_median(figure: MedianWithInterval | None, lower_bound: MedianWithInterval | None = None) -> str:

@@ -60,8 +60,7 @@ def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | N
                     step.say(f"{done} of {len(pending)}")
     finally:
         finished = _write_results(study, runs)
-    for line in (format_table_and_paths(study.folder), *failures.values()):
-        console.line(line)
+    console.line(format_table_and_paths(study.folder), *failures.values())
     if failures:
         raise Aborted("finish the sweep", f"{len(failures)} of {len(runs)} runs failed", "remove their settings")
     return sum(run.verdict.verdict == "unknown" for run in finished)

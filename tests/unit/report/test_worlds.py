@@ -9,7 +9,7 @@ from tests import histories
 
 
 def run(name: str) -> ComparedRun:
-    return ComparedRun(name, *getattr(histories, name)().judged())
+    return ComparedRun(*getattr(histories, name)().judged())
 
 
 def row(lab: tuple[float, ...], sim: tuple[float, ...], *, timed: bool = True) -> ComparedMeasure:
