@@ -124,6 +124,10 @@ class Handlers:
     def machine_cpu(self) -> MachineCpu:
         return machine.cpu_seconds()
 
+    @command()
+    def idle_cpu_by_core(self) -> dict[str, tuple[float, float]]:
+        return machine.idle_and_total_cpu_seconds()
+
     # These commands observe what runs in the nodes.
 
     @command(on_existing=True, wait_s=1.0, skip_on_exit=True)

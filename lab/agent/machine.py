@@ -43,6 +43,12 @@ def cpu_seconds() -> MachineCpu:
     return MachineCpu(idle + waiting, stolen, user + nice + system + idle + waiting + irq + soft + stolen)
 
 
+def idle_and_total_cpu_seconds() -> dict[str, tuple[float, float]]:
+    """Return the idle and the total CPU seconds of the machine (`cpu`) and of each core (`cpu0`) from /proc/stat."""
+    rows = (line.split() for line in (PROC / "stat").read_text(encoding="ascii").splitlines() if line.startswith("cpu"))
+    return {row[0]: (sum(map(int, row[4:6])) / TICKS_PER_S, sum(map(int, row[1:9])) / TICKS_PER_S) for row in rows}
+
+
 def inotify_instances(at_least: int = 0) -> int:
     """Raise the limit of inotify instances per user to `at_least` if it is lower, and return the previous limit."""
     before = int(INOTIFY.read_text(encoding="ascii"))

@@ -9,8 +9,10 @@ from typing import Any
 
 from pydantic import Field
 
+from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
+from lab.checkers.saturation import describe_saturation
 from lab.checkers.series import by_target, present_values, read_series, steady_samples
 from lab.core.nodes import KUBELET, PODS
 from lab.core.requests import LoadRequest
@@ -110,7 +112,36 @@ def why_inconclusive(history: History) -> list[str]:
         if cost.late_share > LATE_SHARE_BUSY
         else []
     )
-    return [*gap, *without_effect(history), *busy, *_wrong_weights(history)]
+    return [*gap, *without_effect(history), *busy, *_wrong_weights(history), *_node_loss_doubts(history)]
+
+
+def _node_loss_doubts(history: History) -> list[str]:
+    """Check that the injected nodes were lost, and that the machine had CPU left when the first other node was.
+
+    The verdict rests on that first loss. Later losses, and those of nodes without caps, only cause `_saturation_warnings`.
+    """
+    if (times := RunTimes.from_history(history)) is None:
+        return []
+    lost_s, injected = first_loss_times_s(history, times), injected_nodes(history)
+    if survivors := [node for node in injected if node not in lost_s]:
+        return [
+            f"{join_names(survivors)} stayed Ready although the fault was to take it down, so this run proves nothing: lengthen the fault"
+        ]
+    first = next((node for node in lost_s if node not in injected), None)
+    settings = _prepared_settings(history)
+    if first is None or "caps" not in settings or not (saturation := describe_saturation(history, settings, first, lost_s[first])):
+        return []
+    return [f"the machine itself was saturated, so this run proves nothing about nodes: {saturation}; stop other work, or use fewer pods"]
+
+
+def _saturation_warnings(history: History, times: RunTimes) -> list[str]:
+    """Warn of the nodes that were lost on a saturated machine, unless the verdict is unknown anyway."""
+    settings, injected = _prepared_settings(history), injected_nodes(history)
+    lost_s = first_loss_times_s(history, times)
+    doubtful = [node for node, at_s in lost_s.items() if node not in injected and describe_saturation(history, settings, node, at_s)]
+    if not doubtful or _node_loss_doubts(history):
+        return []
+    return [f"the machine itself was saturated before it lost {join_names(doubtful)}, so the number of lost nodes may be too high"]
 
 
 def explain_surviving_nodes(share: float) -> str:
@@ -158,7 +189,7 @@ def without_effect(history: History) -> list[str]:
 
 def warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
     """Return the warnings, which do not affect the verdict."""
-    sentences = [*_wrong_cap(history, times), *_core_throttled(history, times)] if times else []
+    sentences = [*_wrong_cap(history, times), *_core_throttled(history, times), *_saturation_warnings(history, times)] if times else []
     if LATE_SHARE_MAX < cost.late_share <= LATE_SHARE_BUSY:
         sentences.append(_describe_late_samples(cost))
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > CPU_CORES_MAX:
@@ -192,7 +223,7 @@ def _wrong_cap(history: History, times: RunTimes) -> list[str]:
     if not any(used):
         return []
     multiple = cap / fmean(used)
-    nodes_lost = any(event["ready"] != "True" for event in history.events_of("node") if times.is_judged(event.at_s))
+    nodes_lost = first_loss_times_s(history, times).keys() - injected_nodes(history)
     if multiple / asked >= 1 / CAP_FACTOR_MAX and (nodes_lost or multiple / asked <= CAP_FACTOR_MAX):
         return []
     return [

@@ -202,6 +202,10 @@ class Nodes:
         """Return the CPU counters of the machine that the nodes run on."""
         return self.send(Handlers.machine_cpu)
 
+    def idle_cpu_by_core(self) -> dict[str, tuple[float, float]]:
+        """Return the idle and the total CPU seconds of the nodes' machine (`cpu`) and of each of its cores (`cpu0`)."""
+        return self.send(Handlers.idle_cpu_by_core)
+
     def consul_agents(self) -> set[str]:
         """Return the names of all Consul agents that have a running process."""
         return set(self.send(Handlers.consul_agents))

@@ -65,6 +65,7 @@ SERIES_HELP = {
     "lb_answer_ms": "Duration of a page request through the load balancer.",
     "deploy_ms": "Duration of a canary deploy until its first answer.",
     "deploys_failed": "Failed canary deploys since the start of the run.",
+    "host_idle_ratio": "Idle share of this machine's CPU time, in all and on each core that a node is pinned to; only on kind.",
     "host_stolen_ratio": "Share of this machine's CPU time that the hypervisor gave to other machines (steal time).",
 }
 """This describes each series in the history. A name ends with its unit."""
@@ -100,7 +101,7 @@ LOG_FILE_SERIES = frozenset({"gossip_handoff_dropped"})
 """These series are read from the containers' log files on the nodes."""
 
 NOT_SIMULATED = frozenset(
-    {"system_services_cpu_cores", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
+    {"system_services_cpu_cores", "host_idle_ratio", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
     | RUNTIME_SERIES
     | LOG_FILE_SERIES
     | SHIPPER_SERIES

@@ -12,6 +12,7 @@ from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, RUNTIME_SERIES, SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.core.strict import Strict
 from lab.experiments.consul import Consul
+from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.neighbour import ExpectedState, Neighbour
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
@@ -217,6 +218,7 @@ class Experiment(Strict):
         le=100_000,
         description="simulator only: number of workload pods, with nodes and traffic in proportion; null for workload.pods",
     )
+    kubernetes: Kubernetes = Kubernetes()
     consul: Consul = Consul()
     vault: Vault = Vault()
     neighbour: Neighbour = Neighbour()
@@ -257,6 +259,12 @@ class Experiment(Strict):
         self._check_limit_times()
         if self.recovery_s < self.metastable_after_s:
             raise ValueError(f"recovery_s ({self.recovery_s:g}) must be at least metastable_after_s ({self.metastable_after_s:g})")
+        return self
+
+    @model_validator(mode="after")
+    def _check_cpu_requests(self) -> "Experiment":
+        if self.kubernetes.cpu_requests == "honest" and not self.shape.capped:
+            raise ValueError("kubernetes.cpu_requests (honest) needs shape.capped: the requests follow from the nodes' CPU caps")
         return self
 
     def _check_without_kafka(self) -> None:

@@ -1,5 +1,6 @@
 """Starve nodes with CPU load alone: the control that separates the flood's CPU cost from its volume."""
 
+from signal import SIGCONT, SIGSTOP
 from typing import Literal
 
 from pydantic import Field
@@ -9,6 +10,7 @@ from lab.core.nodes import PODS, BackgroundScript
 from lab.faults.fault import Fault
 
 STRESS_LOOP = "lab-stress-node"
+KUBELET_PROGRAM = "kubelet"
 EFFECT_CPU_S = 0.2
 """This much CPU time proves the effect. A node with 0.1 core uses it in two seconds, and starting the script takes a tenth of it."""
 
@@ -21,20 +23,34 @@ class StressNode(Fault):
     title = "Nodes under CPU load"
     nodes: int = Field(1, ge=1, le=50, description="number of app nodes, the first ones by name")
     workers: int = Field(2, ge=1, le=64, description="busy processes per node; the default is more than any node's cap allows")
+    freeze_kubelet: bool = Field(
+        default=False,
+        description="also freeze their kubelets, so that these nodes are lost for certain; link 3 then counts only the others",
+    )
+
+    @property
+    def only_on_kind(self) -> str:  # type: ignore[override]  # Other faults need kind whatever their settings.
+        return "freeze_kubelet stops a service of the node" if self.freeze_kubelet else ""
 
     @property
     def blast_radius(self) -> str:
         return f"the first {self.nodes} app nodes, and their pods"
 
     def inject(self, cluster: Cluster) -> None:
+        if self.freeze_kubelet:  # This comes first, because a process needs CPU to stop.
+            cluster.nodes.signal(cluster.app_nodes[: self.nodes], KUBELET_PROGRAM, SIGSTOP)
         script = " ".join([*["sh -c 'while :; do :; done' &"] * self.workers, "wait"])
         cluster.nodes.start(BackgroundScript(STRESS_LOOP, cluster.app_nodes[: self.nodes], script, PODS))
 
     def heal(self, cluster: Cluster) -> None:
+        if self.freeze_kubelet:
+            cluster.nodes.signal(cluster.app_nodes[: self.nodes], KUBELET_PROGRAM, SIGCONT)
         cluster.nodes.end(STRESS_LOOP)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(STRESS_LOOP)
+        return cluster.nodes.runs(STRESS_LOOP) or (
+            self.freeze_kubelet and cluster.nodes.stopped(cluster.app_nodes[: self.nodes], KUBELET_PROGRAM)
+        )
 
     def has_effect(self, cluster: Cluster) -> bool:
         return cluster.nodes.used_s(STRESS_LOOP) > EFFECT_CPU_S

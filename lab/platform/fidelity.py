@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from lab.experiments.experiment import Experiment
+from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.runtime import CONTAINERD, runtime_for
 from lab.experiments.vault import Storage
 
@@ -75,6 +76,16 @@ _LOG_BURST = "In this run a synthetic log burst adds {lines:,} lines a second af
 _BLOCKING_QUERIES_NOTE = (
     "In this run clients outside the cluster keep {watches} blocking queries for the app's instances open at the Consul servers."
 )
+_NO_EVICTION_NOTE = "In this run the workload's pods tolerate a lost node without a time limit, so they are never evicted."
+_HONEST_REQUESTS_NOTE = (
+    "In this run the pods request {share:.0%} of the app nodes' allocatable CPU, which is how full the nodes are under their caps. The "
+    "requests are scaled up, because a kind node advertises all cores of the machine, and they include the kubelet's and runtime's use."
+)
+_EVICTION_FLAGS_NOTE = (
+    "In this run the controller manager has {flags}. These rates are not scaled like the timers, and the control plane and the core node "
+    "count as nodes of the zone."
+)
+_FROZEN_KUBELET_NOTE = "In this run a node is lost because its kubelet is frozen and busy processes use up its CPU; its pods keep running."
 _NEIGHBOUR = (
     "In this run a second cluster with one control plane and one app node runs on the same machine. It has {pods} pods with the app and "
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
@@ -92,6 +103,26 @@ _EXISTING_CLUSTER_NOTES = (
         "Locust runs in pods."
     ),
 )
+
+
+def timers_of(experiment: Experiment) -> dict[str, str]:
+    """Return `SCALED_TIMERS` with the values that the experiment changes."""
+    wanted, usual = experiment.kubernetes, Kubernetes().eviction_flags
+    changed = {name: f"{value:g} (set by the experiment)" for name, value in wanted.eviction_flags.items() if value != usual[name]}
+    return SCALED_TIMERS | changed | ({} if wanted.evict_pods else {"not-ready and unreachable toleration": "unlimited (300 s)"})
+
+
+def _eviction_notes(experiment: Experiment) -> list[str]:
+    """Return a sentence for each setting that changes how nodes are lost and how their pods move."""
+    wanted = experiment.kubernetes
+    flags = " ".join(f"--{name}={value:g}" for name, value in wanted.eviction_flags.items())
+    applies = {
+        _FROZEN_KUBELET_NOTE: any(fault.fault == "stress-node" and fault.freeze_kubelet for fault in experiment.faults),
+        _NO_EVICTION_NOTE: not wanted.evict_pods,
+        _HONEST_REQUESTS_NOTE.format(share=1 / experiment.shape.cap_multiple): wanted.cpu_requests == "honest",
+        _EVICTION_FLAGS_NOTE.format(flags=flags): wanted.eviction_flags != Kubernetes().eviction_flags,
+    }
+    return [note for note, is_true in applies.items() if is_true]
 
 
 def on_existing(experiment: Experiment, app_nodes: int) -> list[str]:
@@ -127,4 +158,5 @@ def on_kind(experiment: Experiment) -> list[str]:
     burst = [_LOG_BURST.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
     watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches)] if workload.watches else []
     second = [_NEIGHBOUR.format(pods=neighbour.pods, pool=_POOLS[neighbour.pool])] if neighbour.pods else []
-    return [*common, *shared, *slow, *collected, *burst, *watched, *second, *(text for text, present in absent.items() if not present)]
+    missing = [text for text, present in absent.items() if not present]
+    return [*common, *shared, *slow, *collected, *burst, *watched, *_eviction_notes(experiment), *second, *missing]

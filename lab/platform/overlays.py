@@ -45,6 +45,8 @@ class Overlay:
         vault: gives Vault's storage.
         components: lists the absolute paths of the user's own components.
         stoppable_broker: says that the run has the fault stop-broker.
+        cpu_request_share: gives the share of all app nodes' allocatable CPU that each pod requests, or 0 for the minimal requests.
+        cpu_request_millicores: gives the same request for one cluster (`lab.platform.evictions.with_cpu_request`).
     """
 
     consul: str = DEFAULT_VERSION
@@ -58,11 +60,15 @@ class Overlay:
     components: tuple[str, ...] = ()
     consul_and_vault: bool = True
     stoppable_broker: bool = False
+    evict_pods: bool = True
+    cpu_request_share: float = 0.0
+    cpu_request_millicores: int = 0
 
     @classmethod
     def of(cls, experiment: Experiment) -> "Overlay":
         """Return the overlay of an experiment."""
         uses_key = experiment.consul.encryption != "off" or experiment.remedies
+        is_honest = experiment.kubernetes.cpu_requests == "honest"
         return replace(
             cls.of_workload(experiment.workload),
             consul=experiment.consul.version,
@@ -71,6 +77,8 @@ class Overlay:
             vault=experiment.vault.storage,
             components=tuple(str(paths.resolve_in_project(component).resolve()) for component in experiment.components),
             stoppable_broker=any(fault.name == "stop-broker" for fault in experiment.faults),
+            evict_pods=experiment.kubernetes.evict_pods,
+            cpu_request_share=1 / (experiment.workload.pods * experiment.shape.cap_multiple) if is_honest else 0.0,
         )
 
     @classmethod
@@ -186,6 +194,7 @@ def kustomization(overlay: Overlay, manifests: Path, folder: Path, pods: int = 0
         "factors/no-kafka": not overlay.logging,
         "factors/stdout": any(shipper.per_node for shipper in overlay.shippers),
         "factors/stoppable-kafka": overlay.stoppable_broker,
+        "factors/no-eviction": not overlay.evict_pods,
         "mitigations/vault-raft": overlay.vault == "raft",
         "factors/unlimited-connections": overlay.consul in CONNECTION_LIMIT_VERSIONS,
         "factors/no-consul": not overlay.consul_and_vault,
@@ -212,7 +221,12 @@ def _fingerprint_patch(overlay: Overlay, manifests: Path) -> dict[str, str]:
 
 
 def _number_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
-    """Yield the patches that pass the workload's numbers to its containers."""
+    """Yield the patches that pass the workload's numbers to its pods."""
+    if overlay.cpu_request_millicores:
+        # A request of the whole pod leaves its containers' weights as they are. It only moves weight within the cgroup of all pods, so
+        # their weight against the kubelet stays too.
+        resources = {"requests": {"cpu": f"{overlay.cpu_request_millicores}m"}}
+        yield spec_patch("apps/v1", "Deployment", "app", {"template": {"spec": {"resources": resources}}})
     if overlay.lines_per_request != LINES_PER_REQUEST:
         yield env_patch("Deployment", "app", "app", {"LINES_PER_REQUEST": f"{overlay.lines_per_request}"})
     if overlay.agents_per_pod > 1:

@@ -25,6 +25,7 @@ class Pod:
         container: gives the id of its first container, without the runtime's prefix.
         created_at: gives its creationTimestamp.
         delete_by: gives its deletionTimestamp, which is the end of its grace period.
+        unschedulable: is true while the scheduler finds no node for it.
     """
 
     name: str
@@ -37,6 +38,7 @@ class Pod:
     container: str = ""
     created_at: str = ""
     delete_by: str = ""
+    unschedulable: bool = False
 
 
 def parse_pod(item: Object) -> Pod:
@@ -55,12 +57,17 @@ def parse_pod(item: Object) -> Pod:
         container=next((entry.get("containerID", "").rpartition("//")[2] for entry in status.get("containerStatuses", ())), ""),
         created_at=item["metadata"].get("creationTimestamp", ""),
         delete_by=item["metadata"].get("deletionTimestamp", ""),
+        unschedulable=any(entry.get("reason") == "Unschedulable" for entry in status.get("conditions", ())),
     )
 
 
 def changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
     """Return the changes between two states of a pod as (change, reason), in the order in which they happened."""
     happened = [("created", "")] if old is None else []
+    if new.unschedulable and not (old and old.unschedulable):
+        happened.append(("unschedulable", ""))
+    if new.node and not (old and old.node):
+        happened.append(("scheduled", ""))
     if new.ready and not (old and old.ready):
         happened.append(("running", ""))
     if new.disruption and not (old and old.disruption):

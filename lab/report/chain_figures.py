@@ -78,6 +78,11 @@ def _system_services_share_min(verdict: Verdict) -> float | None:
     return min(verdict.link(2).evidence.get("system_services_share", {}).values(), default=None)
 
 
+def _other_nodes_lost(verdict: Verdict) -> float | None:
+    evidence = verdict.link(3).evidence
+    return len(evidence["nodes"]) if "injected_nodes" in evidence else None
+
+
 INCIDENT_FIGURES = (
     _claim_figure("nodes NotReady after the release", "nodes_not_ready_after_release"),
     _claim_figure("pods evicted", "pods_evicted_share", "share"),
@@ -105,4 +110,6 @@ SYSTEM_CPU_FIGURE = Figure(
     "CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _system_services_share_min
 )
 """This figure is a ratio, so it can be compared between hosts."""
-FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES)
+OTHER_NODES_FIGURE = Figure("nodes lost besides the injected ones", "other_nodes_lost", "", _other_nodes_lost)
+"""Only a run whose fault takes nodes down on purpose has this figure."""
+FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE)

@@ -11,6 +11,7 @@ from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, system_cpu_shares
 from lab.checkers.run_times import RunTimes
+from lab.checkers.saturation import IDLE_SHARE_MIN
 from lab.checkers.series import (
     Series,
     attempted_samples,
@@ -85,6 +86,7 @@ def build_panels(history: History) -> list[Panel]:
         *_log_panels(history),
         *_shipper_panels(history),
         *_node_panels(history),
+        _machine_idle_panel(history),
         _pod_state_panel(history),
         *_gossip_panels(history),
         *_consul_panels(history),
@@ -241,6 +243,14 @@ def _node_panels(history: History) -> list[Panel]:
         ("unborn", "Pods that cannot start", "pods", "pods_not_started", "Not running half a minute after they were created."),
     )
     return [_per_node_panel(history, *chart) for chart in charts]
+
+
+def _machine_idle_panel(history: History) -> Panel:
+    cores = by_target(read_series(history, "host_idle_ratio"))
+    whole = ChartLine("all cores", "ink", cores.pop("host", []))
+    lines = [ChartLine(core, tone, cores[core], "dash") for core, tone in zip(cores, itertools.cycle(NODE_TONES))]
+    note = "Dashed: the cores that nodes are pinned to."
+    return Panel("idle", "Idle CPU of the machine", "share", [whole, *lines], note if lines else "", bound=(IDLE_SHARE_MIN, "saturated"))
 
 
 def _system_services_note(history: History) -> str:

@@ -68,6 +68,10 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
     manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
     yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
+    if overlay.cpu_request_share:
+        yield f"also let each pod request {overlay.cpu_request_share * len(cluster.app_nodes):.1%} of a node's allocatable CPU"
+    flags = " ".join(f"--{name}={value:g}" for name, value in experiment.kubernetes.eviction_flags.items())
+    yield f"restart kube-controller-manager unless it has {flags}"
     if not experiment.shape.capped:
         return
     if experiment.shape.pinned:

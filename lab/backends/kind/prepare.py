@@ -20,7 +20,7 @@ from lab.images.build import build_missing, parts_on_request
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
 from lab.images.table import by_part
-from lab.platform import components, reset
+from lab.platform import components, evictions, reset
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.platform.shipper_pods import block_egress
@@ -98,6 +98,8 @@ def reset_cluster(
         if overlay.shippers[0].name == OWN:
             block_egress(cluster.nodes, cluster.app_nodes)
         cluster.set_housekeeping(experiment.shape.kubelet_housekeeping_s)
+        evictions.set_eviction_flags(progress, cluster, experiment.kubernetes)
+        overlay = evictions.with_cpu_request(overlay, kube, cluster.app_nodes, experiment.workload.pods)
         reset.reset_platform(cluster, kube, progress, experiment.workload.pods, overlay)
 
 

@@ -21,9 +21,10 @@ from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.images import shippers
 from lab.live.console import LabConsole
-from lab.platform import calibrate, caps, fidelity, neighbour, node_check, sizing
+from lab.platform import calibrate, caps, evictions, fidelity, neighbour, node_check, sizing
 from lab.platform.overlays import Overlay
 from lab.platform.sizing import Sizing
+from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.neighbour import NeighbourContext, by_pool, neighbour_probes, neighbour_watches
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.workload.locust import Load, LoadSettings
@@ -92,6 +93,7 @@ class KindWorld:
         cluster, experiment, overlay = self.cluster, self._experiment, Overlay.of(self._experiment)
         prepare.reset_cluster(self._console, cluster, experiment, overlay, self._neighbours)
         self._start_neighbours()
+        self._checked = evictions.read_kubernetes_settings(cluster, experiment.kubernetes)
         if not experiment.shape.capped:
             return
         if not self._measured_now or self._neighbours or overlay != Overlay.of_workload(experiment.workload):
@@ -105,7 +107,7 @@ class KindWorld:
             check["system_cpu_share"] = share
             if share > trust.SYSTEM_SHARE_SURVIVED and nodes_not_ready.LINK.number in experiment.expected.links:
                 self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
-        self._checked = {"cpu_weights": cluster.cpu_weights(), "machine_check": check}
+        self._checked |= {"cpu_weights": cluster.cpu_weights(), "machine_check": check}
         self._cpu_at_start = calibrate.read_cpu(cluster, cluster.app_nodes)
 
     def verify(self) -> None:
@@ -120,8 +122,10 @@ class KindWorld:
             sizing.cache(self._requested, None)
 
     def probes(self) -> Sequence[Probe]:
-        """Return the standard probes, and those of the neighbours."""
-        return [*standard_probes(self._context), *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other))]
+        """Return the standard probes, that of the machine's idle CPU, and those of the neighbours."""
+        nodes = self._checked.get("machine_check", {}).get("nodes", {}).values()
+        idle = idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {node["cpus"][0] for node in nodes if len(node["cpus"]) == 1})
+        return [*standard_probes(self._context), idle, *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other))]
 
     def watches(self) -> Sequence[Watch]:
         """Return the standard watches, and those of the neighbours."""
@@ -137,7 +141,7 @@ class KindWorld:
         settings = {
             **({"caps": asdict(self._plan), **self._sizing.as_facts()} if experiment.shape.capped else {}),
             **self._checked,
-            "timers": fidelity.SCALED_TIMERS,
+            "timers": fidelity.timers_of(experiment),
             "workload": experiment.workload.model_dump(),
         }
         ahead = self.cluster.clock.utc() - SystemClock().utc()

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
+from lab.checkers.links.nodes_not_ready import injected_nodes
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_kafka
 from lab.checkers.series import latest_time_s
@@ -16,7 +17,8 @@ LINKS_THAT_MUST_RECOVER = tuple(link for link in range(3, 100) if link != LINK_N
 
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
     """The link fires when a link from 3 on has not recovered `metastable_after_s` after Kafka answers and the flood is over."""
-    if times.release_s is None and _had_fault(history):
+    lost_until_the_end = injected_nodes(history) and not history.header["experiment"].get("recovery_s")
+    if lost_until_the_end or (times.release_s is None and _had_fault(history)):
         return LINK.result("unknown", "no fault was healed before the run ended")
     if times.release_s is None and history.first_event("locust", profile="flood") is None:
         return LINK.result("quiet", "there was no fault and no flood to recover from")

@@ -25,7 +25,8 @@ class ReadyInterval:
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when a node that was Ready stops being so.
 
-    A single node fires the link at once, because Kubernetes already waits for a grace period (12 s here).
+    A single node fires the link at once, because Kubernetes already waits for a grace period (12 s here). The loss of `injected_nodes` is
+    the fault itself, so only the other nodes count.
     """
     by_node = ready_intervals(history, times.end_s)
     if not by_node:
@@ -33,13 +34,32 @@ def check(history: History, times: RunTimes) -> LinkResult:
     never_ready = sorted(node for node, states in by_node.items() if not _ready_in_steady(states, times))
     if never_ready:
         return LINK.result("unknown", f"not Ready in the steady phase: {join_names(never_ready)}")
-    lost = {node: bad for node, states in by_node.items() if (bad := _lost(states, times.steady_end_s))}
-    common = {"steady": SteadyRange(low=0, high=0, n=len(by_node)), "peak": _most_at_once(lost), "evidence": _evidence(lost, times)}
+    injected = injected_nodes(history)
+    lost = {node: bad for node, states in by_node.items() if node not in injected and (bad := _lost(states, times.steady_end_s))}
+    evidence = _evidence(lost, times) | ({"injected_nodes": injected} if injected else {})
+    common = {"steady": SteadyRange(low=0, high=0, n=len(by_node)), "peak": _most_at_once(lost), "evidence": evidence}
+    besides = f" besides {join_names(injected)}, whose loss was injected" if injected else ""
     if not lost:
-        return LINK.result("quiet", f"all {len(by_node)} nodes stayed Ready", **common)
+        return LINK.result("quiet", f"no node was lost{besides}" if injected else f"all {len(by_node)} nodes stayed Ready", **common)
     fired_at_s = min(bad[0].begin_s for bad in lost.values())
-    reason = f"{count_of_nodes(history, lost, len(by_node))} became not Ready: {join_names(list(lost))}"
+    reason = f"{count_of_nodes(history, lost, len(by_node))} became not Ready{besides}: {join_names(list(lost))}"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(lost, times), **common)
+
+
+def injected_nodes(history: History) -> list[str]:
+    """Return the nodes that the experiment takes down on purpose, by freezing their kubelets. They are the first app nodes by number."""
+    counts = [fault.get("nodes") for fault in history.header["experiment"]["faults"] if fault.get("freeze_kubelet")]
+    app_nodes = sorted(history.targets("log_backlog_bytes"), key=lambda node: (len(node), node))
+    return app_nodes[: max((count if isinstance(count, int) else 1 for count in counts), default=0)]
+
+
+def first_loss_times_s(history: History, times: RunTimes) -> dict[str, float]:
+    """Return when each node was first lost after the steady phase, in order of time. Injected nodes are included."""
+    first: dict[str, float] = {}
+    for event in history.events_of("node"):
+        if event["ready"] != "True" and times.is_judged(event.at_s):
+            first.setdefault(event["node"], event.at_s)
+    return first
 
 
 def count_of_nodes(history: History, affected: Collection[str], total: int) -> str:
@@ -108,6 +128,10 @@ def _join(changes: list[tuple[float, str]], end_s: float) -> list[ReadyInterval]
     return [ReadyInterval(begin_s, until_s, ready) for (begin_s, ready), until_s in zip(changes, ends, strict=True)]
 
 
+def _describe_losses(result: LinkResult, _: RunTimes) -> str:
+    return f"{pluralize(len(result.evidence['nodes']), 'more node' if 'injected_nodes' in result.evidence else 'node')} became NotReady"
+
+
 LINK = Link(
     number=3,
     title="Nodes NotReady",
@@ -117,5 +141,5 @@ LINK = Link(
     causes=(2,),
     shown_by=("node",),
     check=check,
-    describe=lambda result, _: f"{pluralize(len(result.evidence['nodes']), 'node')} became NotReady",
+    describe=_describe_losses,
 )

@@ -1,5 +1,6 @@
 """Link 4: Kubernetes evicts pods from lost nodes and starts new ones elsewhere."""
 
+from lab.checkers.links.nodes_not_ready import injected_nodes
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -27,10 +28,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     names = evicted(history, times)
     total = max(len(names), _counted(history, times))
     pods = pods_in_steady(history, times)
+    by_fault = {"faults": ["stress-node"]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
     common = {
         "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
         "peak": float(total),
-        "evidence": {"evicted": total, "pods": pods, "share": evicted_share(history, times)},
+        "evidence": {"evicted": total, "pods": pods, "share": evicted_share(history, times), **by_fault},
     }
     if not total:
         return LINK.result("quiet", "no pod was evicted", **common)

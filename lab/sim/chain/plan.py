@@ -71,6 +71,10 @@ class Scenario:
         stresses = [fault for fault, _ in self._active_faults(at_s) if isinstance(fault, StressNode)]
         return [sum(fault.workers for fault in stresses if node < fault.nodes) for node in range(self.nodes)] if stresses else []
 
+    def frozen_kubelets(self, at_s: float) -> int:
+        """Return the number of nodes, counted from the first, whose kubelet is frozen."""
+        return max((fault.nodes for fault, _ in self._active(at_s) if isinstance(fault, StressNode) and fault.freeze_kubelet), default=0)
+
     def pods_wanted(self, at_s: float) -> int:
         """Return the number of replicas that the Deployment asks for. Churn starts with the lower number."""
         for fault, begin_s in self._active_faults(at_s):

@@ -26,8 +26,8 @@ class ClusterChange:
     Args:
         kind: `node` or `pod`.
         node: its name; empty if a pod has no node yet.
-        what: `True` or `Unknown` of a node; `created`, `started` (its containers run), `running`, `evicting`, `stopping` (they got their
-            signal) or `deleted` of a pod.
+        what: `True` or `Unknown` of a node; `created`, `scheduled`, `started` (its containers run), `running`, `evicting`, `stopping`
+            (they got their signal) or `deleted` of a pod.
         pod: its number.
     """
 
@@ -46,6 +46,7 @@ class Demand:
         burst_requests: requests of the flood.
         broker_up: the broker answers.
         burners: (N,) busy processes on each node, in addition to its pods.
+        frozen_kubelets: number of nodes, counted from the first, whose kubelet is frozen.
         pods_wanted: pods that the deployment asks for.
         messages_per_s: (P,) gossip packets of each pod's agent, by row; None before the first second.
     """
@@ -54,6 +55,7 @@ class Demand:
     burst_requests: int = 0
     broker_up: bool = True
     burners: tuple[int, ...] = ()
+    frozen_kubelets: int = 0
     pods_wanted: int | None = None
     messages_per_s: NDArray[np.float64] | None = None
 
@@ -86,6 +88,7 @@ class Platform:
         self.lines = LineCounts()
         self.logger_cores: NDArray[np.float64] = np.zeros(nodes)
         self.evictions = self._pages = 0
+        self.evicts_pods = True
         self.at_s = 0.0
         self.changes: list[ClusterChange] = []
         self._running, self._ready, self._serving = rows, self.nodes.ready.copy(), rows
@@ -93,16 +96,29 @@ class Platform:
     def simulate_second(self, at_s: float, demand: Demand) -> list[ClusterChange]:
         """Simulate the second that starts at `at_s`."""
         self.at_s, self.changes = at_s, []
+<<<<<<< HEAD
         self._scale_deployment(demand.pods_wanted)
         written = self._lines_to_write(demand)
         self._distribute_cpu(demand, written)
         renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.rng)
+=======
+        self._scale(demand.pods_wanted)
+        written = self._written(demand)
+        self._use_cpu(demand, written)
+        renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.rng, demand.frozen_kubelets)
+>>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
         self._stop_evicted_pods(renewed)
         self._mark_ready(posted)
         if at_s % self.timers.monitor_s == 0:
             self._mark_not_ready()
+<<<<<<< HEAD
         self._evict_pods()
         self._schedule_pending_pods()
+=======
+        if self.evicts_pods:
+            self._evict()
+        self._schedule()
+>>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
         return self.changes
 
     def serving_pod_rows(self) -> PodRows:
@@ -268,7 +284,12 @@ class Platform:
             heapq.heappush(heap, (many + 1, node))
             self.pods.node[row] = node
             self.pods.to_start_s[row] = self.costs.start_s
+<<<<<<< HEAD
             self._assign_runtime_work(row, CREATING, self.costs.create_s)
+=======
+            self._set_work(row, CREATING, self.costs.create_s)
+            self._report(row, "scheduled")
+>>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
 
     def _report_pod_change(self, row: int, what: str) -> None:
         node = int(self.pods.node[row])

@@ -22,7 +22,7 @@ SAMPLED_NODES_MAX = 12
 """The history has the series of at most this many nodes: all at the lab's size, while thousands would make it too large."""
 SAMPLED_NODES_MAX_THINNED = 5
 """With a thinned pool it has the series of only this many nodes, because they take up two thirds of a long history."""
-POD_CHANGE_REASONS = {"created": "", "running": "", "evicting": "DeletionByTaintManager", "deleted": ""}
+POD_CHANGE_REASONS = {"created": "", "scheduled": "", "running": "", "evicting": "DeletionByTaintManager", "deleted": ""}
 """Kubernetes reports these changes of pods, with these reasons."""
 REQUESTS_CSV_HEADER = "at_s,profile,name,latency_ms,status,error"
 
@@ -70,6 +70,7 @@ class Simulation:
         self._costs = costs = replace(costs, lines_per_request=lines_per_request, system_share=system_share)
         lines_per_s = plan.requests_per_s * costs.lines_per_request
         self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, rng, lines_per_s)
+        self.platform.evicts_pods = experiment.kubernetes.evict_pods
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
         self._latencies = Latencies(costs, rng)
         watches = BlockingQueries(experiment.workload.watches, plan.times, shape.core_cap_cores, costs)
@@ -86,7 +87,12 @@ class Simulation:
             pages=pages,
             burst_requests=burst_requests,
             broker_up=up,
+<<<<<<< HEAD
             burners=tuple(self.plan.stress_workers_by_node(at_s)),
+=======
+            burners=tuple(self.plan.burners(at_s)),
+            frozen_kubelets=self.plan.frozen_kubelets(at_s),
+>>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
             pods_wanted=self.plan.pods_wanted(at_s),
             messages_per_s=self.agents.messages_per_s(self.platform),
         )

@@ -1,0 +1,28 @@
+"""Checks whether the machine itself had run out of CPU when a node was lost. The node may then have been starved by its neighbours."""
+
+from collections.abc import Mapping
+from statistics import fmean
+from typing import Any
+
+from lab.checkers.series import present_values, samples_between
+from lab.history.history import History
+
+IDLE_SHARE_MIN = 0.05
+"""With less idle time, processes wait for a core most of the time. On 2 cores, the nodes of `cascade` use at most 1.5."""
+WINDOW_S = 16.0
+"""A node is lost after 12 s without a heartbeat. The window adds the intervals of the node controller and of the probe."""
+WINDOW_SAMPLES_MIN = 4
+"""The window must have half of its samples, so that one busy moment is not taken for all of it."""
+
+
+def describe_saturation(history: History, settings: Mapping[str, Any], node: str, lost_at_s: float) -> str | None:
+    """Say how little CPU was idle before this node was lost, or return None if there was enough or the run did not measure it.
+
+    The machine as a whole counts, and so does the core that the node is pinned to according to the run's prepared `settings`.
+    """
+    cores = settings.get("machine_check", {}).get("nodes", {}).get(node, {}).get("cpus", ())
+    for target, what in {"host": "the machine's CPU", **({f"cpu{cores[0]}": "its core"} if len(cores) == 1 else {})}.items():
+        idle = present_values(samples_between(history.samples("host_idle_ratio", target), lost_at_s - WINDOW_S, lost_at_s))
+        if len(idle) >= WINDOW_SAMPLES_MIN and fmean(idle) < IDLE_SHARE_MIN:
+            return f"in the {WINDOW_S:g} s before {node} was lost, {fmean(idle):.1%} of {what} was idle"
+    return None

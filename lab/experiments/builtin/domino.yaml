@@ -1,0 +1,36 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: domino
+title: One node is lost, and its pods move to the others
+hypothesis: >-
+  When one node is lost and nothing else is broken, the other nodes stay Ready.
+hypothesis_links: [3]   # Link 3 does not count the node whose kubelet the fault freezes.
+seed: 20190115
+
+# Its control is the same run without evictions: --set kubernetes.evict_pods=false
+steady_s: 20
+outage_s: 120     # The first node is lost after about 15 s, and the second 40 to 70 s later.
+recovery_s: 0     # The recovery is not measured. To see it: --set recovery_s=90 --set metastable_after_s=60
+metastable_after_s: 0
+
+# Workload and shape are those of cascade, without its blocking queries and its load balancer.
+workload:
+  pods: 25
+  requests_per_s: 10
+  lines_per_request: 150
+
+shape:
+  cap_multiple: 1.25    # The nodes are 80 % full, so four of them have exactly the CPU that five use.
+  cap_period_s: 0.5
+  pinned: true
+  core_cap_cores: 0.3
+
+faults:
+  - fault: stress-node
+    freeze_kubelet: true   # CPU load alone does not reliably take down a node with a higher cap.
+    inject_at_s: 0
+    heal_at_s: 120
+
+# The replacements of the evicted pods overload at least one other node. In the control, no other node is lost.
+expected:
+  verdict: deviated
+  links: [2, 3, 4]

@@ -1,0 +1,48 @@
+"""Defines the Kubernetes settings of an experiment, which decide whether and where the pods of a lost node move."""
+
+from typing import Annotated, Literal
+
+from pydantic import AfterValidator, Field
+
+from lab.core.strict import Strict
+from lab.experiments.traits import SIMULATED, Traits
+
+_CONTROLLER_MANAGER_FLAG = Traits(simulated=False, needs_kind="it restarts the controller manager")
+
+
+def _refuse_rate_of_one(rate: float) -> float:
+    """Refuse 1, because Kubernetes' limiter that blocks all evictions reports this rate, and is only replaced by one with another rate."""
+    if rate == 1:
+        raise ValueError("an eviction rate of exactly 1 can stop all evictions in Kubernetes 1.34; use 0.99 or 1.01")
+    return rate
+
+
+EvictionRate = Annotated[float, Field(ge=0, le=100), AfterValidator(_refuse_rate_of_one)]
+
+
+class Kubernetes(Strict):
+    """Configures evictions and scheduling. The last four fields are the flags of kube-controller-manager that slow evictions down."""
+
+    evict_pods: Annotated[bool, SIMULATED] = Field(
+        default=True, description="evict the workload's pods from a lost node; otherwise their tolerations have no time limit"
+    )
+    cpu_requests: Annotated[Literal["minimal", "honest"], Traits(simulated=False, needs_kind="it depends on the nodes' CPU caps")] = Field(
+        "minimal", description="minimal lets any number of pods fit on a node; with honest, the scheduler sees it as full as its cap is"
+    )
+    node_eviction_rate: Annotated[EvictionRate, _CONTROLLER_MANAGER_FLAG] = Field(
+        5, description="lost nodes per second whose pods are evicted; Kubernetes' default is 0.1"
+    )
+    secondary_node_eviction_rate: Annotated[EvictionRate, _CONTROLLER_MANAGER_FLAG] = Field(
+        0.01, description="the same in an unhealthy zone of a large cluster"
+    )
+    unhealthy_zone_threshold: Annotated[float, _CONTROLLER_MANAGER_FLAG] = Field(
+        1, gt=0, le=1, description="a zone is unhealthy if this share of all nodes, and at least 3, are lost; Kubernetes' default is 0.55"
+    )
+    large_cluster_size_threshold: Annotated[int, _CONTROLLER_MANAGER_FLAG] = Field(
+        0, ge=0, le=5000, description="an unhealthy zone with at most this many nodes evicts nothing; Kubernetes' default is 50"
+    )
+
+    @property
+    def eviction_flags(self) -> dict[str, float]:
+        """Return the values of the controller manager's flags, by their names without the leading dashes."""
+        return {name.replace("_", "-"): value for name, value in self.model_dump(exclude={"evict_pods", "cpu_requests"}).items()}
