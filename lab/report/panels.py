@@ -248,7 +248,7 @@ def _node_panels(history: History) -> list[Panel]:
 def _machine_idle_panel(history: History) -> Panel:
     cores = by_target(read_series(history, "host_idle_ratio"))
     whole = ChartLine("all cores", "ink", cores.pop("host", []))
-    lines = [ChartLine(core, tone, cores[core], "dash") for core, tone in zip(cores, itertools.cycle(NODE_TONES))]
+    lines = [ChartLine(core, tone, cores[core], "dash") for core, tone in zip(cores, itertools.cycle(NODE_COLOURS))]
     note = "Dashed: the cores that nodes are pinned to."
     return Panel("idle", "Idle CPU of the machine", "share", [whole, *lines], note if lines else "", bound=(IDLE_SHARE_MIN, "saturated"))
 

@@ -154,20 +154,13 @@ class AppNodes:
         self.load = np.minimum(1.0, (system + rigid + sum_per_node(of, got, count)) / self.cap_cores)
         return got
 
-<<<<<<< HEAD
-    def run_kubelets(self, at_s: float, costs: Costs, rng: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-        """Simulate one second of every kubelet. Returns the nodes whose lease was renewed, and those whose status was posted."""
-        renewed = self.lease.simulate_second(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
-        posted = self.status.simulate_second(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
-=======
     def run_kubelets(
         self, at_s: float, costs: Costs, rng: np.random.Generator, frozen: int = 0
     ) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
         """Simulate one second of all but the first `frozen` kubelets. Returns those that renewed a lease and posted a status."""
-        renewed = self.lease.step(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
-        posted = self.status.step(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
+        renewed = self.lease.simulate_second(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
+        posted = self.status.simulate_second(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
         renewed, posted = renewed[renewed >= frozen], posted[posted >= frozen]
->>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
         self.renewed_at_s[renewed] = at_s
         return renewed, posted
 

@@ -73,7 +73,9 @@ class Scenario:
 
     def frozen_kubelets(self, at_s: float) -> int:
         """Return the number of nodes, counted from the first, whose kubelet is frozen."""
-        return max((fault.nodes for fault, _ in self._active(at_s) if isinstance(fault, StressNode) and fault.freeze_kubelet), default=0)
+        return max(
+            (fault.nodes for fault, _ in self._active_faults(at_s) if isinstance(fault, StressNode) and fault.freeze_kubelet), default=0
+        )
 
     def pods_wanted(self, at_s: float) -> int:
         """Return the number of replicas that the Deployment asks for. Churn starts with the lower number."""

@@ -96,29 +96,17 @@ class Platform:
     def simulate_second(self, at_s: float, demand: Demand) -> list[ClusterChange]:
         """Simulate the second that starts at `at_s`."""
         self.at_s, self.changes = at_s, []
-<<<<<<< HEAD
         self._scale_deployment(demand.pods_wanted)
         written = self._lines_to_write(demand)
         self._distribute_cpu(demand, written)
-        renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.rng)
-=======
-        self._scale(demand.pods_wanted)
-        written = self._written(demand)
-        self._use_cpu(demand, written)
         renewed, posted = self.nodes.run_kubelets(at_s, self.costs, self.rng, demand.frozen_kubelets)
->>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
         self._stop_evicted_pods(renewed)
         self._mark_ready(posted)
         if at_s % self.timers.monitor_s == 0:
             self._mark_not_ready()
-<<<<<<< HEAD
-        self._evict_pods()
-        self._schedule_pending_pods()
-=======
         if self.evicts_pods:
-            self._evict()
-        self._schedule()
->>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
+            self._evict_pods()
+        self._schedule_pending_pods()
         return self.changes
 
     def serving_pod_rows(self) -> PodRows:
@@ -284,12 +272,8 @@ class Platform:
             heapq.heappush(heap, (many + 1, node))
             self.pods.node[row] = node
             self.pods.to_start_s[row] = self.costs.start_s
-<<<<<<< HEAD
             self._assign_runtime_work(row, CREATING, self.costs.create_s)
-=======
-            self._set_work(row, CREATING, self.costs.create_s)
-            self._report(row, "scheduled")
->>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
+            self._report_pod_change(row, "scheduled")
 
     def _report_pod_change(self, row: int, what: str) -> None:
         node = int(self.pods.node[row])

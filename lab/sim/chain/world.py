@@ -87,12 +87,8 @@ class Simulation:
             pages=pages,
             burst_requests=burst_requests,
             broker_up=up,
-<<<<<<< HEAD
             burners=tuple(self.plan.stress_workers_by_node(at_s)),
-=======
-            burners=tuple(self.plan.burners(at_s)),
             frozen_kubelets=self.plan.frozen_kubelets(at_s),
->>>>>>> 545e0b3 (Add the experiment domino and the settings that may stop it)
             pods_wanted=self.plan.pods_wanted(at_s),
             messages_per_s=self.agents.messages_per_s(self.platform),
         )
