@@ -28,7 +28,7 @@ class Judged(NamedTuple):
 
 @gc_disabled()
 def judge(folder: Path) -> Judged:
-    """Read and judge a stored run; writes nothing.
+    """Read and judge a stored run without writing files.
 
     Raises:
         Refused: there is no history.

@@ -108,7 +108,7 @@ def _verdict_of_job(job: SimulationJob, folder: Path) -> Verdict:
 
 def ensure_compiled(console: LabConsole) -> None:
     """Compile the gossip pool, which every simulation needs, and say if the next run has to do it again."""
-    if problem := compiled.cache_problem():
+    if problem := compiled.CACHE_PROBLEM:
         console.line(f"The gossip pool is compiled for this run only: {problem}")
     with console.step(f"Getting the compiled gossip pool (compiled once per version, {COMPILE_TIME_TEXT})", COMPILE_TIMEOUT_S):
         load_or_compile()
@@ -186,9 +186,8 @@ def _create_job(experiment: Experiment, costs: Costs, header: Mapping[str, objec
     """Create a job with the command that repeats the run, and with the CPU limit that its components set on the logging sidecars."""
     command = f"lab run {experiment.name} --world sim --seed {experiment.seed}"
     limits = [cores for component in experiment.components if (cores := sidecar_limit_cores(component)) is not None]
-    return SimulationJob(
-        experiment, replace(costs, logger_cores=limits[-1]) if limits else costs, {"command": command, **header}, provenance.code_digest()
-    )
+    costs = replace(costs, logger_cores=limits[-1]) if limits else costs
+    return SimulationJob(experiment, costs, {"command": command, **header}, provenance.code_digest())
 
 
 def _simulate_into(folder: Path, job: SimulationJob, on_progress: ProgressCallback | None = None) -> None:
@@ -210,7 +209,7 @@ def load_or_compile() -> None:
 
     If several processes need it, one compiles and the others wait. The system releases the lock when a process ends.
     """
-    with (compiled.cache_folder() / "lock").open("w", encoding="utf-8") as lock:
+    with (compiled.CACHE_FOLDER / "lock").open("w", encoding="utf-8") as lock:
         with suppress(OSError):  # Some network file systems have no locks; processes then compile side by side.
             fcntl.flock(lock, fcntl.LOCK_EX)
         GossipPool(PoolSize(3, 3), Rules(), np.random.default_rng(0)).run_until(0.1)

@@ -8,6 +8,7 @@ from lab.checkers.links.nodes_not_ready import lost_since
 from lab.checkers.links.pods_evicted import evicted_share
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
+from lab.checkers.series import timed_values
 from lab.history.history import History
 
 LOST_NODES_MIN, EVICTED_SHARE_MIN, READ_SLOWDOWN_MIN, GONE_MEMBERS_SHARE_MIN = 2, 0.25, 10.0, 0.25
@@ -36,7 +37,7 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     steady_ms = read_ms_p99(history, times.settled_s, times.steady_end_s)
     later_ms = read_ms_p99(history, times.from_release_s, times.end_s)
     ratio = later_ms / steady_ms if later_ms is not None and steady_ms else None
-    shares = [(point.at_s, point.value) for point in gone_share(history, times) if point.value is not None]
+    shares = timed_values(gone_share(history, times))
     before = max((share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s), default=0.0)
     at_once = max((share - before for at_s, share in shares if times.is_judged(at_s)), default=None)
     pool = steady_pool_size(history, times)

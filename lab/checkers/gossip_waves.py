@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import peak_value, read_series, samples_after_steady
+from lab.checkers.series import peak_value, samples_after_steady
 from lab.history.history import Event, History
 
 GONE_STATES = ("failed", "left")
@@ -20,7 +20,7 @@ def count_gossip_errors(history: History, times: RunTimes) -> dict[str, object]:
     returns of members without a running process. `false_positive_events` counts how often a running member was declared failed.
     """
     returned = Counter(str(event["member"]) for event in _rejoin_events(history) if times.is_judged(event.at_s))
-    changes = [event for event in history.events_of("member_change") if times.is_judged(event.at_s)]
+    changes = times.judged_events(history, "member_change")
     recorded = any("living" in event.fields for event in history.events_of("member_change"))
     wrong = [event for event in changes if event["state"] == "failed" and event.get("living")]
     dead = [event for event in _rejoin_events(history) if times.is_judged(event.at_s) and event.get("living") is False]
@@ -31,8 +31,8 @@ def count_gossip_errors(history: History, times: RunTimes) -> dict[str, object]:
         "phantoms": len(dead) if recorded else None,
         "false_positive_events": len(wrong) if recorded else None,
         "members_falsely_failed": len({event["member"] for event in wrong}) if recorded else None,
-        "fp_any_peak": peak_value(samples_after_steady(read_series(history, "gossip_fp"), times)),
-        "fp_minus_peak": peak_value(samples_after_steady(read_series(history, "gossip_fp_minus"), times)),
+        "fp_any_peak": peak_value(samples_after_steady(history.samples("gossip_fp"), times)),
+        "fp_minus_peak": peak_value(samples_after_steady(history.samples("gossip_fp_minus"), times)),
     }
 
 

@@ -38,10 +38,8 @@ class LimitResult(VerdictPart):
 
 def check_limits(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[LimitResult]:
     """Check every limit of the experiment, in its order."""
-    return [
-        _check_limit(Limit.model_validate(limit), history, times, requests or ())
-        for limit in history.header["experiment"].get("limits", ())
-    ]
+    limits = map(Limit.model_validate, history.header["experiment"].get("limits", ()))
+    return [_check_limit(limit, history, times, requests or ()) for limit in limits]
 
 
 def unknown_reasons(results: Sequence[LimitResult]) -> list[str]:
@@ -77,9 +75,8 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, request
         first = next((point.at_s for point in points if point.value is not None and _breaks_limit(limit, point.value)), None)
         return result("broken", value, sentence if statistic or first is None else f"{sentence}; first at {first - history.origin_s:.0f} s")
     if not has_enough_samples(points):
-        return result(
-            "unknown", value, f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_describe_period(limit)}"
-        )
+        missing = len(points) - len(numbers)
+        return result("unknown", value, f"{missing} of {len(points)} samples of {series} are missing {_describe_period(limit)}")
     return result("kept", value, sentence)
 
 

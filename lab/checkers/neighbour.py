@@ -89,8 +89,5 @@ def _describe_links(results: Sequence[LinkResult]) -> str:
 
 def _count_false_positives(history: History, times: RunTimes) -> int:
     """Count how often a running agent of the neighbour was marked as failed."""
-    return sum(
-        event["state"] == "failed" and bool(event.get("living")) and is_neighbour(str(event["member"]))
-        for event in history.events_of("member_change")
-        if times.is_judged(event.at_s)
-    )
+    failed = (event for event in times.judged_events(history, "member_change") if event["state"] == "failed" and event.get("living"))
+    return sum(is_neighbour(str(event["member"])) for event in failed)

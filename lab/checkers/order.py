@@ -21,10 +21,7 @@ def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
     """
     fired = {result.link: result.fired_at_s for result in results if result.fired_at_s is not None}
     floods = {result.link: result.evidence["flood_at_s"] for result in results if "flood_at_s" in result.evidence}
-    return [
-        _with_cause_and_lag(result, fired | {link: at_s for link, at_s in floods.items() if at_s <= (result.fired_at_s or 0)})
-        for result in results
-    ]
+    return [_with_cause_and_lag(result, fired, floods) for result in results]
 
 
 def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
@@ -37,10 +34,8 @@ def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
     by_faults = {result.link for result in results if result.evidence.get("faults")}
     wrong = []
     for link, at_s in fired.items():
-        if link in by_faults:
-            continue
         causes = [cause for cause in LINKS[link].causes if cause in fired]
-        if causes and min(fired[cause] for cause in causes) > at_s + TOLERANCE_S:
+        if causes and link not in by_faults and min(fired[cause] for cause in causes) > at_s + TOLERANCE_S:
             early_s = min(fired[cause] for cause in causes) - at_s
             wrong.append(f"link {link} fired {early_s:.1f} s before any of its causes {causes}")
     return wrong
@@ -52,10 +47,11 @@ def fired_in_number_order(results: Sequence[LinkResult]) -> bool:
     return all(later >= earlier - TOLERANCE_S for earlier, later in itertools.pairwise(times))
 
 
-def _with_cause_and_lag(result: LinkResult, fired: dict[int, float]) -> LinkResult:
+def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dict[int, float]) -> LinkResult:
     if result.fired_at_s is None:
         return result
     at_s = result.fired_at_s
+    fired = fired | {link: flood_s for link, flood_s in floods.items() if flood_s <= at_s}
     causes = [(fired[cause], cause) for cause in LINKS[result.link].causes if cause in fired]
     before = [earlier for earlier in causes if earlier[0] <= at_s]
     just_after = [earlier for earlier in causes if at_s < earlier[0] <= at_s + TOLERANCE_S]

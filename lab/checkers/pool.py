@@ -11,7 +11,16 @@ from pydantic import Field
 from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, FALSE_POSITIVES_ALLOWED, members_changed, steady_pool_size
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, by_target, latencies_ms, percentile, present_values, read_series, samples_between
+from lab.checkers.series import (
+    attempted_samples,
+    by_target,
+    latencies_ms,
+    percentile,
+    present_values,
+    samples_between,
+    steady_values,
+    timed_values,
+)
 from lab.core.agents import parse_member_name
 from lab.history.history import Event, History
 
@@ -156,44 +165,35 @@ def rejoined_members(history: History, begin_s: float, end_s: float) -> tuple[li
 def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> float | None:
     """Return the seconds from the last kill to the last sign of instability, or None if no members were recorded."""
     changes = [(event.at_s, str(event["member"])) for event in history.events_of("member_change") if event.at_s <= times.end_s]
-    seen = samples_between(read_series(history, "members_alive"), killed_s, times.end_s)
+    seen = samples_between(history.samples("members_alive"), killed_s, times.end_s)
     size = steady_pool_size(history, times)
     if not seen or not size:
         return None
     usual = max((members_changed(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
     unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and members_changed(changes, at_s) > usual + EXTRA_CHANGES_MAX]
-    false_positives = read_series(history, SERVER_FP_SERIES)
-    slack = (
-        max((point.value or 0 for point in samples_between(false_positives, times.settled_s, times.steady_end_s)), default=0)
-        + FALSE_POSITIVES_ALLOWED
-    )
-    unstable_at_s += [
-        point.at_s for point in samples_between(false_positives, killed_s, times.end_s) if point.value is not None and point.value > slack
-    ]
-    unstable_at_s += [point.at_s for point in seen if point.value is not None and point.value < PRESENT_SHARE_MIN * size]
+    false_positives = history.samples(SERVER_FP_SERIES)
+    slack = max(steady_values(false_positives, times), default=0) + FALSE_POSITIVES_ALLOWED
+    unstable_at_s += [at_s for at_s, count in timed_values(samples_between(false_positives, killed_s, times.end_s)) if count > slack]
+    unstable_at_s += [at_s for at_s, alive in timed_values(seen) if alive < PRESENT_SHARE_MIN * size]
     unstable_at_s += [point.at_s for point in seen[-1:] if point.value is None]  # A missing sample does not prove calm.
     return round(max(unstable_at_s, default=killed_s) - killed_s, 3)
 
 
 def _sum_member_seconds(history: History, series: str, begin_s: float, end_s: float) -> MemberTime | None:
-    counts = [
-        (point.at_s, point.value) for point in samples_between(read_series(history, series), begin_s, end_s) if point.value is not None
-    ]
+    counts = timed_values(samples_between(history.samples(series), begin_s, end_s))
     if not counts:
         return None
     last = [value for at_s, value in counts if at_s >= end_s - FINAL_WINDOW_S]
-    lasts = [
-        min(later - at_s, SAMPLE_GAP_S_MAX) for (at_s, _), later in zip(counts, [*(at_s for at_s, _ in counts[1:]), end_s], strict=True)
-    ]
-    total = sum(value * last_s for (_, value), last_s in zip(counts, lasts, strict=True))
+    ends_s = [*(at_s for at_s, _ in counts[1:]), end_s]
+    total = sum(value * min(until_s - at_s, SAMPLE_GAP_S_MAX) for (at_s, value), until_s in zip(counts, ends_s, strict=True))
     return MemberTime(peak=max(value for _, value in counts), member_s=round(total, 1), at_end=round(fmean(last), 1) if last else None)
 
 
 def _dropped_messages(history: History, times: RunTimes) -> int | None:
     """Return how much the nodes' counters of dropped messages grew since the steady phase."""
     grown: list[float] = []
-    for points in by_target(read_series(history, DROPPED_MESSAGES_SERIES)).values():
-        counts = [(point.at_s, point.value) for point in points if point.value is not None and point.at_s <= times.end_s]
+    for points in by_target(history.samples(DROPPED_MESSAGES_SERIES)).values():
+        counts = timed_values(point for point in points if point.at_s <= times.end_s)
         before = [value for at_s, value in counts if at_s < times.steady_end_s]
         grown += [counts[-1][1] - (before[-1] if before else 0)] if counts else []
     return round(sum(grown)) if grown else None
@@ -202,9 +202,8 @@ def _dropped_messages(history: History, times: RunTimes) -> int | None:
 def _mean_throttled_ratio(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the mean throttled share of the nodes that run agents, which are those with samples from agents' logs."""
     nodes = set(history.targets(DROPPED_MESSAGES_SERIES))
-    shares = present_values(
-        point for point in samples_between(read_series(history, "node_throttled_ratio"), begin_s, end_s) if point.target in nodes
-    )
+    ratios = samples_between(history.samples("node_throttled_ratio"), begin_s, end_s)
+    shares = present_values(point for point in ratios if point.target in nodes)
     return round(fmean(shares), 3) if shares else None
 
 
@@ -212,7 +211,6 @@ def _summarize_latency(history: History, series: str, begin_s: float, end_s: flo
     numbers = present_values(samples_between(latencies_ms(history, series), begin_s, end_s))
     if not numbers:
         return None
-    failed = sum(
-        point.value is None and not point.timed_out for point in samples_between(attempted_samples(history, series), begin_s, end_s)
-    )
+    attempts = samples_between(attempted_samples(history, series), begin_s, end_s)
+    failed = sum(point.value is None and not point.timed_out for point in attempts)
     return Latency(p50=percentile(numbers, 0.5), p99=percentile(numbers, 0.99), n=len(numbers) - failed, failed=failed)

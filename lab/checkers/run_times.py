@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from lab.faults.table import REMEDIES
-from lab.history.history import History
+from lab.history.history import Event, History
 
 SETTLE_S_MAX = 15.0
 SETTLE_SHARE = 1 / 3
@@ -43,6 +43,10 @@ class RunTimes:
     def is_judged(self, at_s: float) -> bool:
         """Return whether this moment is judged, which means that it lies between the end of the steady phase and the end of the run."""
         return self.steady_end_s <= at_s <= self.end_s
+
+    def judged_events(self, history: History, kind: str) -> list[Event]:
+        """Return the events of one kind between the end of the steady phase and the end of the run."""
+        return [event for event in history.events_of(kind) if self.is_judged(event.at_s)]
 
     @property
     def from_release_s(self) -> float:

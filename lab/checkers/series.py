@@ -38,7 +38,7 @@ def read_series(history: History, name: str) -> list[Sample]:
 
 def attempted_samples(history: History, name: str) -> list[Sample]:
     """Return the samples of a series without the requests that its probe skipped."""
-    return [point for point in read_series(history, name) if point.asked]
+    return [point for point in history.samples(name) if point.asked]
 
 
 def by_target(series: Series) -> defaultdict[str, list[Sample]]:
@@ -89,6 +89,16 @@ def present_values(series: Iterable[Sample]) -> list[float]:
     return [point.value for point in series if point.value is not None]
 
 
+def steady_values(series: Series, times: RunTimes) -> list[float]:
+    """Return the values of the steady phase that are not missing."""
+    return present_values(steady_samples(series, times))
+
+
+def timed_values(series: Iterable[Sample]) -> list[tuple[float, float]]:
+    """Return the time and value of all samples that are not missing."""
+    return [(point.at_s, point.value) for point in series if point.value is not None]
+
+
 def series_percentile(series: Series, share: float) -> float | None:
     """Return the `percentile` of the values that are not missing, or None if there are none."""
     return percentile(numbers, share) if (numbers := present_values(series)) else None
@@ -96,7 +106,7 @@ def series_percentile(series: Series, share: float) -> float | None:
 
 def steady_range(series: Series, times: RunTimes) -> SteadyRange | None:
     """Return the range in the steady phase, or None if it has fewer than `STEADY_SAMPLES_MIN` values."""
-    numbers = present_values(steady_samples(series, times))
+    numbers = steady_values(series, times)
     if len(numbers) < STEADY_SAMPLES_MIN:
         return None
     return SteadyRange(low=percentile(numbers, 0.01), high=percentile(numbers, 0.99), n=len(numbers))

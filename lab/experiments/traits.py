@@ -54,12 +54,7 @@ def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
         yield Setting(prefix + name, value, value == field.get_default(call_default_factory=True), traits)
 
 
-def calibration_values(model: BaseModel) -> dict[str, Any]:
-    """Return the values that affect the calibration, by their path within `model` (an experiment or its workload)."""
-    return {setting.path: setting.value for setting in iter_settings(model) if setting.traits.calibration}
-
-
 def calibration_key(model: BaseModel) -> str:
     """Return a text that is equal for experiments that can share a calibration."""
-    values = calibration_values(model)
+    values = {setting.path: setting.value for setting in iter_settings(model) if setting.traits.calibration}
     return " ".join(f"{path}={value:.12g}" if isinstance(value, float) else f"{path}={value}" for path, value in values.items())

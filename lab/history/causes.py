@@ -16,7 +16,7 @@ _POD_ENDED_CHANGES = {"evicting", "deleted", "failed"}
 
 
 class CauseTracker:
-    """Remembers the newest event of each object. Not thread-safe; the recorder holds a lock."""
+    """Remembers the newest event of each object. It is not thread-safe; the recorder holds a lock."""
 
     def __init__(self) -> None:
         self._last_action: int | None = None

@@ -88,7 +88,7 @@ Observer = Callable[[Event], None]
 
 
 class HistoryWriter:
-    """Appends events. Thread-safe. Each line is written at once; with `sync=True` it is on disk before the call returns.
+    """Appends events from any thread. Each line is written at once; with `sync=True` it is on disk before the call returns.
 
     An incompletely written line is removed, so that a full disk never leaves a broken line in the middle.
     """
@@ -122,7 +122,7 @@ class HistoryWriter:
             return event.seq
 
     def close(self) -> None:
-        """Flush to disk and close. Idempotent."""
+        """Flush the file to disk and close it. A second call does nothing."""
         with self._lock:
             if self._file is None:
                 return

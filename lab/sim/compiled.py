@@ -42,9 +42,9 @@ def compiled_entry_point(function: Function) -> Function:
 
 
 def _create_numba_dispatcher(function: Callable[..., Any], **options: bool) -> Any:
-    """Numba compiles a function again for each new type of an argument, even for each width of integers and each constant.
+    """Return a dispatcher that passes all integers as int64, so that each function is compiled once.
 
-    So all integers are passed as int64, and each function is compiled once.
+    Otherwise Numba compiles a function again for each width of integers and each constant.
     """
     dispatcher = _njit(function, fastmath=False, **options)
     template_of = dispatcher.get_call_template
@@ -64,16 +64,6 @@ class CacheLocator(UserProvidedCacheLocator):
     def get_suitable_cache_subpath(cls, py_file: str) -> str:
         """Return the name of the source's package."""
         return Path(py_file).parent.name
-
-
-def cache_folder() -> Path:
-    """Return the folder of the compiled code."""
-    return _CACHE_FOLDER
-
-
-def cache_problem() -> str | None:
-    """Return why the compiled code is lost when this process ends, or None if it is cached."""
-    return _CACHE_PROBLEM
 
 
 def _cache_folder_for_sources() -> Path:
@@ -111,6 +101,7 @@ def _choose_cache_folder() -> tuple[Path, str | None]:
     return _cache_folder_for_sources(), None
 
 
-_CACHE_FOLDER, _CACHE_PROBLEM = _choose_cache_folder()
-_numba_config.CACHE_DIR = str(_CACHE_FOLDER)
+CACHE_FOLDER, CACHE_PROBLEM = _choose_cache_folder()
+"""The compiled code is in this folder. The problem says why it is lost when this process ends, and is None if it is cached."""
+_numba_config.CACHE_DIR = str(CACHE_FOLDER)
 _numba_config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"

@@ -51,12 +51,12 @@ def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: 
     return max(min_ms, math.floor(1000 * raw_s))
 
 
-def messages_per_packet(message_bytes: int, packet_bytes: int = UDP_BUFFER_BYTES) -> int:
+def messages_per_packet(message_bytes: int) -> int:
     """Return how many messages of one size fit into one gossip packet.
 
     Source: memberlist queue.go GetBroadcasts: each costs its length and an overhead of 2.
     """
-    return (packet_bytes - COMPOUND_HEADER_BYTES) // (message_bytes + COMPOUND_MESSAGE_BYTES)
+    return (UDP_BUFFER_BYTES - COMPOUND_HEADER_BYTES) // (message_bytes + COMPOUND_MESSAGE_BYTES)
 
 
 def updates_per_s_max(members: int, message_bytes: int, packets_per_s: float, mult: int = 4) -> float:

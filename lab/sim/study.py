@@ -16,6 +16,7 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
+from lab.sim.chain.agents import SERVER_COUNT, draw_cpu_stalls
 from lab.sim.chain.parameters import Costs
 from lab.sim.constants import PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
@@ -32,7 +33,6 @@ UNMANAGED_AGENT_SHARE = 0.1
 PODS_PER_NODE = 7
 PHANTOM_SHARE_MAX = 0.01
 """The pool has forgotten its dead when fewer than this share of its running members are phantoms."""
-SERVER_COUNT = 3
 GOSSIP_KEY_NUMBER = 1
 """This is the number of the only gossip key; 0 is plaintext."""
 
@@ -72,7 +72,7 @@ ARMS = (
 
 
 def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
-    """Simulate one arm; returns its row of the table, by the heads of the columns. The same seed gives the same row.
+    """Simulate one arm, and return its row of the table, by the heads of the columns. The same seed gives the same row.
 
     False positives are running members marked as failed; they and the packets are counted during the churn. Phantoms are ended processes
     among the members seen as alive; they are forgotten once they stay below `PHANTOM_SHARE_MAX`. Queued is the peak of waiting broadcasts.
@@ -140,9 +140,8 @@ def _cpu_stall_actions(names: int, rng: np.random.Generator, costs: Costs) -> ND
     waiting = SERVER_COUNT + np.flatnonzero(rng.random(names - SERVER_COUNT) < STARVED_AGENT_SHARE)
     at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_PHASE_S), 1000 * (CALM_PHASE_S + CHURN_PHASE_S), list[NDArray[np.int64]]()
     while len(waiting):
-        waits_ms = np.ceil(costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(waiting))).astype(np.int64)
-        windows.append(np.stack([at_ms, np.full(len(waiting), script.BLOCK), waiting, at_ms + waits_ms], axis=1))
-        at_ms = at_ms + np.maximum(1000, waits_ms)
+        windows.append(draw_cpu_stalls(waiting, at_ms, costs, rng))
+        at_ms = np.maximum(at_ms + 1000, windows[-1][:, 3])
         waiting, at_ms = waiting[at_ms < end_ms], at_ms[at_ms < end_ms]
     return np.concatenate(windows) if windows else np.zeros((0, 4), np.int64)
 

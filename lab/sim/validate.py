@@ -121,9 +121,8 @@ class Comparison:
         count = len(self.simulated)
         if count < 2:
             return -math.inf, math.inf
-        half = (
-            _STUDENT_T_QUANTILES[min(count - 1, len(_STUDENT_T_QUANTILES)) - 1] * float(np.std(self.simulated, ddof=1)) / math.sqrt(count)
-        )
+        quantile = _STUDENT_T_QUANTILES[min(count - 1, len(_STUDENT_T_QUANTILES)) - 1]
+        half = quantile * float(np.std(self.simulated, ddof=1)) / math.sqrt(count)
         return self.mean - half, self.mean + half
 
     @property
@@ -158,14 +157,8 @@ def swim_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
     for members in (8, 28, 55):
         periods = _mean_detection_periods(members, seeds)
         caveat = "the formula counts whole periods; half a period is added for a death within one"
-        yield Comparison(
-            f"periods until first detection, N = {members}",
-            expected,
-            source + ", e / (e - 1)",
-            *_relative_bounds(expected),
-            periods,
-            caveat,
-        )
+        target = f"periods until first detection, N = {members}"
+        yield Comparison(target, expected, source + ", e / (e - 1)", *_relative_bounds(expected), periods, caveat)
 
 
 def timer_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
@@ -194,9 +187,8 @@ def capacity_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
         rate = 15 * formulas.messages_per_packet(ALIVE_BYTES) / transmissions
         above = tuple(measure_coverage(members, rate, 60, default_rng(seed))[0] for seed in seeds[:5])
         expected = formulas.rumour_coverage(transmissions)
-        yield Comparison(
-            f"coverage at {transmissions:g} transmissions a carrier", expected, law, *_absolute_bounds(expected), above, CARRIERS_CAVEAT
-        )
+        target = f"coverage at {transmissions:g} transmissions a carrier"
+        yield Comparison(target, expected, law, *_absolute_bounds(expected), above, CARRIERS_CAVEAT)
         corrected, target = formulas.coverage_at_load(MESSAGES_PER_S, rate), f"the same against 1 - exp(-c / u), {transmissions:g}"
         yield Comparison(target, corrected, "derived after the first run", *_absolute_bounds(corrected), above, SECOND_LAW_CAVEAT)
 
@@ -274,7 +266,7 @@ def measure_detection_s(members: int, rules: Rules, rng: np.random.Generator, wa
 def measure_coverage(members: int, updates_per_s: float, seconds: int, rng: np.random.Generator) -> tuple[float, float]:
     """Let the members announce themselves again in turn, `updates_per_s` times a second in all.
 
-    Returns the share of it that the others hear, and the length of their queues at the end, divided by that half way.
+    Return the share of it that the others hear, and the length of their queues at the end, divided by that half way.
     """
     count = round(updates_per_s * seconds)
     actions = [Action(round(1000 * number / updates_per_s), script.ANNOUNCE, number % members) for number in range(count)]

@@ -8,12 +8,11 @@ import pytest
 from lab.backends import simulator
 from lab.live.console import terminal
 from lab.sim import compiled
-from lab.sim.compiled import cache_folder
 from lab.sim.gossip.script import start_steady_pool
 
 
 def test_compiled_code_is_cached_by_source_digest_not_by_path():
-    assert start_steady_pool.stats.cache_path == str(cache_folder() / "gossip")
+    assert start_steady_pool.stats.cache_path == str(compiled.CACHE_FOLDER / "gossip")
 
 
 @pytest.mark.parametrize(("mode", "wrong"), [(0o755, "other users can enter"), (0, "cannot be written")])
@@ -35,7 +34,7 @@ def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(m
 
 
 def test_an_unusable_cache_is_reported_before_compiling(monkeypatch, capsys):
-    monkeypatch.setattr(compiled, "cache_problem", lambda: "other users can enter /cache/simulator/1")
+    monkeypatch.setattr(compiled, "CACHE_PROBLEM", "other users can enter /cache/simulator/1")
     simulator.ensure_compiled(terminal())
     assert "for this run only: other users can enter /cache/simulator/1" in capsys.readouterr().out
 

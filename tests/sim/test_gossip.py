@@ -8,7 +8,7 @@ import pytest
 from lab.sim.constants import PUSH_PULLS_MAX, SWIM, Rules
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import Action, GossipPool, PoolSize
-from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, SUSPECT
+from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
 
 
 def a_pool(members: int, actions: list[Action] | None = None, rules: Rules | None = None, names: int = 0, seed: int = 1) -> GossipPool:
@@ -33,16 +33,21 @@ def churn(members: int, names: int, seed: int) -> list[Action]:
     return actions
 
 
+def views(pool: GossipPool) -> np.ndarray:
+    """Return each member's view of each name."""
+    return pool.arrays.heard & STATE_BITS
+
+
 def others(pool: GossipPool, member: int) -> np.ndarray:
     """Return how all others see the member."""
-    return np.delete(pool.states[:, member], member)
+    return np.delete(views(pool)[:, member], member)
 
 
 def test_a_quiet_pool_sends_a_ping_and_an_ack_a_second_and_loses_nobody() -> None:
     pool = a_pool(40)
     pool.run_until(60)
     assert pool.sum_counter("packets") == 2 * pool.sum_counter("pings") == pytest.approx(2 * 40 * 60, abs=2 * 40)
-    assert (pool.states == ALIVE).all()
+    assert (views(pool) == ALIVE).all()
 
 
 def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_and_forgotten_later() -> None:
@@ -68,19 +73,19 @@ def test_a_join_spreads_quickly_unless_the_seed_member_is_blocked() -> None:
     actions = [Action(1000, script.START, 30, 7), Action(900, script.BLOCK, 0, 5000), Action(1000, script.START, 31, 0)]
     pool = a_pool(30, actions, names=32)
     pool.run_until(8)
-    assert (pool.states[:31, 30] == ALIVE).all()
-    assert (pool.states[:30, 31] == ABSENT).all()
+    assert (views(pool)[:31, 30] == ALIVE).all()
+    assert (views(pool)[:30, 31] == ABSENT).all()
     pool.run_until(45)
-    assert (pool.states == ALIVE).all()
+    assert (views(pool) == ALIVE).all()
 
 
 def test_a_short_block_is_refuted_and_after_a_long_one_a_member_is_taken_back() -> None:
     pool = a_pool(40, [Action(5000, script.BLOCK, 3, 8000), Action(5000, script.BLOCK, 4, 45_000)])
     pool.run_until(44)
     assert (others(pool, 3) == ALIVE).all()
-    assert (np.delete(pool.states[:, 4], [3, 4]) == DEAD).all()
+    assert (np.delete(views(pool)[:, 4], [3, 4]) == DEAD).all()
     pool.run_until(60)
-    assert (pool.states == ALIVE).all()
+    assert (views(pool) == ALIVE).all()
 
 
 def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lifeguard_prevents_it() -> None:
@@ -102,10 +107,10 @@ def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
     ]
     pool = a_pool(24, cut + heal)
     pool.run_until(119)
-    assert set(np.unique(pool.states[:12, 12:])) <= {DEAD, ABSENT}
-    assert (pool.states[:12, :12] == ALIVE).all()
+    assert set(np.unique(views(pool)[:12, 12:])) <= {DEAD, ABSENT}
+    assert (views(pool)[:12, :12] == ALIVE).all()
     pool.run_until(200)
-    assert (pool.states == ALIVE).all()
+    assert (views(pool) == ALIVE).all()
 
 
 def test_a_forgotten_dead_member_is_resurrected_by_a_peer_that_missed_its_death() -> None:
@@ -125,7 +130,7 @@ def test_newer_versions_refuse_push_pulls_beyond_their_limit(push_pulls_max: int
 
 
 def check_arrays(pool: GossipPool) -> None:
-    arrays, states, running = pool.arrays, pool.states, pool.running
+    arrays, states, running = pool.arrays, views(pool), pool.running
     for count, kind in (("alive_n", ALIVE), ("failed_n", DEAD)):
         assert (arrays.members[count][running] == (arrays.pairs["serf"][running] == kind).sum(axis=1)).all()
     assert (arrays.members["queued_n"] == (arrays.pairs["message"] > 0).sum(axis=1)).all()

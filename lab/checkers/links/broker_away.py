@@ -1,4 +1,4 @@
-"""Link 0: the broker does not answer."""
+"""Checks link 0: the broker does not answer."""
 
 from itertools import groupby
 
@@ -8,11 +8,11 @@ from lab.checkers.series import (
     Series,
     peak_value,
     present_values,
-    read_series,
     recovery_time_s,
     samples_after_steady,
     seconds_since_good_value,
     steady_range,
+    timed_values,
 )
 from lab.history.history import History
 
@@ -26,7 +26,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     """Fire at the first of `CONSECUTIVE_FAILURES` unanswered or missing metadata requests that span `SILENCE_S_MIN`."""
     if not has_kafka(history):
         return LINK.result("quiet", "this experiment runs without Kafka")
-    probes = read_series(history, "kafka_answer_ms")
+    probes = history.samples("kafka_answer_ms")
     silence = seconds_since_good_value(probes, lambda answer_ms: answer_ms is not None)
     usual = steady_range(silence, times)
     later = samples_after_steady(silence, times)
@@ -45,9 +45,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def answered_at_s(history: History, since_s: float) -> float | None:
     """Return the time of the broker's first answer from `since_s` on, or None if there was none."""
-    return next(
-        (point.at_s for point in read_series(history, "kafka_answer_ms") if point.value is not None and point.at_s >= since_s), None
-    )
+    return next((at_s for at_s, _ in timed_values(history.samples("kafka_answer_ms")) if at_s >= since_s), None)
 
 
 def _first_silence_at_s(probes: Series) -> float | None:

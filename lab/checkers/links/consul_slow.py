@@ -1,4 +1,4 @@
-"""Link 6: Consul is slow for its users, at the pods' own agents."""
+"""Checks link 6: Consul is slow for its users, at the pods' own agents."""
 
 import math
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ from lab.checkers.series import (
     samples_after_steady,
     series_percentile,
     sliding_windows,
-    steady_samples,
+    steady_values,
     with_timeouts_as_values,
 )
 from lab.core.formatting import number
@@ -46,7 +46,7 @@ FAILED_SHARE_MIN = 0.2
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when the window's p99 reaches `SLOW_P99_FACTOR` times the steady one and `THRESHOLD_MS_MIN`, or when too many reads fail."""
     reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
-    steady_ms = present_values(steady_samples(reads, times))
+    steady_ms = steady_values(reads, times)
     if len(steady_ms) < WINDOW_READS_MIN:
         return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_READS_MIN} are needed")
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))

@@ -1,4 +1,4 @@
-"""Link 9: deploys fail."""
+"""Checks link 9: deploys fail."""
 
 from collections import Counter
 from dataclasses import replace
@@ -10,7 +10,6 @@ from lab.checkers.series import (
     Series,
     peak_value,
     present_values,
-    read_series,
     recovery_time_s,
     samples_after_steady,
     series_percentile,
@@ -30,7 +29,7 @@ FAILURE_PREFIX = "failed at "
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when `CONSECUTIVE_FAILURES` deploys in a row fail at any step."""
     started = [
-        point for point in read_series(history, "deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILURE_PREFIX)
+        point for point in history.samples("deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILURE_PREFIX)
     ]
     before, later = steady_samples(started, times), samples_after_steady(started, times)
     if len(before) < STEADY_DEPLOYS_MIN or not later or not present_values(before):

@@ -1,4 +1,4 @@
-"""Link 5: many members fail, leave or join the gossip pool."""
+"""Checks link 5: many members fail, leave or join the gossip pool."""
 
 import bisect
 from collections.abc import Sequence
@@ -15,11 +15,10 @@ from lab.checkers.series import (
     latest_time_s,
     peak_value,
     present_values,
-    read_series,
     recovery_time_s,
     samples_after_steady,
     steady_range,
-    steady_samples,
+    steady_values,
 )
 from lab.faults.table import ACTIONS
 from lab.history.history import History, Sample
@@ -49,7 +48,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     least = max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / pool)
     evidence = _collect_evidence(history, times, pool)
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
-    gone_high = max(present_values(steady_samples(gone, times)), default=0.0)
+    gone_high = max(steady_values(gone, times), default=0.0)
     changed = first_target_to_reach(later, usual.high + least, CHURN_DURATION_S_MIN)
     lost = first_target_to_reach(samples_after_steady(gone, times), gone_high + least, CHURN_DURATION_S_MIN)
     onsets = [onset[0] for onset in (changed, lost) if onset]
@@ -71,7 +70,7 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady pool that changed state in the last `WINDOW_S`, at each sample."""
     pool = max(1, steady_pool_size(history, times))
     changes = sorted((event.at_s, str(event["member"])) for event in history.events_of("member_change"))
-    alive = read_series(history, "members_alive")
+    alive = history.samples("members_alive")
     return [Sample(point.at_s, None if point.value is None else members_changed(changes, point.at_s) / pool) for point in alive]
 
 
@@ -83,25 +82,21 @@ def members_changed(changes: Sequence[tuple[float, str]], at_s: float) -> int:
 
 def gone_members(history: History, times: RunTimes) -> set[str]:
     """Return the distinct members that failed or left after the steady phase."""
-    return {
-        str(event["member"])
-        for event in history.events_of("member_change")
-        if times.is_judged(event.at_s) and event["state"] in GONE_STATES
-    }
+    return {str(event["member"]) for event in times.judged_events(history, "member_change") if event["state"] in GONE_STATES}
 
 
 def steady_pool_size(history: History, times: RunTimes) -> int:
     """Return the median number of members alive in the steady phase, or 0 without samples."""
-    alive = present_values(steady_samples(read_series(history, "members_alive"), times))
+    alive = steady_values(history.samples("members_alive"), times)
     return int(median_low(alive)) if alive else 0
 
 
 def gone_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the failed and left members as a share of the steady pool, at each sample. It exceeds 1 if replacements were lost too."""
     pool = max(1, steady_pool_size(history, times))
-    leavers = read_series(history, "members_left") or [Sample(0.0, 0.0)]
+    leavers = history.samples("members_left") or [Sample(0.0, 0.0)]
     shares = []
-    for failed in read_series(history, "members_failed"):
+    for failed in history.samples("members_failed"):
         place = bisect.bisect_right(leavers, failed.at_s + SAMPLE_TIME_TOLERANCE_S, key=lambda point: point.at_s)
         left = leavers[place - 1].value if place else None
         shares.append(Sample(failed.at_s, None if failed.value is None or left is None else (failed.value + left) / pool))
@@ -122,10 +117,10 @@ def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: flo
 
     The number of failed members does not matter: Consul lists them for 72 h (reconnect_timeout).
     """
-    false_positives = read_series(history, "gossip_false_positives")
+    false_positives = history.samples("gossip_false_positives")
     moments = [recovery_time_s(churn, bound, fired_at_s)]
     if present_values(samples_after_steady(false_positives, times)):
-        slack = max(present_values(steady_samples(false_positives, times)), default=0.0) + FALSE_POSITIVES_ALLOWED
+        slack = max(steady_values(false_positives, times), default=0.0) + FALSE_POSITIVES_ALLOWED
         moments.append(recovery_time_s(samples_after_steady(false_positives, times), slack, fired_at_s))
     return latest_time_s(moments)
 
@@ -139,10 +134,10 @@ def _collect_evidence(history: History, times: RunTimes, pool: int) -> dict[str,
         "pool": pool,
         "members_gone": len(gone_members(history, times)),
         "gone_share_at_once_peak": peak_value(samples_after_steady(gone_share(history, times), times)),
-        "joins_per_s_peak": peak_value(samples_after_steady(read_series(history, "joins_per_s"), times)),
-        "false_positives_peak": peak_value(samples_after_steady(read_series(history, "gossip_false_positives"), times)),
-        "queue_intent_peak": peak_value(samples_after_steady(read_series(history, "serf_queue_intent"), times)),
-        "health_score_peak": peak_value(samples_after_steady(read_series(history, "memberlist_health_score"), times)),
+        "joins_per_s_peak": peak_value(samples_after_steady(history.samples("joins_per_s"), times)),
+        "false_positives_peak": peak_value(samples_after_steady(history.samples("gossip_false_positives"), times)),
+        "queue_intent_peak": peak_value(samples_after_steady(history.samples("serf_queue_intent"), times)),
+        "health_score_peak": peak_value(samples_after_steady(history.samples("memberlist_health_score"), times)),
         **count_gossip_errors(history, times),
     }
 

@@ -1,4 +1,4 @@
-"""Link 8: the load balancer has an old configuration, has lost its backends, or does not answer."""
+"""Checks link 8: the load balancer has an old configuration, has lost its backends, or does not answer."""
 
 import itertools
 
@@ -11,19 +11,19 @@ from lab.checkers.series import (
     latencies_ms,
     peak_value,
     present_values,
-    read_series,
     samples_after_steady,
     series_percentile,
     steady_range,
     steady_samples,
+    timed_values,
 )
 from lab.history.history import History, Sample
 
 STALE_CONFIG_AGE_S = 15
 """A configuration is stale after this many seconds, which is five times the normal delay of a change."""
-LOST_BACKENDS_SHARE = 0.5
+LOST_SHARE_MIN = 0.5
 """The link fires if this share of the backends is lost. One lost node in five is 0.2; half is an outage for the users."""
-LOST_BACKENDS_S = 4
+BACKENDS_DOWN_S = 4
 """The loss must last this many seconds (three samples). A reload alone loses no backends."""
 WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN, FAILED_SHARE_MIN = 20, 10, 3, 0.2
 """The link fires if a fifth of the requests in a window fail, and at least three, as for Consul's reads (link 6)."""
@@ -31,55 +31,42 @@ WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN, FAILED_SHARE_MIN = 20, 10, 3, 0.2
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when the configuration is stale, when too many backends do not answer, or when requests through the balancer fail."""
-    age = read_series(history, "lb_config_age_s")
+    age = history.samples("lb_config_age_s")
     later = samples_after_steady(age, times)
     usual = steady_range(age, times)
     if usual is None or not present_values(later):
         return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
-    lost = _lost_backend_share(history, times)
+    lost = _percent_after_steady(_lost_backend_share(history, times), times)
     common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
-    failing = failing_share(read_series(history, "lb_answer_ms"), WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN)
+    failing = _percent_after_steady(failing_share(history.samples("lb_answer_ms"), WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN), times)
+    stale_s, fresh_s = max(STALE_CONFIG_AGE_S, 3 * usual.high), max(STALE_CONFIG_AGE_S / 2, usual.high)
     conditions = [
-        Condition(
-            later,
-            max(STALE_CONFIG_AGE_S, 3 * usual.high),
-            max(STALE_CONFIG_AGE_S / 2, usual.high),
-            "its configuration was up to {peak} s old",
-            since=True,
-        ),
-        Condition(
-            _as_percent(samples_after_steady(lost, times)),
-            100 * LOST_BACKENDS_SHARE,
-            50 * LOST_BACKENDS_SHARE,
-            "up to {peak} % of its backends did not answer",
-            LOST_BACKENDS_S,
-        ),
-        Condition(
-            _as_percent(samples_after_steady(failing, times)), 100 * FAILED_SHARE_MIN, 0, "up to {peak} % of the requests through it failed"
-        ),
+        Condition(later, stale_s, fresh_s, "its configuration was up to {peak} s old", since=True),
+        Condition(lost, 100 * LOST_SHARE_MIN, 50 * LOST_SHARE_MIN, "up to {peak} % of its backends did not answer", BACKENDS_DOWN_S),
+        Condition(failing, 100 * FAILED_SHARE_MIN, 0, "up to {peak} % of the requests through it failed"),
     ]
     return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
 
 
 def _lost_backend_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady backends that is missing at each sample, never below 0."""
-    live = read_series(history, "lb_backends_live")
+    live = history.samples("lb_backends_live")
     backends = series_percentile(steady_samples(live, times), 0.5)
     if not backends:
         return []
     return [Sample(p.at_s, None if p.value is None else max(0.0, 1 - p.value / backends), p.reason) for p in live]
 
 
-def _as_percent(shares: Series) -> list[Sample]:
-    return [Sample(point.at_s, None if point.value is None else 100 * point.value) for point in shares]
+def _percent_after_steady(shares: Series, times: RunTimes) -> list[Sample]:
+    return [Sample(point.at_s, None if point.value is None else 100 * point.value) for point in samples_after_steady(shares, times)]
 
 
 def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
-    live, renders = read_series(history, "lb_backends_live"), read_series(history, "lb_rerenders")
+    live, renders = history.samples("lb_backends_live"), history.samples("lb_rerenders")
     return {
         "backends_steady": series_percentile(steady_samples(live, times), 0.5),
         "backends_least_after": min(present_values(samples_after_steady(live, times)), default=None),
-        "answer_ms_p99_steady": series_percentile(steady_samples(read_series(history, "lb_answer_ms"), times), 0.99),
+        "answer_ms_p99_steady": series_percentile(steady_samples(history.samples("lb_answer_ms"), times), 0.99),
         "answer_ms_p99_after": series_percentile(samples_after_steady(latencies_ms(history, "lb_answer_ms"), times), 0.99),
         "rerenders_per_min_steady": _renders_per_min(steady_samples(renders, times)),
         "rerenders_per_min_after": _renders_per_min(samples_after_steady(renders, times)),
@@ -90,7 +77,7 @@ def _renders_per_min(counted: Series) -> float | None:
     """Return the renderings per minute between the first and last sample. A restart of the balancer, which resets the counter, counts as
     0.
     """
-    counts = [(point.at_s, point.value) for point in counted if point.value is not None]
+    counts = timed_values(counted)
     if len(counts) < 2 or counts[-1][0] <= counts[0][0]:
         return None
     grown = sum(max(0.0, late - early) for (_, early), (_, late) in itertools.pairwise(counts))
@@ -114,7 +101,7 @@ LINK = Link(
     shown_if={
         "lb_config_age_s": lambda sample, _: (sample["value"] or 0) >= STALE_CONFIG_AGE_S,
         "lb_backends_live": lambda sample, result: (
-            sample["value"] is not None and sample["value"] <= (1 - LOST_BACKENDS_SHARE) * (result.evidence["backends_steady"] or 0)
+            sample["value"] is not None and sample["value"] <= (1 - LOST_SHARE_MIN) * (result.evidence["backends_steady"] or 0)
         ),
         "lb_answer_ms": is_unanswered,
     },

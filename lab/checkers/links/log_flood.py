@@ -1,6 +1,7 @@
-"""Link 1: logs pile up while the broker is down, then flood it."""
+"""Checks link 1: logs pile up while the broker is down, then flood it."""
 
 import itertools
+import math
 from statistics import fmean
 
 from lab.checkers.links.broker_away import answered_at_s
@@ -11,11 +12,10 @@ from lab.checkers.series import (
     has_enough_samples,
     peak_value,
     present_values,
-    read_series,
     recovery_time_s,
     samples_after_steady,
     steady_range,
-    steady_samples,
+    steady_values,
 )
 from lab.faults.table import FAULTS
 from lab.history.history import Event, History, Sample
@@ -39,14 +39,12 @@ RATE_SUSTAINED_S = 1
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when the backlog or the rate of lines that reach the broker is far above the steady range."""
     backlog = total_backlog(history)
-    shipped = read_series(history, "shipped_lines_per_s")
+    shipped = history.samples("shipped_lines_per_s")
     usual, usual_rate = steady_range(backlog, times), steady_range(shipped, times)
     later = samples_after_steady(backlog, times)
     if usual is None or not present_values(later):
         return LINK.result("unknown", "too few log_backlog_bytes samples")
-    threshold = backlog_threshold(
-        fmean(present_values(steady_samples(backlog, times))), fmean(present_values(steady_samples(shipped, times)) or [0.0])
-    )
+    threshold = backlog_threshold(fmean(steady_values(backlog, times)), fmean(steady_values(shipped, times) or [0.0]))
     evidence = {
         "backlog_bound_bytes": threshold,
         "shipped_lines_per_s_steady": usual_rate.model_dump() if usual_rate else None,
@@ -55,13 +53,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if (released_s := flood_at_s(history, times)) is not None:
         evidence["flood_at_s"] = released_s
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
-    flood = (
-        first_target_to_reach(
-            samples_after_steady(shipped, times), max(RATE_GROWTH_FACTOR * usual_rate.high, LINES_PER_S_MIN), RATE_SUSTAINED_S
-        )
-        if usual_rate
-        else None
-    )
+    flood_rate = max(RATE_GROWTH_FACTOR * usual_rate.high, LINES_PER_S_MIN) if usual_rate else math.inf
+    flood = first_target_to_reach(samples_after_steady(shipped, times), flood_rate, RATE_SUSTAINED_S)
     onsets = [onset[0] for onset in (first_target_to_reach(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
     if onsets:
         reason = f"the backlog reached {_format_bytes(peak_value(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
@@ -104,7 +97,7 @@ def total_backlog(history: History) -> list[Sample]:
     """Return the backlog of all nodes in bytes. A sample has no value while any node is missing."""
     newest = {node: Sample(0.0, None) for node in history.targets("log_backlog_bytes")}
     total = []
-    for at_s, points in itertools.groupby(read_series(history, "log_backlog_bytes"), key=lambda point: point.at_s):
+    for at_s, points in itertools.groupby(history.samples("log_backlog_bytes"), key=lambda point: point.at_s):
         newest |= {point.target: point for point in points}
         present = present_values(newest.values())
         total.append(Sample(at_s, sum(present) if len(present) == len(newest) else None, "a node is missing"))

@@ -1,4 +1,4 @@
-"""Link 10: the bad state stays after the cause is gone (metastable failure)."""
+"""Checks link 10: the bad state stays after the cause is gone (metastable failure)."""
 
 from collections.abc import Sequence
 from typing import Any

@@ -16,12 +16,11 @@ from lab.checkers.series import (
     peak_value,
     periods_above,
     present_values,
-    read_series,
     recovery_time_s,
     samples_after_steady,
     samples_between,
     steady_range,
-    steady_samples,
+    steady_values,
     with_timeouts_as_values,
 )
 from lab.core.formatting import number, pluralize
@@ -68,7 +67,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     Also fire if a node is blocked: it has CPU, but its runtime does not report a container's status, or its kubelet lists no containers.
     """
-    gaps, throttled, cri = (read_series(history, name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
+    gaps, throttled, cri = (history.samples(name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
     baseline = steady_range(gaps, times)
     later = samples_after_steady(gaps, times)
     if baseline is None or not present_values(later):
@@ -117,16 +116,12 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
         if event["ready"] != "True" and event.at_s >= times.from_release_s:
             lost_s.setdefault(event["node"], event.at_s)
     apps = history.targets("sidecar_cpu_cores")
+    first_end_s, last_end_s = times.from_release_s + CPU_SHARE_WINDOW_S, times.flood_end_s or times.end_s
     shares = {}
-    for node, points in by_target(read_series(history, "system_services_cpu_cores")).items():
-        baseline = present_values(steady_samples(points, times))
-        ends_s = [
-            point.at_s for point in points if times.from_release_s + CPU_SHARE_WINDOW_S <= point.at_s <= (times.flood_end_s or times.end_s)
-        ]
-        used = [
-            present_values(samples_between(points, end_s - CPU_SHARE_WINDOW_S, end_s))
-            for end_s in ([lost_s[node]] if node in lost_s else ends_s)
-        ]
+    for node, points in by_target(history.samples("system_services_cpu_cores")).items():
+        baseline = steady_values(points, times)
+        ends_s = [lost_s[node]] if node in lost_s else [point.at_s for point in points if first_end_s <= point.at_s <= last_end_s]
+        used = [present_values(samples_between(points, end_s - CPU_SHARE_WINDOW_S, end_s)) for end_s in ends_s]
         if node in apps and any(baseline) and any(used):
             shares[node] = round(min(fmean(window) for window in used if window) / fmean(baseline), 3)
     return shares
@@ -135,11 +130,8 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
 def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
     """Return the existing cluster's node whose kubelet and runtime keep the least CPU under contention, relative to their use."""
     left = _cpu_left_by_node(history)
-    used = {
-        node: present_values(steady_samples(points, times))
-        for node, points in by_target(read_series(history, "system_services_cpu_cores")).items()
-    }
-    at_rest = {node: fmean(used[node]) for node in left if any(used.get(node, ()))}
+    used = by_target(history.samples("system_services_cpu_cores"))
+    at_rest = {node: fmean(cores) for node in left if any(cores := steady_values(used[node], times))}
     if not at_rest:
         return None
     node = min(at_rest, key=lambda node: left[node]["kept_cores"] / at_rest[node])
@@ -147,7 +139,7 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | N
 
 
 def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes, common: dict[str, Any]) -> LinkResult:
-    ages = samples_after_steady(read_series(history, "kubelet_list_age_s"), times)
+    ages = samples_after_steady(history.samples("kubelet_list_age_s"), times)
     fired_at_s, node = min((at_s, node) for node, at_s in blocked.items())
     oldest_s = peak_value(ages)
     seen = f"; a kubelet last listed its containers {oldest_s:.0f} s ago" if oldest_s and oldest_s > STALE_LIST_AGE_S else ""
@@ -163,16 +155,11 @@ def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes
 
 def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTimes) -> dict[str, float]:
     """Return when each node's runtime became blocked although the node had CPU. Only some runs have these series."""
-    status, ages = (
-        by_target(samples_after_steady(read_series(history, name), times)) for name in ("container_status_ms", "kubelet_list_age_s")
-    )
+    status, ages = (by_target(samples_after_steady(history.samples(name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
     blocked_s = {}
     for node in {*status, *ages}:
-        silent = periods_above(
-            _points_outside_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS)),
-            CRI_TIMEOUT_MS,
-            RUNTIME_BLOCKED_S,
-        )
+        status_ms = _points_outside_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS))
+        silent = periods_above(status_ms, CRI_TIMEOUT_MS, RUNTIME_BLOCKED_S)
         old = periods_above(_points_outside_shortage(shortages.get(node, []), ages[node]), STALE_LIST_AGE_S, 0)
         onsets = [*(first for first, _ in silent), *(first - STALE_LIST_AGE_S for first, _ in old)]
         if onsets:
@@ -202,7 +189,7 @@ def _throttled_periods(throttled: Series, times: RunTimes) -> dict[str, Periods]
 def _saturated_periods(history: History, throttled: Series, times: RunTimes) -> dict[str, Periods]:
     """Return when each uncapped node of an existing cluster used nearly all its cores. Such a node is never throttled."""
     capped = {point.target for point in throttled if point.value}
-    used = by_target(samples_after_steady(read_series(history, "node_cpu_cores"), times))
+    used = by_target(samples_after_steady(history.samples("node_cpu_cores"), times))
     return {
         node: periods_above(used.get(node, []), BUSY_CORES_SHARE_MIN * left["cores"], THROTTLED_SUSTAINED_S)
         for node, left in _cpu_left_by_node(history).items()

@@ -1,4 +1,4 @@
-"""Link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
+"""Checks link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
 from lab.checkers.conditions import Condition, consecutive_failures, is_unanswered, judge_conditions
 from lab.checkers.result import Link, LinkResult
@@ -9,9 +9,7 @@ from lab.checkers.series import (
     latencies_ms,
     peak_value,
     present_values,
-    read_series,
     samples_after_steady,
-    samples_between,
     seconds_since_good_value,
     series_percentile,
     steady_range,
@@ -31,11 +29,11 @@ FAILED_LOGINS_MIN = 3
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when no instance is active for `NO_ACTIVE_INSTANCE_S`, an unsealed instance becomes sealed, or several logins in a row fail."""
-    health = read_series(history, "vault_health_code")
+    health = history.samples("vault_health_code")
     silence = seconds_since_good_value(health, lambda code: code == ACTIVE_STATUS)
     later = samples_after_steady(silence, times)
     usual = steady_range(silence, times)
-    led = any(point.value == ACTIVE_STATUS for point in samples_between(health, times.settled_s, times.steady_end_s))
+    led = any(point.value == ACTIVE_STATUS for point in steady_samples(health, times))
     if usual is None or not led or not present_values(later):
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
     common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
@@ -44,10 +42,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
-    sealed = read_series(history, "vault_sealed")
+    sealed = history.samples("vault_sealed")
     always = {point.target for point in steady_samples(sealed, times) if point.value}
     unsealed_before = [point for point in sealed if point.target not in always]
-    failed = consecutive_failures(read_series(history, "vault_login_ms"))
+    failed = consecutive_failures(history.samples("vault_login_ms"))
     return [
         Condition(silence, NO_ACTIVE_INSTANCE_S, NO_ACTIVE_INSTANCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
         Condition(samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S_MIN),
@@ -58,9 +56,7 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
 def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
     logins = attempted_samples(history, "vault_login_ms")
     return {
-        "led_after": sorted(
-            {point.target for point in samples_after_steady(read_series(history, "vault_leader"), times) if point.value == 1}
-        ),
+        "led_after": sorted({point.target for point in samples_after_steady(history.samples("vault_leader"), times) if point.value == 1}),
         "login_ms_p99_steady": series_percentile(steady_samples(logins, times), 0.99),
         "login_ms_p99_after": series_percentile(samples_after_steady(latencies_ms(history, "vault_login_ms"), times), 0.99),
         "logins_after": len(samples_after_steady(logins, times)),

@@ -111,10 +111,8 @@ class PodAgents:
     def __init__(self, pods: int, seconds: int, costs: Costs, rng: np.random.Generator) -> None:
         """Start the agents of `pods` pods, which know each other, with room for those that replace them within `seconds`."""
         self.costs, self.rng, self.names_used = costs, rng, SERVER_COUNT + pods
-        names = min(
-            SERVER_COUNT + pods * (1 + math.ceil(seconds / POD_REPLACEMENT_S)),
-            SERVER_COUNT + thinning_factor(SERVER_COUNT + pods) * (MEMBER_NAMES_MAX - SERVER_COUNT),
-        )
+        names_max = thinning_factor(SERVER_COUNT + pods) * (MEMBER_NAMES_MAX - SERVER_COUNT)
+        names = SERVER_COUNT + min(pods * (1 + math.ceil(seconds / POD_REPLACEMENT_S)), names_max)
         size = PoolSize(SERVER_COUNT + pods, names, min(LOG_ENTRIES_PER_MEMBER * names, LOG_ENTRIES_MAX))
         self.pool = create_pool(size, Rules(push_pulls_max=0), rng, observers=[0])  # Consul 1.2.2 has no limit.
         self.running = np.arange(names) < SERVER_COUNT + pods
@@ -128,7 +126,7 @@ class PodAgents:
             self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
 
     def simulate_second(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
-        """Simulate the second that starts at `at_s`. Returns what the observer noted: seconds, pod, state."""
+        """Simulate the second that starts at `at_s`, and return what the observer noted: seconds, pod, state."""
         begin_ms = 1000 * at_s
         lives = np.array(list(self._lifecycle_actions(begin_ms, changes)), np.int64).reshape(-1, 4)
         self.pool.add_actions(np.concatenate([lives, self._cpu_stall_actions(begin_ms, platform)]))
@@ -214,7 +212,12 @@ class PodAgents:
         members = SERVER_COUNT + platform.pods.number[rows][platform.nodes.is_full[platform.pods.node[rows]]]
         members = members[members < len(self.running)]
         members = members[self.blocked_ms[members] <= begin_ms]
-        waits_ms = np.ceil(self.costs.turn_ms * self.rng.lognormal(0, self.costs.turn_spread, len(members))).astype(np.int64)
-        self.blocked_ms[members] = begin_ms + waits_ms
-        first, what = np.full(len(members), begin_ms), np.full(len(members), script.BLOCK)
-        return np.stack([first, what, members, begin_ms + waits_ms], axis=1)
+        actions = draw_cpu_stalls(members, np.full(len(members), begin_ms), self.costs, self.rng)
+        self.blocked_ms[members] = actions[:, 3]
+        return actions
+
+
+def draw_cpu_stalls(members: NDArray[np.int64], at_ms: NDArray[np.int64], costs: Costs, rng: np.random.Generator) -> NDArray[np.int64]:
+    """Return (S, 4) script rows that block each member from its `at_ms` on, for a log-normal time around `turn_ms`."""
+    waits_ms = np.ceil(costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(members))).astype(np.int64)
+    return np.stack([at_ms, np.full(len(members), script.BLOCK), members, at_ms + waits_ms], axis=1)

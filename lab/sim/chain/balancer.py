@@ -43,8 +43,8 @@ class BalancerModel:
     def simulate_second(self, at_s: int, servers: ConsulServers) -> None:
         """Simulate one second of the template."""
         passing = servers.passing_instances(at_s)
-        self.loaded = _pad_with_false(self.loaded, len(passing))
-        self._seen = None if self._seen is None else _pad_with_false(self._seen, len(passing))
+        self.loaded = np.pad(self.loaded, (0, len(passing) - len(self.loaded)))  # New pods are no backends yet.
+        self._seen = None if self._seen is None else np.pad(self._seen, (0, len(passing) - len(self._seen)))
         if (read_ms := servers.read_ms(at_s)) is None or read_ms > QUERY_TIMEOUT_MS:
             self.differs = int((passing ^ self.loaded).sum())
             return
@@ -62,8 +62,3 @@ class BalancerModel:
     def count_live_backends(self, answering: NDArray[np.bool_]) -> int:
         """Return the number of backends whose pod answers."""
         return int((self.loaded & answering).sum())
-
-
-def _pad_with_false(flags: NDArray[np.bool_], count: int) -> NDArray[np.bool_]:
-    """Extend the flags to `count` pods; those of new pods are False."""
-    return flags if len(flags) == count else np.concatenate([flags, np.zeros(count - len(flags), bool)])

@@ -66,7 +66,7 @@ class BlockingQueries:
     """
 
     def __init__(self, per_service: int, times: float, core_cap_cores: float, costs: Costs) -> None:
-        """The core node's CPU grows with the number of pods, like the number of app nodes."""
+        """Start without waiting queries. The core node's CPU grows with the number of pods, like the number of app nodes."""
         self.per_service, self.total = per_service, round(times * per_service)
         self.answers_per_s = times * (max(SPARE_CORES_MIN, core_cap_cores - costs.core_cores) / costs.watch_answer_s)
         self.waiting = 0.0
@@ -174,7 +174,7 @@ class ConsulServers:
                 self.waiting.append(pod)
 
     def _apply_pod_changes(self, at_s: int, changes: Iterable[ClusterChange]) -> None:
-        """An agent registers itself and its service. The service passes at its first check after the pod runs, until the pod is stopped."""
+        """Register the agents of started pods. A service passes from its first check after the pod runs until the pod is stopped."""
         for change in changes:
             if change.pod is None or change.pod >= len(self.service_s):
                 continue
@@ -187,7 +187,7 @@ class ConsulServers:
                 self.service_s[change.pod] = np.inf
 
     def _reconcile_members(self, at_s: int) -> int:
-        """Simulate one second of the leader's loop. Returns the number of its writes."""
+        """Simulate one second of the leader's loop, and return the number of its writes."""
         left_s, done = 1.0, 0
         if at_s % RECONCILE_INTERVAL_S == 0:
             left_s -= SCAN_PER_MEMBER_S * self.names_used

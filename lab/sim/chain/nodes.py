@@ -62,7 +62,7 @@ class KubeletLoop:
         self.remaining, self.tried_s = np.ones(len(left_s)), np.zeros(len(left_s))
 
     def simulate_second(self, share: Floats, call_s: float, spread: float, rng: np.random.Generator) -> NDArray[np.int64]:
-        """Simulate one second. Returns the nodes whose calls ended in it.
+        """Simulate one second, and return the nodes whose calls ended in it.
 
         Args:
             share: (N,) part of the CPU it needs that each kubelet gets, in (0, 1].
@@ -125,7 +125,7 @@ class AppNodes:
         return self.over_s >= FULL_AFTER_S
 
     def share_cpu(self, work_demand: Floats, rigid_demand: Floats, of: NDArray[np.int64], greedy_demand: Floats, costs: Costs) -> Floats:
-        """Divide each node's cap for one second. Returns what each greedy container got, in cores.
+        """Divide each node's cap for one second, and return what each greedy container got, in cores.
 
         The system asks for s = `system_cores` + work, and gets min(s, max(k c, c - p - e)). Small containers, each below a fair share, get
         min(p, rest). Greedy ones divide what is left evenly, but none gets more than it asked for. The kubelet's loops do not wait for the
@@ -157,7 +157,7 @@ class AppNodes:
     def run_kubelets(
         self, at_s: float, costs: Costs, rng: np.random.Generator, frozen: int = 0
     ) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-        """Simulate one second of all but the first `frozen` kubelets. Returns those that renewed a lease and posted a status."""
+        """Simulate one second of all but the first `frozen` kubelets. Return those that renewed a lease and posted a status."""
         renewed = self.lease.simulate_second(self.kubelet_share, costs.lease_call_s, costs.call_spread, rng)
         posted = self.status.simulate_second(self.kubelet_share, costs.status_call_s, costs.call_spread, rng)
         renewed, posted = renewed[renewed >= frozen], posted[posted >= frozen]

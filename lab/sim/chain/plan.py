@@ -31,7 +31,7 @@ class Scenario:
     """
 
     def __init__(self, experiment: Experiment) -> None:
-        """Seconds are rounded. With `agents`, nodes and traffic grow with the pods, so that each node has the same load as in the lab.
+        """Plan the run in whole seconds. With `agents`, nodes and traffic grow with the pods, so each node has the same load as in the lab.
 
         Raises:
             Refused: the simulator has no model of a fault.

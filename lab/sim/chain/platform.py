@@ -188,7 +188,7 @@ class Platform:
             self._report_pod_change(row, "running")
 
     def _advance_runtime_work(self, busy: PodRows, budget_s: NDArray[np.float64]) -> None:
-        """The runtime creates and removes all pods of a node at the same time. They share its `budget_s` (N,) core seconds evenly."""
+        """Let each runtime create and remove its pods at the same time. They share its `budget_s` (N,) core seconds evenly."""
         pods = self.pods
         pods.to_do_s[busy] -= share_fairly(budget_s, pods.node[busy], pods.to_do_s[busy])
         for row in busy[pods.to_do_s[busy] <= 1e-9]:
@@ -202,13 +202,13 @@ class Platform:
                 self._delete_pod(row)
 
     def _stop_evicted_pods(self, renewed: PodRows) -> None:
-        """A kubelet that reaches the API learns which of its pods are deleted, and starts to stop them."""
+        """Start to stop the evicted pods of each kubelet that has reached the API, and so learned that they are deleted."""
         evicted = self.pods.rows_in_state(EVICTED)
         for row in evicted[np.isin(self.pods.node[evicted], renewed)]:
             self._terminate_pod(row)
 
     def _terminate_pod(self, row: int) -> None:
-        """Start to end these pods. A pod without containers has nothing to stop."""
+        """Start to end this pod. A pod without containers has nothing to stop."""
         if self.pods.state[row] == PENDING:
             self._delete_pod(row)
         elif self.pods.state[row] == CREATING:
@@ -241,9 +241,7 @@ class Platform:
             self.changes.append(ClusterChange("node", nodes.names[node], "Unknown"))
 
     def _evict_pods(self) -> None:
-        """After the toleration all pods of a lost node are deleted in the API; their containers keep running until the kubelet learns of
-        it.
-        """
+        """Delete the pods of lost nodes in the API after the toleration. Their containers run until the kubelet learns of it."""
         due = ~self.nodes.ready & (self.at_s - self.nodes.lost_at_s >= self.timers.toleration_s)
         if not due.any():
             return

@@ -7,7 +7,6 @@ FREE, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(
 """A pod has one of these states. FREE: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not
 ready. EVICTED: deleted in the API while its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have
 stopped and are being removed."""
-STATE_COUNT = 8
 NO_NODE = -1
 GROWTH_ROWS_MIN = 64
 """The arrays grow by at least this many rows when all are used."""
@@ -56,7 +55,7 @@ class Pods:
     def rows_in_state(self, *states: int) -> NDArray[np.int64]:
         """Return the rows of pods in one of the states, ordered by number. Do not modify the result."""
         if states not in self._rows_of:
-            rows = np.flatnonzero(self._state_mask(states))
+            rows = np.flatnonzero(np.logical_or.reduce([self.state == state for state in states]))
             numbers = self.number[rows]
             self._rows_of[states] = rows if (numbers[1:] > numbers[:-1]).all() else rows[np.argsort(numbers, kind="stable")]
         return self._rows_of[states]
@@ -64,8 +63,3 @@ class Pods:
     def count_in_state(self, *states: int) -> int:
         """Return the number of pods in one of the states."""
         return len(self.rows_in_state(*states))
-
-    def _state_mask(self, states: tuple[int, ...]) -> NDArray[np.bool_]:
-        wanted = np.zeros(STATE_COUNT, bool)
-        wanted[list(states)] = True
-        return wanted[self.state]

@@ -53,7 +53,7 @@ class EventCollector:
 
 
 def record_run_start(record: EventCollector, experiment: Experiment, plan: Scenario, platform: Platform, header: Mapping[str, Any]) -> None:
-    """Record the opening event and everything that is planned. `header`: command and version that made the run."""
+    """Record the opening event and everything that is planned. `header` has the command and version that made the run."""
     settings = {
         "caps": {"app_cap_cores": round(platform.nodes.cap_cores, 4), "app_nodes": plan.nodes},
         "costs": asdict(platform.costs),

@@ -6,8 +6,7 @@ import numpy as np
 
 from lab.sim.chain.balancer import BalancerModel
 from lab.sim.chain.consul import ConsulServers
-from lab.sim.chain.deploys import DEPLOY_INTERVAL_S as DEPLOY_EVERY_S
-from lab.sim.chain.deploys import WRITES_PER_DEPLOY, Deploys
+from lab.sim.chain.deploys import DEPLOY_INTERVAL_S, WRITES_PER_DEPLOY, Deploys
 from lab.sim.chain.latencies import TIMEOUT_MS, Latencies
 from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING
@@ -31,13 +30,13 @@ class Services:
         """Start with the first Vault instance as the leader, and with a balancer that matches the catalog."""
         self.servers = servers
         self.vault = VaultModel(servers.costs, servers.rng)
-        self.balancer = BalancerModel(servers.passing_instances(0.0).copy())
+        self.balancer = BalancerModel(servers.passing_instances(0.0))
         self.deploys = Deploys(servers.rng)
         self.writes = 0.0
 
     def simulate_second(self, at_s: int, noted: Sequence[tuple[int, str]], changes: Sequence[ClusterChange]) -> None:
         """Simulate one second, with the changes in the gossip pool and of pods."""
-        usual = PROBE_WRITES_PER_S + LOGIN_WRITES / LOGIN_EVERY_S + WRITES_PER_DEPLOY / DEPLOY_EVERY_S
+        usual = PROBE_WRITES_PER_S + LOGIN_WRITES / LOGIN_EVERY_S + WRITES_PER_DEPLOY / DEPLOY_INTERVAL_S
         self.servers.simulate_second(at_s, noted, changes, usual + self.writes)
         failed = any(member == VAULT_SESSION_MEMBER and state == "failed" for member, state in noted)
         self.writes = self.vault.simulate_second(at_s, self.servers, owner_failed=failed)
@@ -51,22 +50,18 @@ class Services:
         if at_s % PROBE_EVERY_S == 0:
             record.add_sample(at_s, "leader_changes", "servers", servers.leader_changes)
             for name, status in zip(INSTANCE_NAMES, self.vault.health_codes(at_s, servers), strict=True):
-                for series, value in {
-                    "vault_health_code": status,
-                    "vault_sealed": status == SEALED,
-                    "vault_leader": status == ACTIVE,
-                }.items():
+                readings = {"vault_health_code": status, "vault_sealed": status == SEALED, "vault_leader": status == ACTIVE}
+                for series, value in readings.items():
                     record.add_sample(at_s, series, name, None if status is None else value, "timed out after 5 s")
             record.add_sample(at_s, "lb_config_age_s", "balancer", max(0.0, at_s - 1 - self.balancer.in_sync_at_s))
             record.add_sample(at_s, "lb_config_differs", "balancer", self.balancer.differs)
             record.add_sample(at_s, "lb_backends_live", "balancer", live)
             record.add_sample(at_s, "lb_rerenders", "balancer", self.balancer.renders)
         if at_s % LOGIN_EVERY_S == 0:
-            record.add_sample(
-                at_s, "vault_login_ms", INSTANCE_NAMES[at_s // LOGIN_EVERY_S % len(INSTANCE_NAMES)], self.vault.login_ms(at_s, servers)
-            )
+            instance = INSTANCE_NAMES[at_s // LOGIN_EVERY_S % len(INSTANCE_NAMES)]
+            record.add_sample(at_s, "vault_login_ms", instance, self.vault.login_ms(at_s, servers))
         record.add_sample(at_s, "lb_answer_ms", "balancer", unless_timed_out(latencies.page_ms(platform)) if live else None)
-        if at_s % DEPLOY_EVERY_S == 0:
+        if at_s % DEPLOY_INTERVAL_S == 0:
             record.add_sample(at_s, "deploy_ms", "canary", *self.deploys.simulate_deploy(at_s, self.vault, servers, self.balancer))
             for step, count in self.deploys.failed.items():
                 record.add_sample(at_s, "deploys_failed", step, count)

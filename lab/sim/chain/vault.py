@@ -55,7 +55,7 @@ class VaultModel:
     _next: int | None = None
 
     def simulate_second(self, at_s: int, servers: ConsulServers, *, owner_failed: bool) -> float:
-        """Simulate one second. Returns the number of writes to Consul.
+        """Simulate one second, and return the number of writes to Consul.
 
         Args:
             at_s: run clock.
@@ -77,10 +77,7 @@ class VaultModel:
 
     def health_codes(self, at_s: float, servers: ConsulServers) -> list[float | None]:
         """Return the status of each instance, or None where it does not answer, for example because Consul has no leader."""
-        return [
-            self._health_code(number) if number in self.sealed or not servers.is_leaderless(at_s) else None
-            for number in range(len(INSTANCE_NAMES))
-        ]
+        return [self._health_code(number, consul_down=servers.is_leaderless(at_s)) for number in range(len(INSTANCE_NAMES))]
 
     def login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
         """Return the latency of a login, which is its own work plus its writes in sequence, or None if it failed or timed out."""
@@ -90,8 +87,8 @@ class VaultModel:
         took_ms = self.costs.login_ms + sum(write for write in writes if write is not None)
         return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
 
-    def _health_code(self, number: int) -> float:
-        return SEALED if number in self.sealed else ACTIVE if number == self.leader else STANDBY
+    def _health_code(self, number: int, *, consul_down: bool) -> float | None:
+        return SEALED if number in self.sealed else None if consul_down else ACTIVE if number == self.leader else STANDBY
 
     def _try_lock(self, at_s: int, servers: ConsulServers) -> None:
         """Give the lock, if it is free, to a random instance that is not sealed."""

@@ -1,4 +1,4 @@
-"""Simulate an experiment, with the phases and faults that it has on containers, and write a history for the same checkers."""
+"""Simulates an experiment, with the phases and faults that it has on containers, and writes a history for the same checkers."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -99,9 +99,8 @@ class Simulation:
         for moment_s, pod, state in noted:
             self._record.add(moment_s, "member_change", member=f"app-{pod}" if pod >= 0 else f"server-{SERVER_COUNT + pod}", state=state)
         self._services.simulate_second(at_s, [(pod, state) for _, pod, state in noted], changes)
-        self._latencies.send_requests(
-            at_s, self.platform, "flood" if self.plan.is_flooding(at_s) else "steady", {"page": pages, "log": burst_requests}
-        )
+        profile = "flood" if self.plan.is_flooding(at_s) else "steady"
+        self._latencies.send_requests(at_s, self.platform, profile, {"page": pages, "log": burst_requests})
         self._record_samples(at_s + 1, sum(state == "alive" for _, _, state in noted), up=up)
         self._services.record_samples(self._record, at_s + 1, self._latencies, self.platform)
 
@@ -113,24 +112,21 @@ class Simulation:
         runs = len(opening["calibration"].get("runs", ()))
         fitted = f"Costs and latencies are fitted to {runs} runs on containers, or chosen where these runs do not show them."
         fidelity = [*FIDELITY_NOTES, fitted if runs else UNFITTED_NOTE, NOT_MODELLED, *self.agents.caveats()]
-        events[0] = Event(opening.seq, opening.at_s, opening.kind, opening.cause, {**opening.fields, "fidelity": fidelity})
+        events[0] = replace(opening, fields={**opening.fields, "fidelity": fidelity})
         return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self._latencies.requests])
 
     def _request_counts(self, at_s: int) -> tuple[int, int]:
         """Return the number of page requests and of the flood's requests in this second. Users start in the steady phase."""
         if at_s < self.plan.steady:
             return 0, 0
-        return arrivals_in_second(self.plan.requests_per_s, at_s), arrivals_in_second(
-            self.plan.burst_requests_per_s, at_s
-        ) if self.plan.is_flooding(at_s) else 0
+        burst_per_s = self.plan.burst_requests_per_s if self.plan.is_flooding(at_s) else 0
+        return arrivals_in_second(self.plan.requests_per_s, at_s), arrivals_in_second(burst_per_s, at_s)
 
     def _record_change(self, at_s: int, change: ClusterChange) -> None:
         if change.kind == "node":
             self._record.add(at_s, "node", node=change.node, ready=change.what)
-        elif change.what in POD_CHANGE_REASONS:
-            self._record.add(
-                at_s, "pod", pod=f"app-{change.pod}", node=change.node, change=change.what, reason=POD_CHANGE_REASONS[change.what]
-            )
+        elif (reason := POD_CHANGE_REASONS.get(change.what)) is not None:
+            self._record.add(at_s, "pod", pod=f"app-{change.pod}", node=change.node, change=change.what, reason=reason)
 
     def _record_samples(self, at_s: int, joins: int, *, up: bool) -> None:
         self._record_broker_samples(at_s, up=up)
@@ -146,9 +142,8 @@ class Simulation:
             if took_ms is None:
                 self._record.add_sample(at_s + offset_s, "agent_read_ms", "agents", None, "connection refused")
             else:
-                self._record.add_sample(
-                    at_s + offset_s, "agent_read_ms", "agents", unless_timed_out(took_ms + self._services.servers.wait_ms())
-                )
+                took_ms += self._services.servers.wait_ms()
+                self._record.add_sample(at_s + offset_s, "agent_read_ms", "agents", unless_timed_out(took_ms))
 
     def _record_broker_samples(self, at_s: int, *, up: bool) -> None:
         for series, target, value in (

@@ -1,4 +1,4 @@
-"""Fit the costs that have no equation: simulate the experiment of the runs with different values, until the results match.
+"""Fits the costs that have no equation. It simulates the experiment of the runs with different values, until the results match.
 
 Five measures over all runs are compared, each of which depends mostly on one parameter: the share of their time that replacements waited to
 run (create_s), that evicted pods took until their agent left (stop_s) and until they were gone (remove_s), the seconds for which a lost

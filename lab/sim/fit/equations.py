@@ -1,7 +1,7 @@
 """Fits the costs that follow from equations. Each window, renewal or answer of a run gives one value, and the median counts."""
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import NormalDist
 
@@ -36,16 +36,15 @@ class Estimate:
 
 
 def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
-    """Fit all costs that have an equation. Needs SciPy. Costs that the runs do not show are left out, and stay as chosen."""
+    """Fit all costs that have an equation. This needs SciPy. Costs that the runs do not show are left out, and stay as chosen."""
     estimates: dict[str, Estimate] = {}
     _add_median_estimate(estimates, "line_shipped_s", [_line_costs_s(run) for run in runs])
     _add_median_estimate(estimates, "pod_cores", [_pod_cores(run, run.calm, DEFAULT_COSTS.system_cores) for run in runs])
     _add_median_estimate(estimates, "throttle_power", [_throttle_exponents(run) for run in runs])
     estimates |= _fit_lease_renewals(runs)
     system_share = estimates["system_share"].value if "system_share" in estimates else DEFAULT_COSTS.system_share
-    _add_median_estimate(
-        estimates, "starved_pod_cores", [_pod_cores(run, run.full, system_share * _weighted_cap_cores(run)) for run in runs]
-    )
+    starved_cores = [_pod_cores(run, run.full, system_share * _weighted_cap_cores(run)) for run in runs]
+    _add_median_estimate(estimates, "starved_pod_cores", starved_cores)
     for what, full in runs[0].latencies:
         logs = [np.log(run.latencies[what, full]) for run in runs]
         name = f"starved_{what}" if full else what
@@ -136,11 +135,9 @@ def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Flo
     If q is the share of calls that do, P(T > n timeout_s + r) = q ** n x P(call > r) for r below the time-out.
     """
     again = min(1 - 1e-12, max(1e-12, 1 - NormalDist().cdf(math.log(timeout_s / median_s) / spread)))
-    return np.array(list(_retried_call_times_s(median_s, spread, timeout_s, again)))
-
-
-def _retried_call_times_s(median_s: float, spread: float, timeout_s: float, again: float) -> Iterator[float]:
+    times_s = []
     for quantile in QUANTILES:
         times = math.floor(math.log(1 - quantile) / math.log(again))
         below = min(1 - 1e-12, max(1e-12, 1 - (1 - quantile) / again**times))
-        yield times * timeout_s + median_s * math.exp(spread * NormalDist().inv_cdf(below))
+        times_s.append(times * timeout_s + median_s * math.exp(spread * NormalDist().inv_cdf(below)))
+    return np.array(times_s)

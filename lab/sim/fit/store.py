@@ -1,4 +1,4 @@
-"""Load and store fitted parameters: those that come with the lab, and those fitted on this machine."""
+"""Loads and stores fitted parameters: those that come with the lab, and those fitted on this machine."""
 
 import json
 from collections.abc import Mapping, Sequence

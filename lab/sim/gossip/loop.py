@@ -2,19 +2,10 @@
 
 from lab.sim.compiled import compiled, compiled_entry_point
 from lab.sim.constants import MESSAGES_PER_MS
-from lab.sim.gossip import probe, script
+from lab.sim.gossip import probe, script, wheel
 from lab.sim.gossip.exchange import handle_push_pull_timer, handle_reconnect_timer
 from lab.sim.gossip.rules import expire_suspicion, handle_message
 from lab.sim.gossip.state import NONE, PING, PoolArrays
-from lab.sim.gossip.wheel import (
-    PROBE_TIMER,
-    PUSH_PULL_TIMER,
-    RECONNECT_TIMER,
-    RELAY_TIMERS,
-    TIMERS_PER_MEMBER,
-    UNBLOCK_TIMER,
-    pop_due_timer,
-)
 
 
 @compiled_entry_point
@@ -34,27 +25,27 @@ def run_event_loop(pool: PoolArrays, end_ms: int) -> None:
 @compiled
 def _fire_timers(pool: PoolArrays) -> None:
     total = len(pool.members)
-    timer = pop_due_timer(pool)
+    timer = wheel.pop_due_timer(pool)
     while timer != NONE:
-        if timer >= TIMERS_PER_MEMBER * total:
-            expire_suspicion(pool, timer - TIMERS_PER_MEMBER * total)
+        if timer >= wheel.TIMERS_PER_MEMBER * total:
+            expire_suspicion(pool, timer - wheel.TIMERS_PER_MEMBER * total)
         elif pool.members[timer % total].running:
             _fire_member_timer(pool, timer // total, timer % total)
-        timer = pop_due_timer(pool)
+        timer = wheel.pop_due_timer(pool)
 
 
 @compiled
 def _fire_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
-    if kind == PROBE_TIMER:
+    if kind == wheel.PROBE_TIMER:
         probe.handle_probe_timer(pool, member)
-    elif kind == PUSH_PULL_TIMER:
+    elif kind == wheel.PUSH_PULL_TIMER:
         handle_push_pull_timer(pool, member)
-    elif kind == RECONNECT_TIMER:
+    elif kind == wheel.RECONNECT_TIMER:
         handle_reconnect_timer(pool, member)
-    elif kind == UNBLOCK_TIMER:
+    elif kind == wheel.UNBLOCK_TIMER:
         script.unblock_member(pool, member)
     else:
-        probe.send_nack(pool, member, kind - RELAY_TIMERS)
+        probe.send_nack(pool, member, kind - wheel.RELAY_TIMERS)
 
 
 @compiled

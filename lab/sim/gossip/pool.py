@@ -2,8 +2,8 @@
 
 import math
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from typing import Any, cast
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 from numba.core import types
@@ -28,8 +28,7 @@ THINNED_POOL_MEMBERS = 500
 """Of a larger pool, this many members are simulated. Shares are then known to 1 in 500, with a sampling error of at most 2.2 %."""
 
 
-@dataclass(frozen=True, slots=True)
-class Action:
+class Action(NamedTuple):
     """Describes one scripted action on one member.
 
     Args:
@@ -128,11 +127,6 @@ class GossipPool:
         return np.asarray((self.arrays.members["packets"] - self._sent)[members], np.float64)
 
     @property
-    def states(self) -> NDArray[np.int32]:
-        """Return (M, M) each member's view of each name, ABSENT to DEAD of state.py."""
-        return self.arrays.heard & state.STATE_BITS
-
-    @property
     def running(self) -> NDArray[np.bool_]:
         """Return (M,) whether each name's process runs."""
         return np.asarray(self.arrays.members["running"] == 1)
@@ -167,7 +161,7 @@ class ThinnedPool(GossipPool):
     ) -> None:
         self.times = size.times
         members, names = (int(self.is_kept(np.arange(count)).sum()) for count in (size.members, size.names))
-        super().__init__(PoolSize(members, names, size.notes, size.times), rules, chance, self._actions_on_kept_members(actions), observers)
+        super().__init__(replace(size, members=members, names=names), rules, chance, self._actions_on_kept_members(actions), observers)
         self.size = size
 
     def add_actions(self, actions: Actions) -> None:
@@ -220,7 +214,7 @@ def create_pool(
     """Return the exact pool if it is small enough, otherwise a thinned one. Both have the same methods."""
     if is_exact(size.members):
         return GossipPool(size, rules, chance, actions, observers)
-    return ThinnedPool(PoolSize(size.members, size.names, size.notes, thinning_factor(size.members)), rules, chance, actions, observers)
+    return ThinnedPool(replace(size, times=thinning_factor(size.members)), rules, chance, actions, observers)
 
 
 @structref.register
@@ -245,7 +239,7 @@ def _pointer_to_arrays(pool: PoolArrays) -> PoolArrays:
 def _sorted_action_rows(actions: Actions) -> NDArray[np.int64]:
     """Return the (S, 4) script (ms, action, member, argument), sorted by time and otherwise in the given order."""
     if not isinstance(actions, np.ndarray):
-        actions = np.array([(step.at_ms, step.action, step.member, step.argument) for step in actions], np.int64).reshape(-1, 4)
+        actions = np.array(list(actions), np.int64).reshape(-1, 4)
     return actions[np.argsort(actions[:, 0], kind="stable")]
 
 
@@ -295,7 +289,7 @@ def _allocate_arrays(size: PoolSize, rules: Rules, chance: np.random.Generator, 
 
 
 def _random_ticker_phases(total: int, interval_ms: int, chance: np.random.Generator) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-    """Give each member's ticker a random phase. Returns the members ordered by phase, and where each phase begins."""
+    """Give each member's ticker a random phase, and return the members ordered by phase, and where each phase begins."""
     phases = chance.integers(0, interval_ms, total)
     order = np.argsort(phases, kind="stable").astype(np.int64)
     return order, np.searchsorted(phases[order], np.arange(interval_ms + 1)).astype(np.int64)
