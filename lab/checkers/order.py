@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 
-TOLERANCE_S = 5.0
+ORDER_TOLERANCE_S = 5.0
 """An effect may be measured this many seconds before its cause, which allows for two sampling intervals and a probe's time-out."""
 
 
@@ -25,7 +25,7 @@ def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
 
 
 def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
-    """Return one sentence for each link that fired before all of its fired causes (`TOLERANCE_S`).
+    """Return one sentence for each link that fired before all of its fired causes (`ORDER_TOLERANCE_S`).
 
     A link without any fired cause is not reported: something else caused it, such as a flood without an outage. Nor is a link whose
     evidence names the `faults` that caused it directly.
@@ -35,7 +35,7 @@ def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
     wrong = []
     for link, at_s in fired.items():
         causes = [cause for cause in LINKS[link].causes if cause in fired]
-        if causes and link not in by_faults and min(fired[cause] for cause in causes) > at_s + TOLERANCE_S:
+        if causes and link not in by_faults and min(fired[cause] for cause in causes) > at_s + ORDER_TOLERANCE_S:
             early_s = min(fired[cause] for cause in causes) - at_s
             wrong.append(f"link {link} fired {early_s:.1f} s before any of its causes {causes}")
     return wrong
@@ -44,7 +44,7 @@ def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
 def fired_in_number_order(results: Sequence[LinkResult]) -> bool:
     """Return whether the links also fired in the order of their numbers, which is stricter than the order of cause."""
     times = [result.fired_at_s for result in sorted(results, key=lambda result: result.link) if result.fired_at_s is not None]
-    return all(later >= earlier - TOLERANCE_S for earlier, later in itertools.pairwise(times))
+    return all(later >= earlier - ORDER_TOLERANCE_S for earlier, later in itertools.pairwise(times))
 
 
 def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dict[int, float]) -> LinkResult:
@@ -54,7 +54,7 @@ def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dic
     fired = fired | {link: flood_s for link, flood_s in floods.items() if flood_s <= at_s}
     causes = [(fired[cause], cause) for cause in LINKS[result.link].causes if cause in fired]
     before = [earlier for earlier in causes if earlier[0] <= at_s]
-    just_after = [earlier for earlier in causes if at_s < earlier[0] <= at_s + TOLERANCE_S]
+    just_after = [earlier for earlier in causes if at_s < earlier[0] <= at_s + ORDER_TOLERANCE_S]
     if not before and not just_after:
         return result
     cause_s, cause = max(before) if before else min(just_after)

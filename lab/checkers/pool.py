@@ -8,7 +8,7 @@ from statistics import fmean
 
 from pydantic import Field
 
-from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, FALSE_POSITIVES_ALLOWED, members_changed, steady_pool_size
+from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, FALSE_POSITIVES_ALLOWED, count_changed_members, steady_pool_size
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -169,8 +169,8 @@ def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> flo
     size = steady_pool_size(history, times)
     if not seen or not size:
         return None
-    usual = max((members_changed(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
-    unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and members_changed(changes, at_s) > usual + EXTRA_CHANGES_MAX]
+    usual = max((count_changed_members(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
+    unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and count_changed_members(changes, at_s) > usual + EXTRA_CHANGES_MAX]
     false_positives = history.samples(SERVER_FP_SERIES)
     slack = max(steady_values(false_positives, times), default=0) + FALSE_POSITIVES_ALLOWED
     unstable_at_s += [at_s for at_s, count in timed_values(samples_between(false_positives, killed_s, times.end_s)) if count > slack]

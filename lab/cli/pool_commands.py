@@ -48,7 +48,7 @@ def pool(
     console = terminal()
     costs = current_calibration(paths.cache())[0].costs()
     ensure_compiled(console)
-    jobs = {arm.name: partial(study.simulate_arm, agents, arm, seed, costs) for arm in study.ARMS}
+    jobs = {arm.name: partial(study.simulate_variant, agents, arm, seed, costs) for arm in study.POOL_VARIANTS}
     findings = list(
         run_on_all_cores(
             jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", POOL_TIMEOUT_S, FEWER_AGENTS_HINT

@@ -40,7 +40,7 @@ def _describe_error(detail: Any, written: Mapping[str, Any], tree: CommentedMap,
         message = f"the field is missing{_allowed_values_hint(location, kind)}"
     elif detail["type"] != "value_error":
         given = _value_as_written(written, location)
-        return f"{where}: {field} is {given}{_seconds_hint(detail, given)}{_allowed_values_hint(location, kind)}"
+        return f"{where}: {field} is {given}{_duration_hint(detail, given)}{_allowed_values_hint(location, kind)}"
     return f"{where}: {message}" if message.startswith(field) else f"{where}: {field}: {message}"
 
 
@@ -64,7 +64,7 @@ def _value_as_written(written: Any, location: Location) -> str:
     return "empty" if written is None else "a group of fields" if isinstance(written, Mapping) else "a list"
 
 
-def _seconds_hint(detail: Any, given: str) -> str:
+def _duration_hint(detail: Any, given: str) -> str:
     """Explain a time with a unit that is out of bounds, because `1h30m` does not show that it is more than 3600."""
     wrong = {"less_than_equal": "too long", "greater_than_equal": "too short"}.get(detail["type"])
     return f" ({detail['input']:g} seconds, {wrong})" if wrong and given[-1:].isalpha() else ""

@@ -136,7 +136,7 @@ def read_source(name_or_path: str) -> ExperimentSource:
     try:
         if path.is_dir():
             files = [str(path / name) for name in _experiment_files(path)]
-            raise Refused(what, "it is a folder", f"choose a file: {_join_first_five(files) or 'lab experiments new mine.yaml writes one'}")
+            raise Refused(what, "it is a folder", f"choose a file: {_abbreviate_list(files) or 'lab experiments new mine.yaml writes one'}")
         return ExperimentSource(name_or_path, decode_text(path.read_bytes(), what))
     except FileNotFoundError as error:
         raise _unknown_name_error(name_or_path, path) from error
@@ -159,7 +159,7 @@ def _experiment_files(folder: Path) -> list[str]:
         return []
 
 
-def _join_first_five(names: Sequence[str]) -> str:
+def _abbreviate_list(names: Sequence[str]) -> str:
     return ", ".join([*names[:5], *(["..."] if len(names) > 5 else [])])
 
 

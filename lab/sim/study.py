@@ -38,7 +38,7 @@ GOSSIP_KEY_NUMBER = 1
 
 
 @dataclass(frozen=True, slots=True)
-class PoolArm:
+class PoolVariant:
     """Describes one way to run the pool.
 
     Args:
@@ -60,18 +60,18 @@ class PoolArm:
         return max(10, math.ceil(agents / (PODS_PER_NODE if self.per_node else 1) / self.pools))
 
 
-ARMS = (
-    PoolArm("old Consul (to 1.2.2)", push_pulls_max=0),
-    PoolArm("new Consul (from 1.2.3)"),
-    PoolArm("old Consul, encrypted after the churn", push_pulls_max=0, encrypted=True),
-    PoolArm("new Consul, encrypted after the churn", encrypted=True),
-    PoolArm("new Consul, one agent per node", per_node=True),
-    PoolArm("new Consul, ten pools", pools=10),
-    PoolArm("old Consul, ten pools", push_pulls_max=0, pools=10),
+POOL_VARIANTS = (
+    PoolVariant("old Consul (to 1.2.2)", push_pulls_max=0),
+    PoolVariant("new Consul (from 1.2.3)"),
+    PoolVariant("old Consul, encrypted after the churn", push_pulls_max=0, encrypted=True),
+    PoolVariant("new Consul, encrypted after the churn", encrypted=True),
+    PoolVariant("new Consul, one agent per node", per_node=True),
+    PoolVariant("new Consul, ten pools", pools=10),
+    PoolVariant("old Consul, ten pools", push_pulls_max=0, pools=10),
 )
 
 
-def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str, str]:
+def simulate_variant(agents: int, arm: PoolVariant, seed: int, costs: Costs) -> dict[str, str]:
     """Simulate one arm, and return its row of the table, by the heads of the columns. The same seed gives the same row.
 
     False positives are running members marked as failed; they and the packets are counted during the churn. Phantoms are ended processes
@@ -86,7 +86,7 @@ def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str
     for at_s in range(1, end_s + 1):
         pool.run_until(at_s)
         shares.append(_phantom_share(pool))
-        queued.append(pool.sum_counter("queued_n", pool.running) / pool.sum_counter("running"))
+        queued.append(pool.sum_counter("queued_n", pool.running_mask) / pool.sum_counter("running"))
         if at_s in (CALM_PHASE_S, CALM_PHASE_S + CHURN_PHASE_S):
             counts.append([pool.sum_counter("false_positives"), pool.sum_counter("packets")])
     false_positives, packets = (after - before for before, after in zip(*counts, strict=True))
@@ -108,13 +108,13 @@ def simulate_arm(agents: int, arm: PoolArm, seed: int, costs: Costs) -> dict[str
 def _phantom_share(pool: GossipPool) -> float:
     """Return the number of views of ended processes as alive, divided by all members that are listed as alive."""
     members = pool.arrays.members
-    running, ended = np.flatnonzero(pool.running), np.flatnonzero(members["ended_ms"] != state.NONE)
+    running, ended = np.flatnonzero(pool.running_mask), np.flatnonzero(members["ended_ms"] != state.NONE)
     views = pool.arrays.heard[np.ix_(running, ended)] & state.STATE_BITS
     phantoms = np.count_nonzero((views == state.ALIVE) | (views == state.SUSPECT))
     return phantoms / max(1, int(members["alive_n"][running].sum()))
 
 
-def _build_churn_script(arm: PoolArm, agents: int, rng: np.random.Generator, costs: Costs) -> tuple[PoolSize, NDArray[np.int64]]:
+def _build_churn_script(arm: PoolVariant, agents: int, rng: np.random.Generator, costs: Costs) -> tuple[PoolSize, NDArray[np.int64]]:
     """Return the size of the pool, and its (S, 4) script: ms, action, member, argument."""
     members = SERVER_COUNT + agents
     moves = 0 if arm.per_node else round(agents * REPLACED_SHARE_PER_MIN * CHURN_PHASE_S / 60)

@@ -37,8 +37,8 @@ ANOMALY_COUNTS = (2, 8, 16, 24, 32)
 """The grid uses only these numbers of concurrent anomalies, so that it takes minutes. The paper's list is, from memory, 1 to 32."""
 GRID_CAVEAT = "the paper's anomaly grid is from memory, C is a subset, one run a cell and seed instead of ten"
 
-CARRIERS_CAVEAT = "the law gives every carrier the same number of transmissions; here who has heard less sends each more often"
-SECOND_LAW_CAVEAT = "written after the rows above had been seen; it explains them and is no independent target"
+COVERAGE_CAVEAT = "the law gives every carrier the same number of transmissions; here who has heard less sends each more often"
+LATE_FORMULA_CAVEAT = "written after the rows above had been seen; it explains them and is no independent target"
 MESSAGES_PER_S = 15 * 6 + 6 + 5
 """A member can send this many alive messages a second: 15 gossip packets of 6, a ping with 6, and an ack with 5 (sizes in constants.py)."""
 
@@ -71,7 +71,7 @@ Tally = Counter[str]
 at healthy members, and `packets` and `bytes` what was sent."""
 
 
-class Anomaly(NamedTuple):
+class BlockingPattern(NamedTuple):
     """Describes members that are blocked repeatedly, all at the same time.
 
     Args:
@@ -85,7 +85,7 @@ class Anomaly(NamedTuple):
     members: int
 
 
-ANOMALY_GRID = [Anomaly(*cell) for cell in itertools.product(ANOMALY_LENGTHS_MS, ANOMALY_INTERVALS_MS, ANOMALY_COUNTS)]
+ANOMALY_GRID = [BlockingPattern(*cell) for cell in itertools.product(ANOMALY_LENGTHS_MS, ANOMALY_INTERVALS_MS, ANOMALY_COUNTS)]
 """The grid has every anomaly of the interval experiment."""
 
 
@@ -188,9 +188,9 @@ def capacity_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
         above = tuple(measure_coverage(members, rate, 60, default_rng(seed))[0] for seed in seeds[:5])
         expected = formulas.rumour_coverage(transmissions)
         target = f"coverage at {transmissions:g} transmissions a carrier"
-        yield Comparison(target, expected, law, *_absolute_bounds(expected), above, CARRIERS_CAVEAT)
+        yield Comparison(target, expected, law, *_absolute_bounds(expected), above, COVERAGE_CAVEAT)
         corrected, target = formulas.coverage_at_load(MESSAGES_PER_S, rate), f"the same against 1 - exp(-c / u), {transmissions:g}"
-        yield Comparison(target, corrected, "derived after the first run", *_absolute_bounds(corrected), above, SECOND_LAW_CAVEAT)
+        yield Comparison(target, corrected, "derived after the first run", *_absolute_bounds(corrected), above, LATE_FORMULA_CAVEAT)
 
 
 def lifeguard_rows(cells: TalliesByVariant) -> Iterator[Comparison]:
@@ -218,7 +218,7 @@ def simulate_anomalies(configuration: str, seed: int, part: range) -> Tally:
     )
 
 
-def blocking_actions(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
+def blocking_actions(anomaly: BlockingPattern, until_s: float) -> Iterator[Action]:
     """Yield the blocked windows of the first `anomaly.members` members."""
     period_ms = anomaly.blocked_ms + anomaly.free_ms
     for begin_ms in range(round(PAPER_START_S * 1000), round(until_s * 1000), period_ms):
@@ -226,7 +226,7 @@ def blocking_actions(anomaly: Anomaly, until_s: float) -> Iterator[Action]:
             yield Action(begin_ms, script.BLOCK, member, begin_ms + anomaly.blocked_ms)
 
 
-def simulate_anomaly(anomaly: Anomaly, lifeguard: Lifeguard, rng: np.random.Generator) -> Tally:
+def simulate_anomaly(anomaly: BlockingPattern, lifeguard: Lifeguard, rng: np.random.Generator) -> Tally:
     """Simulate one run of the paper's interval experiment."""
     size = PoolSize(members=PAPER_MEMBERS, names=PAPER_MEMBERS)
     pool = GossipPool(size, paper_rules(lifeguard), rng, blocking_actions(anomaly, PAPER_RUN_S))

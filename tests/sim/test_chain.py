@@ -12,8 +12,8 @@ from lab.history.history import History
 from lab.sim.chain.nodes import AppNodes, KubeletLoop
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import Scenario, arrivals_in_second
-from lab.sim.chain.platform import Demand, Platform
-from lab.sim.chain.pods import EVICTED, FREE, REMOVING, RUNNING, STOPPING, Pods
+from lab.sim.chain.platform import Platform, PlatformLoad
+from lab.sim.chain.pods import EVICTED, FREE_ROW, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
 from lab.sim.fit.store import BUILTIN_CALIBRATION, load_calibration
 
@@ -94,7 +94,7 @@ def starved(seconds: int, pods: int = 10) -> Platform:
     platform = Platform(pods, 5, 1.5, COSTS, np.random.default_rng(1), 0)
     for at_s in range(seconds):
         platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 10.0
-        platform.simulate_second(float(at_s), Demand())
+        platform.simulate_second(float(at_s), PlatformLoad())
     return platform
 
 
@@ -112,7 +112,7 @@ def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
     platform = starved(40)
     platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 1.0
     for at_s in range(40, 80):
-        platform.simulate_second(float(at_s), Demand())
+        platform.simulate_second(float(at_s), PlatformLoad())
     assert platform.nodes.ready[0]
     assert platform.pods.count_in_state(EVICTED, STOPPING, REMOVING) == 0
 
@@ -120,9 +120,9 @@ def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
 def test_pod_rows_are_reused_but_pod_numbers_are_not() -> None:
     pods = Pods()
     first = pods.add_pending(3)
-    pods.set_state(first[:1], FREE)
+    pods.set_state(first[:1], FREE_ROW)
     assert list(pods.add_pending(1)) == [first[0]]
-    assert sorted(pods.number[pods.state != FREE]) == [1, 2, 3]
+    assert sorted(pods.number[pods.state != FREE_ROW]) == [1, 2, 3]
 
 
 def test_paced_arrivals_keep_their_rate() -> None:

@@ -74,4 +74,4 @@ def test_quantiles_of_retried_calls_match_random_samples() -> None:
         while (call_s := 2.5 * chance.lognormal(0, 1.0)) > 4.0:
             waited_s += 4.0
         took_s.append(waited_s + call_s)
-    assert equations.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(np.quantile(took_s, equations.QUANTILES), rel=0.05)
+    assert equations.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(np.quantile(took_s, equations.RENEWAL_QUANTILES), rel=0.05)

@@ -130,7 +130,7 @@ def test_newer_versions_refuse_push_pulls_beyond_their_limit(push_pulls_max: int
 
 
 def check_arrays(pool: GossipPool) -> None:
-    arrays, states, running = pool.arrays, views(pool), pool.running
+    arrays, states, running = pool.arrays, views(pool), pool.running_mask
     for count, kind in (("alive_n", ALIVE), ("failed_n", DEAD)):
         assert (arrays.members[count][running] == (arrays.pairs["serf"][running] == kind).sum(axis=1)).all()
     assert (arrays.members["queued_n"] == (arrays.pairs["message"] > 0).sum(axis=1)).all()

@@ -8,7 +8,7 @@ from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, BlockingQueries, ConsulSe
 from lab.sim.chain.deploys import Deploys
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import ClusterChange
-from lab.sim.chain.vault import ACTIVE, LOCK_DELAY_S, SEALED, STANDBY, VaultModel
+from lab.sim.chain.vault import ACTIVE_CODE, LOCK_DELAY_S, SEALED_CODE, STANDBY_CODE, VaultModel
 
 PODS = 1000
 EXACT = Costs(write_spread=0.0, server_read_spread=0.0)
@@ -45,7 +45,7 @@ def test_a_full_pass_finds_what_was_dropped() -> None:
 def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -> None:
     found = servers()
     found.simulate_second(1, [], [], 2000.0)
-    assert found.wait_ms() == pytest.approx(1000, rel=0.05)
+    assert found.extra_latency_ms() == pytest.approx(1000, rel=0.05)
     found.simulate_second(2, [], [], 2000.0)
     assert (found.leader_changes, found.write_ms(2), found.read_ms(2)) == (1, None, None)
     assert found.write_ms(5) is not None
@@ -74,13 +74,13 @@ def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones
 def test_a_change_wakes_all_blocking_queries_and_delays_other_requests() -> None:
     found, each_s = servers(watches=700), EXACT.watch_answer_s / 0.1
     found.simulate_second(1, [], [], 0.0)
-    assert found.wait_ms() == 0
+    assert found.extra_latency_ms() == 0
     found.simulate_second(2, failing(1), [], 0.0)
-    assert found.wait_ms() == pytest.approx(1000 * (700 * each_s - 1))
-    assert found.read_ms(2) == pytest.approx(EXACT.server_read_ms + found.wait_ms())
+    assert found.extra_latency_ms() == pytest.approx(1000 * (700 * each_s - 1))
+    assert found.read_ms(2) == pytest.approx(EXACT.server_read_ms + found.extra_latency_ms())
     for at_s in range(3, 3 + round(700 * each_s)):
         found.simulate_second(at_s, [], [], 0.0)
-    assert found.wait_ms() == 0
+    assert found.extra_latency_ms() == 0
 
 
 def test_a_waiting_query_is_not_woken_twice() -> None:
@@ -112,7 +112,7 @@ def run(found: VaultModel, of: ConsulServers, seconds: range, owner_failed_at: i
 def test_at_rest_the_first_instance_leads_and_renews_its_session() -> None:
     found, of = vault(), servers()
     run(found, of, range(100))
-    assert found.health_codes(100, of) == [ACTIVE, STANDBY]
+    assert found.health_codes(100, of) == [ACTIVE_CODE, STANDBY_CODE]
     assert found.renewed_s >= 90
     assert found.login_ms(100, of) == pytest.approx(EXACT.login_ms + 10 * EXACT.write_ms, rel=0.05)
 
@@ -143,7 +143,7 @@ def test_a_storage_error_in_a_take_over_makes_vault_seal_itself() -> None:
     of.leaderless_until_s = 29.0
     run(found, of, range(27, 29))
     assert len(found.sealed) == 1
-    assert SEALED in found.health_codes(28, of)
+    assert SEALED_CODE in found.health_codes(28, of)
 
 
 def balancer(of: ConsulServers) -> BalancerModel:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import numpy as np
 import pytest
 
-from lab.sim.chain.agents import GONE, LIVE, Extrapolation
+from lab.sim.chain.agents import PROCESS_GONE, PROCESS_RUNNING, StatusExtrapolator
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
 from lab.sim.gossip.pool import Action, GossipPool, PoolSize, ThinnedPool, create_pool
@@ -40,7 +40,7 @@ def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> 
         names = max(MEMBERS, 1 + max(action.member for action in actions))
         pool = kind(PoolSize(MEMBERS, names, times=times), Rules(), np.random.default_rng([seed, 2]), actions)
         pool.run_until(SECONDS)
-        listed = (pool.arrays.members[count][pool.running].mean() * times / MEMBERS for count in ("alive_n", "failed_n"))
+        listed = (pool.arrays.members[count][pool.running_mask].mean() * times / MEMBERS for count in ("alive_n", "failed_n"))
         found.append([pool.sum_counter("packets") / MEMBERS, pool.sum_counter("updates") / MEMBERS**2, *listed])
     return dict(zip(("packets", "updates", "alive", "failed"), np.mean(found, axis=0), strict=True))
 
@@ -69,7 +69,7 @@ def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
     assert kinds == [GossipPool, ThinnedPool]
 
 
-def tell(extrapolation: Extrapolation, does: np.ndarray, status: np.ndarray) -> list[int]:
+def tell(extrapolation: StatusExtrapolator, does: np.ndarray, status: np.ndarray) -> list[int]:
     told = []
     for member, now in extrapolation.draw_status_changes(does, status):
         status[member] = now
@@ -79,10 +79,10 @@ def tell(extrapolation: Extrapolation, does: np.ndarray, status: np.ndarray) -> 
 
 def test_status_changes_are_extrapolated_to_members_in_the_same_state() -> None:
     others = np.array([False, True, True, True, True, True])
-    does = np.array([LIVE, LIVE, LIVE, GONE, LIVE, LIVE], np.int8)
+    does = np.array([PROCESS_RUNNING, PROCESS_RUNNING, PROCESS_RUNNING, PROCESS_GONE, PROCESS_RUNNING, PROCESS_RUNNING], np.int8)
     status = np.array([state.DEAD, state.ALIVE, state.ALIVE, state.DEAD, state.DEAD, state.ALIVE], np.int8)
-    extrapolation = Extrapolation(3, others, np.random.default_rng(1))
-    extrapolation.record_status_change(LIVE, state.ALIVE, state.DEAD)
+    extrapolation = StatusExtrapolator(3, others, np.random.default_rng(1))
+    extrapolation.record_status_change(PROCESS_RUNNING, state.ALIVE, state.DEAD)
     told = tell(extrapolation, does, status)
     assert len(told) == 2
     assert set(told) <= {1, 2, 5}
@@ -91,9 +91,9 @@ def test_status_changes_are_extrapolated_to_members_in_the_same_state() -> None:
 
 def test_extrapolated_false_positives_do_not_exceed_the_simulated_share() -> None:
     others = np.arange(30) % 3 > 0
-    does = np.repeat(np.array([LIVE, GONE], np.int8), 15)
+    does = np.repeat(np.array([PROCESS_RUNNING, PROCESS_GONE], np.int8), 15)
     status = np.repeat(np.array([state.DEAD, state.ALIVE], np.int8), 15)
     status[[0, 3, 6, 9, 15]] = state.ALIVE
-    tell(Extrapolation(3, others, np.random.default_rng(1)), does, status)
+    tell(StatusExtrapolator(3, others, np.random.default_rng(1)), does, status)
     assert (status[:15][others[:15]] == state.DEAD).sum() == 2
     assert (status[15:][others[15:]] == state.ALIVE).sum() == 10

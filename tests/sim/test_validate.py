@@ -1,7 +1,7 @@
 """Tests the short rows of the validation table, and one cell of the long experiment. The whole grid takes minutes and is run by hand."""
 
 from lab.sim import validate
-from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Anomaly, Tally
+from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, BlockingPattern, Tally
 
 SEEDS = range(5)
 
@@ -15,7 +15,7 @@ def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
 
 
 def test_tallies_are_deterministic_additive_and_lower_with_lifeguard() -> None:
-    begin = ANOMALY_GRID.index(Anomaly(16_384, 64, 8))
+    begin = ANOMALY_GRID.index(BlockingPattern(16_384, 64, 8))
     first, again, guarded = (validate.simulate_anomalies(name, 1, range(begin, begin + 2)) for name in ("SWIM", "SWIM", "Lifeguard"))
     assert first == again
     assert first["false_positives"] > guarded["false_positives"]

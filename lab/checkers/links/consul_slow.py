@@ -26,7 +26,7 @@ from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
 
-WINDOW_S = 20
+READ_WINDOW_S = 20
 """The sliding window is this many seconds long, so it has about 30 reads and is much shorter than the flood."""
 WINDOW_READS_MIN = 10
 """A window needs this many reads for a p99."""
@@ -51,7 +51,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_READS_MIN} are needed")
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
     p99 = samples_after_steady(sliding_p99(reads), times)
-    failing = samples_after_steady(failing_share(reads, WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN), times)
+    failing = samples_after_steady(failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN), times)
     common = {"steady": usual, "peak": peak_value(p99), "evidence": _collect_evidence(history, times, steady_ms)}
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
@@ -65,11 +65,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     back_s = recovery_time_s(p99, max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), min(onsets))
     served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE_MIN, 0), min(onsets))
     reason = (
-        f"at least {SLOW_READS_MIN} reads within {WINDOW_S} s took {peak_value(p99) or 0:,.0f} ms or longer; "
+        f"at least {SLOW_READS_MIN} reads within {READ_WINDOW_S} s took {peak_value(p99) or 0:,.0f} ms or longer; "
         f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"
     )
     if not slow_s:  # The p99 of the answered reads would look fine.
-        reason = f"up to {100 * (peak_value(failing) or 0):.0f} % of the reads within {WINDOW_S} s got no answer"
+        reason = f"up to {100 * (peak_value(failing) or 0):.0f} % of the reads within {READ_WINDOW_S} s got no answer"
         common["peak"] = TIMED_OUT_MS["agent_read_ms"]
     return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=latest_time_s([back_s, served_s]), **common)
 
@@ -89,8 +89,8 @@ def capped_p99(numbers: Sequence[float]) -> float:
 
 
 def sliding_p99(reads: Series) -> list[Sample]:
-    """Return `capped_p99` over the last `WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_READS_MIN` values."""
-    latencies = ((window[-1].at_s, present_values(window)) for window in sliding_windows(reads, WINDOW_S))
+    """Return `capped_p99` over the last `READ_WINDOW_S` seconds at each read. It is missing with fewer than `WINDOW_READS_MIN` values."""
+    latencies = ((window[-1].at_s, present_values(window)) for window in sliding_windows(reads, READ_WINDOW_S))
     return [Sample(at_s, capped_p99(numbers) if len(numbers) >= WINDOW_READS_MIN else None, "too few reads") for at_s, numbers in latencies]
 
 

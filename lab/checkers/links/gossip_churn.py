@@ -26,7 +26,7 @@ from lab.history.history import History, Sample
 AGENT_LOSS_FAULTS = {name for name, act in ACTIONS.items() if act.agents_lost}
 """These faults remove agents from the pool until they are healed."""
 
-WINDOW_S = 20
+CHURN_WINDOW_S = 20
 """The sliding window is this many seconds long, about as long as a false suspicion lasts and much shorter than the flood."""
 CHURN_SHARE_MIN = 0.10
 """This share of the pool must change within the window, or be gone at the same time. It is above normal flapping and below the loss of
@@ -38,7 +38,7 @@ CHURN_DURATION_S_MIN = 2
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `WINDOW_S`, or is gone at the same time, beyond the steady state."""
+    """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `CHURN_WINDOW_S`, or is gone at once, beyond the steady state."""
     churn, gone = churn_share(history, times), gone_share(history, times)
     usual = steady_range(churn, times)
     later = samples_after_steady(churn, times)
@@ -58,25 +58,25 @@ def check(history: History, times: RunTimes) -> LinkResult:
         if faults := _agent_loss_faults_before(history, min(onsets)):
             evidence["faults"] = faults
         reason = f"{distinct:,} members failed or left, in a pool of {pool:,}; "
-        reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {WINDOW_S} s"
+        reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {CHURN_WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the member samples are missing", **common)
-    reason = f"fewer than {100 * least:.0f} % of a pool of {pool} changed within {WINDOW_S} s"
+    reason = f"fewer than {100 * least:.0f} % of a pool of {pool} changed within {CHURN_WINDOW_S} s"
     return LINK.result("quiet", reason, **common)
 
 
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
-    """Return the share of the steady pool that changed state in the last `WINDOW_S`, at each sample."""
+    """Return the share of the steady pool that changed state in the last `CHURN_WINDOW_S`, at each sample."""
     pool = max(1, steady_pool_size(history, times))
     changes = sorted((event.at_s, str(event["member"])) for event in history.events_of("member_change"))
     alive = history.samples("members_alive")
-    return [Sample(point.at_s, None if point.value is None else members_changed(changes, point.at_s) / pool) for point in alive]
+    return [Sample(point.at_s, None if point.value is None else count_changed_members(changes, point.at_s) / pool) for point in alive]
 
 
-def members_changed(changes: Sequence[tuple[float, str]], at_s: float) -> int:
+def count_changed_members(changes: Sequence[tuple[float, str]], at_s: float) -> int:
     """Count the distinct members that changed in the window before `at_s`. `changes` must be in order of time."""
-    first, last = (bisect.bisect_right(changes, moment_s, key=itemgetter(0)) for moment_s in (at_s - WINDOW_S, at_s))
+    first, last = (bisect.bisect_right(changes, moment_s, key=itemgetter(0)) for moment_s in (at_s - CHURN_WINDOW_S, at_s))
     return len({name for _, name in changes[first:last]})
 
 

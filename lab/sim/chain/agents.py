@@ -29,14 +29,14 @@ LOG_ENTRIES_MAX = 20_000_000
 """The observer's log has at most this many entries, which take 0.8 GB of memory."""
 
 
-GONE, LIVE, LEAVING = range(3)
+PROCESS_GONE, PROCESS_RUNNING, PROCESS_LEAVING = range(3)
 """An agent's process is in one of these states."""
-STATUS_CORRECTIONS = ((LIVE, state.DEAD, state.ALIVE), (GONE, state.ALIVE, state.DEAD))
+STATUS_CORRECTIONS = ((PROCESS_RUNNING, state.DEAD, state.ALIVE), (PROCESS_GONE, state.ALIVE, state.DEAD))
 """These changes correct a wrong status. Each has the state of the process, and the status before and after."""
 
 
 @dataclass(slots=True)
-class Extrapolation:
+class StatusExtrapolator:
     """Derives the state of agents that a thinned pool does not simulate from the state of those that it does.
 
     A thinned pool simulates every k-th member. When the observer marks one of them wrongly, or learns that it joined or left, the
@@ -103,7 +103,7 @@ class PodAgents:
         back: (M,) whether each member came back after it was gone.
         returned: how often members came back.
         names_used: number of names that were ever used; the rest are unused.
-        process_state: (M,) what each process does, see GONE and following.
+        process_state: (M,) what each process does, see PROCESS_GONE and following.
         extrapolation: derives the state of members that the pool does not simulate; None if it simulates all.
         not_simulated: agents for which the pool had no name left.
     """
@@ -117,13 +117,13 @@ class PodAgents:
         self.pool = create_pool(size, Rules(push_pulls_max=0), rng, observers=[0])  # Consul 1.2.2 has no limit.
         self.running = np.arange(names) < SERVER_COUNT + pods
         self.status = np.where(self.running, state.ALIVE, 0).astype(np.int8)
-        self.process_state = np.where(self.running, LIVE, GONE).astype(np.int8)
+        self.process_state = np.where(self.running, PROCESS_RUNNING, PROCESS_GONE).astype(np.int8)
         self.blocked_ms = np.zeros(names, np.int64)
         self.back = np.zeros(names, bool)
         self.returned = self.not_simulated = self._notes_read = 0
         self.extrapolation = None
         if isinstance(self.pool, ThinnedPool):
-            self.extrapolation = Extrapolation(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
+            self.extrapolation = StatusExtrapolator(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
 
     def simulate_second(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
         """Simulate the second that starts at `at_s`, and return what the observer noted: seconds, pod, state."""
@@ -196,12 +196,12 @@ class PodAgents:
             if member >= len(self.running):
                 self.not_simulated += change.what == "started"
             elif change.what == "started":
-                self.running[member], self.process_state[member] = True, LIVE
+                self.running[member], self.process_state[member] = True, PROCESS_RUNNING
                 self.names_used = max(self.names_used, member + 1)
                 yield begin_ms, script.START, member, change.pod % SERVER_COUNT
             elif self.running[member]:
                 self.running[member] = change.what == "stopping"
-                self.process_state[member] = LEAVING if self.running[member] else GONE
+                self.process_state[member] = PROCESS_LEAVING if self.running[member] else PROCESS_GONE
                 yield begin_ms, script.LEAVE if change.what == "stopping" else script.KILL, member, 0
 
     def _cpu_stall_actions(self, begin_ms: int, platform: Platform) -> NDArray[np.int64]:

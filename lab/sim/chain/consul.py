@@ -34,13 +34,13 @@ HEALTH_CHECK_INTERVAL_S = 10.0
 """The pods' own health check runs this often, and its first success makes their service pass (manifests/workload/app.yaml)."""
 LEADER_LOST_AFTER_S = 1.5
 """The leader loses its lease after a heartbeat time-out of 1 s and a lease of 0.5 s."""
-ELECTION_S = 2.0
+ELECTION_DURATION_S = 2.0
 """An election takes one to two election time-outs of 1 s."""
 COORDINATE_INTERVAL_S = 15.0
 """Each agent sends its coordinate this often; servers write at most 128 of them a second, in batches. Source: consul config.go
 CoordinateUpdatePeriod."""
-COORDINATE_BATCH = 128
-UTILISATION_MAX = 0.95
+COORDINATE_BATCH_SIZE = 128
+RAFT_UTILIZATION_MAX = 0.95
 """Above this utilization, the backlog determines how long writes wait."""
 SPARE_CORES_MIN = 0.01
 """At least this much CPU is left for answers. With a cap below its idle use a real core node never gets steady; the simulated one is
@@ -81,7 +81,7 @@ class BlockingQueries:
         changed = int((passing[: len(before)] ^ before).sum()) + int(passing[len(before) :].sum())
         self.waiting = max(0.0, min(self.total, self.waiting + changed * self.per_service) - self.answers_per_s)
 
-    def wait_ms(self) -> float:
+    def extra_latency_ms(self) -> float:
         """Return how much longer than usual a request takes."""
         return 1000 * self.waiting / self.answers_per_s
 
@@ -127,22 +127,22 @@ class ConsulServers:
         """Return whether the servers have no leader."""
         return at_s < self.leaderless_until_s
 
-    def wait_ms(self) -> float:
+    def extra_latency_ms(self) -> float:
         """Return how much longer than usual a request takes."""
-        return 1000 * self.backlog / self.costs.raft_writes_per_s + self.watches.wait_ms()
+        return 1000 * self.backlog / self.costs.raft_writes_per_s + self.watches.extra_latency_ms()
 
     def write_ms(self, at_s: float) -> float | None:
         """Return the latency of a write to the leader, or None if there is no leader."""
         if self.is_leaderless(at_s):
             return None
-        busy = 1 - min(UTILISATION_MAX, self.writes_per_s / self.costs.raft_writes_per_s)
-        return self.costs.write_ms / busy * float(self.rng.lognormal(0, self.costs.write_spread)) + self.wait_ms()
+        busy = 1 - min(RAFT_UTILIZATION_MAX, self.writes_per_s / self.costs.raft_writes_per_s)
+        return self.costs.write_ms / busy * float(self.rng.lognormal(0, self.costs.write_spread)) + self.extra_latency_ms()
 
     def read_ms(self, at_s: float) -> float | None:
         """Return the latency of a consistent read, for which the leader asks its quorum, or None if there is no leader."""
         if self.is_leaderless(at_s):
             return None
-        return self.costs.server_read_ms * float(self.rng.lognormal(0, self.costs.server_read_spread)) + self.wait_ms()
+        return self.costs.server_read_ms * float(self.rng.lognormal(0, self.costs.server_read_spread)) + self.extra_latency_ms()
 
     def passing_instances(self, at_s: float) -> NDArray[np.bool_]:
         """Return (K,) whether each known pod is a passing instance: its service's check passes, and no check of its node fails.
@@ -154,13 +154,13 @@ class ConsulServers:
 
     def _commit_writes(self, at_s: int, other_writes: float) -> None:
         loop = self._reconcile_members(at_s)
-        coordinates = min(COORDINATE_BATCH, int(self.member[: self.names_used].sum()) / COORDINATE_INTERVAL_S) / COORDINATE_BATCH
+        coordinates = min(COORDINATE_BATCH_SIZE, int(self.member[: self.names_used].sum()) / COORDINATE_INTERVAL_S) / COORDINATE_BATCH_SIZE
         asked, self._own = loop + self._own + coordinates + other_writes, 0.0
         room = self.costs.raft_writes_per_s
         self.writes_per_s = asked
         self.backlog = max(0.0, self.backlog + asked - room)
         if self.backlog / room > LEADER_LOST_AFTER_S:
-            self.leaderless_until_s = at_s + ELECTION_S
+            self.leaderless_until_s = at_s + ELECTION_DURATION_S
             self.leader_changes += 1
             self.backlog = 0.0
 
@@ -193,7 +193,7 @@ class ConsulServers:
             left_s -= SCAN_PER_MEMBER_S * self.names_used
             queued, differ = set(self.waiting), (self.member != self.node) | (self.gone != self.critical)
             self.waiting.extend(int(pod) for pod in np.flatnonzero(differ) if int(pod) not in queued)
-        commit_s = self.costs.write_ms / 1000 + self.wait_ms() / 1000
+        commit_s = self.costs.write_ms / 1000 + self.extra_latency_ms() / 1000
         while self.waiting and left_s > 1e-9:
             pod = self.waiting.popleft()
             if (self.node[pod], self.critical[pod]) != (self.member[pod], self.gone[pod]):

@@ -14,7 +14,7 @@ from lab.sim.chain.pods import RUNNING
 
 REQUESTS_WRITTEN_MAX = 60
 """At most this many users' requests are recorded per second: all at the lab's size, and a sample in larger runs."""
-TIMEOUT_MS = 10_000.0
+REQUEST_TIMEOUT_MS = 10_000.0
 """Reads and users' requests time out after this long (lab/probes/table.py, loadtests/shared.py)."""
 
 
@@ -57,8 +57,8 @@ class Latencies:
             medians_ms = np.where(full, costs.starved_page_ms, costs.page_ms)
             spreads = np.where(full, costs.starved_page_spread, costs.page_spread)
             for moment_s, took_ms in zip(moments_s, medians_ms * self.rng.lognormal(0, spreads), strict=True):
-                end = "200," if took_ms <= TIMEOUT_MS else "0,timed out"
-                self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, TIMEOUT_MS):.2f},{end}")
+                end = "200," if took_ms <= REQUEST_TIMEOUT_MS else "0,timed out"
+                self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, REQUEST_TIMEOUT_MS):.2f},{end}")
 
     def _draw_for_random_pod_ms(self, what: str, rows: PodRows, platform: Platform) -> float | None:
         return self._draw_latency_ms(what, platform, platform.pods.node[rows[int(self.rng.integers(len(rows)))]]) if len(rows) else None

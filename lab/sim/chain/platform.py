@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from lab.sim.chain.nodes import AppNodes, lines_shipped, logger_demand_cores, share_fairly, sum_per_node
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import LINES_PER_BURST_REQUEST
-from lab.sim.chain.pods import CREATING, EVICTED, FREE, NO_NODE, PENDING, REMOVING, RUNNING, STARTING, STOPPING, Pods
+from lab.sim.chain.pods import CREATING, EVICTED, FREE_ROW, NO_NODE, PENDING, REMOVING, RUNNING, STARTING, STOPPING, Pods
 
 PodRows = NDArray[np.int64]
 POD_WORK_SPREAD = 0.3
@@ -38,7 +38,7 @@ class ClusterChange:
 
 
 @dataclass(frozen=True, slots=True)
-class Demand:
+class PlatformLoad:
     """Holds the load on the platform in one second.
 
     Args:
@@ -61,7 +61,7 @@ class Demand:
 
 
 @dataclass(slots=True)
-class LineCounts:
+class LogLineCounts:
     """Counts the log lines that were written, delivered to the broker, lost with a pod, and shipped in the last second."""
 
     written: float = 0.0
@@ -85,7 +85,7 @@ class Platform:
         rows = self.pods.add_pending(pods)
         self.pods.node[rows] = np.arange(pods) % nodes
         self.pods.set_state(rows, RUNNING)
-        self.lines = LineCounts()
+        self.lines = LogLineCounts()
         self.logger_cores: NDArray[np.float64] = np.zeros(nodes)
         self.evictions = self._pages = 0
         self.evicts_pods = True
@@ -93,7 +93,7 @@ class Platform:
         self.changes: list[ClusterChange] = []
         self._running, self._ready, self._serving = rows, self.nodes.ready.copy(), rows
 
-    def simulate_second(self, at_s: float, demand: Demand) -> list[ClusterChange]:
+    def simulate_second(self, at_s: float, demand: PlatformLoad) -> list[ClusterChange]:
         """Simulate the second that starts at `at_s`."""
         self.at_s, self.changes = at_s, []
         self._scale_deployment(demand.pods_wanted)
@@ -137,7 +137,7 @@ class Platform:
         for row in self.pods.add_pending(count):
             self._report_pod_change(row, "created")
 
-    def _lines_to_write(self, demand: Demand) -> NDArray[np.float64]:
+    def _lines_to_write(self, demand: PlatformLoad) -> NDArray[np.float64]:
         """Return the (P,) lines that each pod is asked to write. The balancer sends pages to the pods in turn, and a NodePort sends the
         log burst to random ones.
         """
@@ -149,7 +149,7 @@ class Platform:
             asked[serving] = self.costs.lines_per_request * pages + LINES_PER_BURST_REQUEST * bursts
         return asked
 
-    def _distribute_cpu(self, demand: Demand, asked: NDArray[np.float64]) -> None:
+    def _distribute_cpu(self, demand: PlatformLoad, asked: NDArray[np.float64]) -> None:
         costs, pods, count = self.costs, self.pods, len(self.nodes.names)
         live = pods.rows_in_state(RUNNING, EVICTED, STOPPING)
         node, asked = pods.node[live], asked[live]
@@ -224,7 +224,7 @@ class Platform:
         self._report_pod_change(row, "deleted")
         self.lines.gone += float(self.pods.backlog[row])
         self.pods.backlog[row] = 0.0
-        self.pods.set_state(row, FREE)
+        self.pods.set_state(row, FREE_ROW)
         self.pods.node[row] = NO_NODE
 
     def _mark_ready(self, posted: PodRows) -> None:

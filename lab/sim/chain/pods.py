@@ -3,8 +3,8 @@
 import numpy as np
 from numpy.typing import NDArray
 
-FREE, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(8)
-"""A pod has one of these states. FREE: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not
+FREE_ROW, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(8)
+"""A pod has one of these states. FREE_ROW: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not
 ready. EVICTED: deleted in the API while its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have
 stopped and are being removed."""
 NO_NODE = -1
@@ -38,12 +38,12 @@ class Pods:
 
     def add_pending(self, count: int) -> NDArray[np.int64]:
         """Add `count` pending pods, and return their rows in the order of their numbers."""
-        free = np.flatnonzero(self.state == FREE)
+        free = np.flatnonzero(self.state == FREE_ROW)
         if len(free) < count:
             more = max(GROWTH_ROWS_MIN, count - len(free), len(self.state) // 2)
             for name in ("number", "state", "node", "to_do_s", "to_start_s", "backlog"):
                 setattr(self, name, np.pad(getattr(self, name), (0, more)))
-            free = np.flatnonzero(self.state == FREE)
+            free = np.flatnonzero(self.state == FREE_ROW)
         rows = free[:count]
         self.number[rows] = np.arange(self.made, self.made + count)
         self.made += count

@@ -19,12 +19,14 @@ FIDELITY_NOTES = (
     ),
 )
 UNFITTED_NOTE = "Costs, shares and latencies are chosen, not fitted to real runs."
-NOT_MODELLED = "Not modelled: network, disks, memory, the load of the API server, and a lack of CPU at Kafka, Vault and the load balancer."
-EFFECT_AFTER_S = 1.0
+NOT_MODELLED_NOTE = (
+    "Not modelled: network, disks, memory, the load of the API server, and a lack of CPU at Kafka, Vault and the load balancer."
+)
+EFFECT_DELAY_S = 1.0
 """A fault has a visible effect this long after its injection. In the model every fault has one."""
 
 
-EVENT_RANKS = {"run": 0, "phase": 1, "step": 2, "fault": 3}
+EVENT_SORT_RANKS = {"run": 0, "phase": 1, "step": 2, "fault": 3}
 DEFAULT_EVENT_RANK = 4
 """Events of the same moment have this order: the opening event, phases, steps, faults, then all others as they were added."""
 
@@ -38,7 +40,7 @@ class EventCollector:
 
     def add(self, at_s: float, kind: str, **fields: Any) -> None:
         """Add an event."""
-        self._events.append((round(at_s, 4), EVENT_RANKS.get(kind, DEFAULT_EVENT_RANK), len(self._events), kind, fields))
+        self._events.append((round(at_s, 4), EVENT_SORT_RANKS.get(kind, DEFAULT_EVENT_RANK), len(self._events), kind, fields))
 
     def add_sample(self, at_s: float, series: str, target: str, value: float | None, reason: str = "timed out after 10 s") -> None:
         """Add a sample. None means that the value is missing, because of `reason`."""
@@ -107,6 +109,6 @@ def _record_load_events(record: EventCollector, plan: Scenario) -> None:
 def _record_fault_events(record: EventCollector, fault: Fault, inject_s: float, heal_s: float) -> None:
     record.add(inject_s, "step", step=fault.fault, state="begin")
     record.add(heal_s, "step", step="release", state="begin")
-    moments = ((inject_s, "open"), (inject_s, "injected"), (inject_s + EFFECT_AFTER_S, "witnessed"), (heal_s, "healed"), (heal_s, "closed"))
+    moments = ((inject_s, "open"), (inject_s, "injected"), (inject_s + EFFECT_DELAY_S, "witnessed"), (heal_s, "healed"), (heal_s, "closed"))
     for at_s, change in moments:
         record.add(at_s, "fault", fault=fault.fault, target="simulator", change=change)

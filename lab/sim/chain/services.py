@@ -7,11 +7,11 @@ import numpy as np
 from lab.sim.chain.balancer import BalancerModel
 from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.deploys import DEPLOY_INTERVAL_S, WRITES_PER_DEPLOY, Deploys
-from lab.sim.chain.latencies import TIMEOUT_MS, Latencies
+from lab.sim.chain.latencies import REQUEST_TIMEOUT_MS, Latencies
 from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING
 from lab.sim.chain.record import EventCollector
-from lab.sim.chain.vault import ACTIVE, INSTANCE_NAMES, LOGIN_WRITES, SEALED, VaultModel
+from lab.sim.chain.vault import ACTIVE_CODE, INSTANCE_NAMES, LOGIN_WRITES, SEALED_CODE, VaultModel
 
 PROBE_EVERY_S = 2
 LOGIN_EVERY_S = 3
@@ -50,7 +50,7 @@ class Services:
         if at_s % PROBE_EVERY_S == 0:
             record.add_sample(at_s, "leader_changes", "servers", servers.leader_changes)
             for name, status in zip(INSTANCE_NAMES, self.vault.health_codes(at_s, servers), strict=True):
-                readings = {"vault_health_code": status, "vault_sealed": status == SEALED, "vault_leader": status == ACTIVE}
+                readings = {"vault_health_code": status, "vault_sealed": status == SEALED_CODE, "vault_leader": status == ACTIVE_CODE}
                 for series, value in readings.items():
                     record.add_sample(at_s, series, name, None if status is None else value, "timed out after 5 s")
             record.add_sample(at_s, "lb_config_age_s", "balancer", max(0.0, at_s - 1 - self.balancer.in_sync_at_s))
@@ -76,4 +76,4 @@ class Services:
 
 def unless_timed_out(took_ms: float | None) -> float | None:
     """Return the latency, or None if the probe would have timed out."""
-    return None if took_ms is None or took_ms > TIMEOUT_MS else took_ms
+    return None if took_ms is None or took_ms > REQUEST_TIMEOUT_MS else took_ms

@@ -16,7 +16,7 @@ from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.parameters import Costs
 
 INSTANCE_NAMES = ("vault-0", "vault-1")
-ACTIVE, STANDBY, SEALED = 200, 429, 503
+ACTIVE_CODE, STANDBY_CODE, SEALED_CODE = 200, 429, 503
 """/v1/sys/health returns these statuses (vault http/sys_health.go)."""
 SESSION_TTL_S = 15.0
 RENEW_EVERY_S = SESSION_TTL_S / 2
@@ -88,7 +88,7 @@ class VaultModel:
         return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
 
     def _health_code(self, number: int, *, consul_down: bool) -> float | None:
-        return SEALED if number in self.sealed else None if consul_down else ACTIVE if number == self.leader else STANDBY
+        return SEALED_CODE if number in self.sealed else None if consul_down else ACTIVE_CODE if number == self.leader else STANDBY_CODE
 
     def _try_lock(self, at_s: int, servers: ConsulServers) -> None:
         """Give the lock, if it is free, to a random instance that is not sealed."""

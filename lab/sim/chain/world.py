@@ -13,9 +13,9 @@ from lab.sim.chain.consul import BlockingQueries, ConsulServers
 from lab.sim.chain.latencies import Latencies
 from lab.sim.chain.parameters import Costs, system_share_factor
 from lab.sim.chain.plan import Scenario, arrivals_in_second
-from lab.sim.chain.platform import ClusterChange, Demand, Platform
+from lab.sim.chain.platform import ClusterChange, Platform, PlatformLoad
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
-from lab.sim.chain.record import FIDELITY_NOTES, NOT_MODELLED, UNFITTED_NOTE, EventCollector, record_run_end, record_run_start
+from lab.sim.chain.record import FIDELITY_NOTES, NOT_MODELLED_NOTE, UNFITTED_NOTE, EventCollector, record_run_end, record_run_start
 from lab.sim.chain.services import Services, unless_timed_out
 
 SAMPLED_NODES_MAX = 12
@@ -83,7 +83,7 @@ class Simulation:
         """Simulate the second that starts at `at_s`, and take samples at its end."""
         up = self.plan.is_broker_up(at_s)
         pages, burst_requests = self._request_counts(at_s)
-        demand = Demand(
+        demand = PlatformLoad(
             pages=pages,
             burst_requests=burst_requests,
             broker_up=up,
@@ -111,7 +111,7 @@ class Simulation:
         opening = events[0]
         runs = len(opening["calibration"].get("runs", ()))
         fitted = f"Costs and latencies are fitted to {runs} runs on containers, or chosen where these runs do not show them."
-        fidelity = [*FIDELITY_NOTES, fitted if runs else UNFITTED_NOTE, NOT_MODELLED, *self.agents.caveats()]
+        fidelity = [*FIDELITY_NOTES, fitted if runs else UNFITTED_NOTE, NOT_MODELLED_NOTE, *self.agents.caveats()]
         events[0] = replace(opening, fields={**opening.fields, "fidelity": fidelity})
         return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self._latencies.requests])
 
@@ -142,7 +142,7 @@ class Simulation:
             if took_ms is None:
                 self._record.add_sample(at_s + offset_s, "agent_read_ms", "agents", None, "connection refused")
             else:
-                took_ms += self._services.servers.wait_ms()
+                took_ms += self._services.servers.extra_latency_ms()
                 self._record.add_sample(at_s + offset_s, "agent_read_ms", "agents", unless_timed_out(took_ms))
 
     def _record_broker_samples(self, at_s: int, *, up: bool) -> None:

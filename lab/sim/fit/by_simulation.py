@@ -20,7 +20,7 @@ from lab.sim.fit.equations import Estimate
 from lab.sim.fit.observed import Floats
 
 FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
-LOG_OFFSET = 0.01
+LOGARITHM_OFFSET = 0.01
 """This is added to each measure before its logarithm is taken, so that values below a hundredth count as zero."""
 DERIVATIVE_STEP = 0.35
 """The derivative uses this step in the logarithms, which is larger than the random difference between two simulations."""
@@ -63,7 +63,7 @@ def log_measures(sums: Floats) -> Floats:
     """Return the (5,) logarithms of the measures, in the order of `FITTED_COSTS`."""
     waited_s, staying_s, ending_s, since_s, lost_s, losses, failed, member_s = sums
     shares = np.array([waited_s, staying_s, ending_s]) / max(since_s, 1e-9)
-    return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + LOG_OFFSET)
+    return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + LOGARITHM_OFFSET)
 
 
 def fit_dynamics(

@@ -13,7 +13,7 @@ from lab.sim.fit.observed import SHIPPING_MIN_PER_S, Floats, RunObservations
 DEFAULT_COSTS = Costs()
 OBSERVATIONS_MIN = 20
 """A cost is fitted only if there are at least this many values."""
-QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
+RENEWAL_QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
 """The fit uses these quantiles of the time between renewals. They cover the middle and the tail; a run has too few renewals for higher
 ones."""
 
@@ -112,7 +112,7 @@ def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     if len(seen_s) < OBSERVATIONS_MIN:
         return {}
     timers = Timers()
-    logs: Floats = np.log(np.quantile(seen_s, QUANTILES))
+    logs: Floats = np.log(np.quantile(seen_s, RENEWAL_QUANTILES))
 
     def residuals(law: Floats) -> Floats:
         median_s, spread = np.exp(law)
@@ -130,13 +130,13 @@ def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
 
 
 def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
-    """Return the `QUANTILES` of the total time T of a log-normal call that is repeated whenever it takes longer than `timeout_s`.
+    """Return the `RENEWAL_QUANTILES` of the total time T of a log-normal call that is repeated whenever it takes longer than `timeout_s`.
 
     If q is the share of calls that do, P(T > n timeout_s + r) = q ** n x P(call > r) for r below the time-out.
     """
     again = min(1 - 1e-12, max(1e-12, 1 - NormalDist().cdf(math.log(timeout_s / median_s) / spread)))
     times_s = []
-    for quantile in QUANTILES:
+    for quantile in RENEWAL_QUANTILES:
         times = math.floor(math.log(1 - quantile) / math.log(again))
         below = min(1 - 1e-12, max(1e-12, 1 - (1 - quantile) / again**times))
         times_s.append(times * timeout_s + median_s * math.exp(spread * NormalDist().inv_cdf(below)))

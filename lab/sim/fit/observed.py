@@ -13,9 +13,9 @@ from lab.experiments.experiment import Shape
 from lab.history.history import HISTORY_FILE, History
 
 Floats = NDArray[np.float64]
-WINDOW_S = 6.0
+AVERAGING_WINDOW_S = 6.0
 """A window of this length has three samples of a node's CPU, and six of its loggers'."""
-SETTLE_S = 15.0
+SKIPPED_STARTUP_S = 15.0
 """This much of the steady phase is left out, because the system has just started (as in lab/checkers/run_times.py)."""
 FULL_THROTTLED_RATIO, CALM_THROTTLED_RATIO = 0.9, 0.6
 """A node counts as full above the first share of throttled periods in a window, and as not full below the second. In between it was full
@@ -78,7 +78,7 @@ def read_observations(folder: Path) -> RunObservations:
     prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
     settings = prepared[-1] if prepared else history.header["settings"]
     cap_cores = float(settings["caps"]["app_cap_cores"])
-    grid = _TimeWindows(history, steady[0] + SETTLE_S)
+    grid = _TimeWindows(history, steady[0] + SKIPPED_STARTUP_S)
     throttled, cores, loggers = map(grid.node_window_means, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
     at_rest = ~(grid.window_means("pods_pending", "lab") > 0)[:, None]
     full, shipped_per_s = throttled >= FULL_THROTTLED_RATIO, grid.window_means("shipped_lines_per_s", "logs")
@@ -104,7 +104,7 @@ class _TimeWindows:
     def __init__(self, history: History, begin_s: float) -> None:
         self.history, self.begin_s = history, begin_s
         self.nodes = sorted({event["node"] for event in history.events_of("pod") if event.get("node")})
-        self.count = int((history.end_s - begin_s) / WINDOW_S)
+        self.count = int((history.end_s - begin_s) / AVERAGING_WINDOW_S)
 
     def known_samples(self, series: str, target: str) -> tuple[Floats, Floats, NDArray[np.int64]]:
         """Return the time, value and window of each known sample within the grid."""
@@ -114,7 +114,7 @@ class _TimeWindows:
 
     def _assign_to_windows(self, samples: Sequence[tuple[float, float]]) -> tuple[Floats, Floats, NDArray[np.int64]]:
         at_s, value = np.array(samples, float).reshape(-1, 2).T
-        window = np.floor((at_s - self.begin_s) / WINDOW_S).astype(np.int64)
+        window = np.floor((at_s - self.begin_s) / AVERAGING_WINDOW_S).astype(np.int64)
         inside = (window >= 0) & (window < self.count)
         return at_s[inside], value[inside], window[inside]
 
@@ -134,7 +134,7 @@ class _TimeWindows:
         here: dict[str, str] = {}
         counts, done = np.zeros((self.count, len(self.nodes))), 0
         for window in range(self.count):
-            while done < len(events) and events[done].at_s <= self.begin_s + (window + 0.5) * WINDOW_S:
+            while done < len(events) and events[done].at_s <= self.begin_s + (window + 0.5) * AVERAGING_WINDOW_S:
                 here[events[done]["pod"]] = "" if events[done]["change"] == "deleted" else events[done].get("node", "")
                 done += 1
             counts[window] = [list(here.values()).count(node) for node in self.nodes]
@@ -147,7 +147,7 @@ class _TimeWindows:
             at_s, gap_s, _ = self.known_samples("lease_gap_s", node)
             moments = np.sort(at_s - gap_s)
             distinct = moments[np.diff(moments, prepend=-np.inf) > RENEWAL_GAP_S_MIN]
-            middle = ((distinct[1:] + distinct[:-1]) / 2 - self.begin_s) / WINDOW_S
+            middle = ((distinct[1:] + distinct[:-1]) / 2 - self.begin_s) / AVERAGING_WINDOW_S
             window = np.clip(middle.astype(np.int64), 0, self.count - 1)
             gaps_s.append(np.diff(distinct)[crowded[window, number] & (middle >= 0)])
         return np.concatenate(gaps_s)

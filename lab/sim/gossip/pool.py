@@ -127,7 +127,7 @@ class GossipPool:
         return np.asarray((self.arrays.members["packets"] - self._sent)[members], np.float64)
 
     @property
-    def running(self) -> NDArray[np.bool_]:
+    def running_mask(self) -> NDArray[np.bool_]:
         """Return (M,) whether each name's process runs."""
         return np.asarray(self.arrays.members["running"] == 1)
 

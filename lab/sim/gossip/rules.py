@@ -10,16 +10,16 @@ from lab.sim.gossip.state import (
     ABSENT,
     ACCUSERS,
     ALIVE,
-    CONFIRMED,
+    CONFIRMATIONS,
     CONFIRMED_BIT,
     DEAD,
     INCARNATION_SHIFT,
     LIST_LENGTH,
     NONE,
+    OWNER_COLUMN,
     STATE_BITS,
+    SUBJECT_COLUMN,
     SUSPECT,
-    SUSPECTED,
-    SUSPECTING,
     SUSPICION_MS,
     PoolArrays,
 )
@@ -110,7 +110,7 @@ def _declare_dead(pool: PoolArrays, member: int, subject: int, inc: int, kind: i
 @compiled
 def expire_suspicion(pool: PoolArrays, place: int) -> None:
     """Declare a suspect dead, because nobody refuted the suspicion in time."""
-    member, subject = pool.suspicions[place, SUSPECTING], pool.suspicions[place, SUSPECTED]
+    member, subject = pool.suspicions[place, OWNER_COLUMN], pool.suspicions[place, SUBJECT_COLUMN]
     _drop_suspicion(pool, member, subject)
     if pool.members[member].running:
         _declare_dead(pool, member, subject, pool.heard[member, subject] >> INCARNATION_SHIFT, DEAD)
@@ -124,9 +124,9 @@ def _begin_suspicion(pool: PoolArrays, member: int, subject: int, accuser: int) 
         place = clock.suspicions_made
         clock.suspicions_made += 1
     else:
-        clock.suspicions_free = pool.suspicions[place, SUSPECTING]
+        clock.suspicions_free = pool.suspicions[place, OWNER_COLUMN]
     suspicion, sized = pool.suspicions[place], pool.members[member].list_n
-    suspicion[SUSPECTING], suspicion[SUSPECTED], suspicion[LIST_LENGTH], suspicion[CONFIRMED] = member, subject, sized, 0
+    suspicion[OWNER_COLUMN], suspicion[SUBJECT_COLUMN], suspicion[LIST_LENGTH], suspicion[CONFIRMATIONS] = member, subject, sized, 0
     suspicion[ACCUSERS] = accuser
     pool.pairs[member, subject].suspicion = place + 1
     if _confirmations_wanted(pool, sized) == 0:
@@ -141,11 +141,11 @@ def _confirm_suspicion(pool: PoolArrays, member: int, subject: int, accuser: int
     """
     pair = pool.pairs[member, subject]
     suspicion = pool.suspicions[pair.suspicion - 1]
-    for number in range(suspicion[CONFIRMED] + 1):
+    for number in range(suspicion[CONFIRMATIONS] + 1):
         if suspicion[ACCUSERS + number] == accuser:
             return False
-    suspicion[CONFIRMED] += 1
-    confirmed, sized = suspicion[CONFIRMED], suspicion[LIST_LENGTH]
+    suspicion[CONFIRMATIONS] += 1
+    confirmed, sized = suspicion[CONFIRMATIONS], suspicion[LIST_LENGTH]
     suspicion[ACCUSERS + confirmed] = accuser
     if confirmed >= _confirmations_wanted(pool, sized):
         pool.heard[member, subject] |= CONFIRMED_BIT
@@ -162,7 +162,7 @@ def _drop_suspicion(pool: PoolArrays, member: int, subject: int) -> None:
         return
     cancel_timer(pool, suspicion_timer(pool, place))
     pair.suspicion = 0
-    pool.suspicions[place, SUSPECTING] = pool.clock[0].suspicions_free
+    pool.suspicions[place, OWNER_COLUMN] = pool.clock[0].suspicions_free
     pool.clock[0].suspicions_free = place + 1
 
 

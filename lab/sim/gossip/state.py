@@ -41,9 +41,9 @@ QUEUED_MESSAGE_DTYPE = _record_dtype(np.int32, "number inc next previous subject
 """A queued message has its number in the order of queuing, its content, how often it was sent (`level`), and its neighbours in the list."""
 TIMER_DTYPE = _record_dtype(np.int32, "due_ms next previous")
 RELAY_DTYPE = _record_dtype(np.int64, "relay serial done")
-SUSPECTING, SUSPECTED, LIST_LENGTH, CONFIRMED, ACCUSERS = range(5)
+OWNER_COLUMN, SUBJECT_COLUMN, LIST_LENGTH, CONFIRMATIONS, ACCUSERS = range(5)
 """These are the columns of a running suspicion: who suspects whom, the list's length at the start, confirmations, accusers. In a free
-place, SUSPECTING is the next free one."""
+place, OWNER_COLUMN is the next free one."""
 
 MEMBER_DTYPE = _record_dtype(
     np.int64,

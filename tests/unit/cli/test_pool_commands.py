@@ -21,7 +21,7 @@ def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(lab: Lab, monkeyp
     text = lab("pool", "--agents", "40", "--out", "pool.html").text
     heads, *rows = (line.split(" | ") for line in text.splitlines() if " | " in line)
     old, new, _, _, per_node, *_ = (dict(zip(heads[1:], row[1:], strict=True)) for row in rows)
-    assert [row[0] for row in rows] == [arm.name for arm in study.ARMS]
+    assert [row[0] for row in rows] == [arm.name for arm in study.POOL_VARIANTS]
     assert old == new, "versions differ only in large pools, and a seed gives the same figures"
     assert old["phantoms, peak"] != per_node["phantoms, peak"] == "0.0 %"
     assert (old["members per pool"], per_node["members per pool"]) == ("43", "13")
@@ -42,6 +42,6 @@ def test_a_row_that_does_not_pass_fails_unless_it_is_explained(target, code, why
 
 
 def test_the_key_goes_to_the_managed_agents_and_to_none_that_was_replaced() -> None:
-    size, actions = study._build_churn_script(study.PoolArm("cured", encrypted=True), 60, np.random.default_rng(1), Costs())
+    size, actions = study._build_churn_script(study.PoolVariant("cured", encrypted=True), 60, np.random.default_rng(1), Costs())
     keyed, killed = (set(actions[actions[:, 1] == action, 2]) for action in (script.SET_KEY, script.KILL))
     assert (len(keyed), keyed & killed) == (size.members, set())
