@@ -76,7 +76,7 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the result of a run, without the pointers to other commands."""
     yield summarize_run(history, verdict)
     yield from extra_sentences(verdict)
-    yield from shippers.text_table(verdict.shippers)
+    yield from shippers.shipper_text_table(verdict.shippers)
     yield from link_lines(verdict, history.origin_s)
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.

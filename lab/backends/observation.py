@@ -12,7 +12,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
 from lab.platform.shipped import Arrivals, TopicFollower
-from lab.platform.shipper_pods import nothing_shipped
+from lab.platform.shipper_pods import nothing_shipped_error
 from lab.platform.tally import tallies
 from lab.probes.neighbour import by_pool
 from lab.probes.table import ProbeContext
@@ -72,7 +72,7 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
         return True
     silent = [shipper for shipper in topics.shippers if not topics.arrivals[shipper.name].seen]
     if silent and waited_s >= FIRST_LINE_ALLOWED_S:
-        raise nothing_shipped(context.kube, silent[0], topics.arrivals[silent[0].name], waited_s)
+        raise nothing_shipped_error(context.kube, silent[0], topics.arrivals[silent[0].name], waited_s)
     return not silent
 
 

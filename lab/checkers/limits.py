@@ -60,7 +60,7 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, request
     if when is None:
         return result("unknown", None, f"the {limit.during or 'steady'} phase never {'began' if limit.during else 'ended'}")
     if limit.series in SHIPPER_TOTALS_HELP and times:
-        return result(*_judge_total(limit, shippers.total(limit.series, history, times)))
+        return result(*_judge_total(limit, shippers.worst_shipper_total(limit.series, history, times)))
     series, statistic = split_statistic(limit.series)
     points = samples_between(_samples_to_check(series, history, requests), *when)
     numbers = present_values(points)

@@ -40,17 +40,17 @@ class ShipperResult(VerdictPart):
 def shipper_results(history: History, times: RunTimes | None) -> list[ShipperResult]:
     """Return the results of all shippers that were measured from outside, in the order of the experiment."""
     event = history.last_event("accounting")
-    return [_result(row, event.at_s, history, times) for row in event.get("shippers") or ()] if event and times else []
+    return [_shipper_result(row, event.at_s, history, times) for row in event.get("shippers") or ()] if event and times else []
 
 
-def returned_at_s(history: History, times: RunTimes) -> float | None:
+def kafka_returned_at_s(history: History, times: RunTimes) -> float | None:
     """Return when Kafka first answered after the last fault was healed, or None without a fault or an answer."""
     return None if times.release_s is None else answered_at_s(history, times.release_s)
 
 
-def total(series: str, history: History, times: RunTimes) -> tuple[float, bool] | None:
+def worst_shipper_total(series: str, history: History, times: RunTimes) -> tuple[float, bool] | None:
     """Return the worst shipper's value of one of `lab.core.series.SHIPPER_TOTALS_HELP`, and whether it is final or only a lower bound."""
-    results, returned_s = shipper_results(history, times), returned_at_s(history, times)
+    results, returned_s = shipper_results(history, times), kafka_returned_at_s(history, times)
     if not results:
         return None
     if series == "shipper_catch_up_s":
@@ -62,8 +62,8 @@ def total(series: str, history: History, times: RunTimes) -> tuple[float, bool] 
     return worst, not any(result.backlog for result in results)
 
 
-def _result(row: Mapping[str, Any], counted_s: float, history: History, times: RunTimes) -> ShipperResult:
-    name, returned_s = row["shipper"], returned_at_s(history, times)
+def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, times: RunTimes) -> ShipperResult:
+    name, returned_s = row["shipper"], kafka_returned_at_s(history, times)
     cores = history.samples("shipper_cpu_cores", name)
     used_s = sum((point.at_s - before.at_s) * point.value for before, point in pairwise(cores) if point.value is not None)
     return ShipperResult(

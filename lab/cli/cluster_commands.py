@@ -22,7 +22,7 @@ from lab.experiments.runtime import Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER
 from lab.images import auto, build
 from lab.images.auto import REGISTRY_VARIABLE
-from lab.images.state import missing as missing_images
+from lab.images.state import missing_image_share as missing_images
 from lab.live import command_log
 from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
@@ -65,7 +65,7 @@ def doctor_command(as_json: AsJson = False) -> None:
 )
 @with_context_options
 def up(  # one parameter an option; Typer reads them from the signature
-    images: Annotated[auto.Mode, typer.Option(help="how to get missing images: auto, pull or build")] = "auto",
+    images: Annotated[auto.ImageMode, typer.Option(help="how to get missing images: auto, pull or build")] = "auto",
     registry: RegistryOption = "",
     runtime: Annotated[Runtime | None, typer.Option(help=RUNTIME_HELP)] = None,
     *,

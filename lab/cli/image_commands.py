@@ -37,7 +37,7 @@ LOADED_COMMANDS.add_typer(images_app, name="images")
 )
 def ensure_command(
     mode: Annotated[
-        auto.Mode,
+        auto.ImageMode,
         typer.Option(
             help="auto: reuse existing images, pull missing ones, or build them if no registry answers; pull and build force one way"
         ),
@@ -50,7 +50,7 @@ def ensure_command(
     """
     console = terminal()
     engine.ensure(console)
-    console.line(f"images: {auto.ensure(console, mode, registry)}")
+    console.line(f"images: {auto.ensure_images(console, mode, registry)}")
 
 
 @images_app.command(
@@ -88,7 +88,7 @@ def build_command(
         shipper = shipper or DEFAULT_SHIPPER
         node = runtime_for("dockerd" if shipper == "docker-fluentd" else runtime or DEFAULT_RUNTIME, shipper)
         build.build_missing(console, build.parts_on_request(console, consul or versions.CONSUL, vault or DEFAULT_STORAGE, node))
-        shippers.provide(console, [SHIPPERS[shipper]])
+        shippers.ensure_shipper_images(console, [SHIPPERS[shipper]])
     else:
         build.build_all(console, from_scratch=clean)
 
@@ -104,7 +104,7 @@ def pull_command(registry: RegistryOption = "") -> None:
     """
     console = terminal()
     engine.ensure(console)
-    auto.ensure(console, "pull", registry)
+    auto.ensure_images(console, "pull", registry)
 
 
 @images_app.command("push", epilog=help_epilog("lab images push registry.example/team", exits=ABORT_EXIT_CODES, see=("lab up", "lab run")))
@@ -130,7 +130,7 @@ def list_command() -> None:
         raise Refused("list the images", "no container engine is running", "lab images ensure")
     console = terminal()
     table = Table("image", "exists", "source", "built from", box=None)
-    for row in state.status():
+    for row in state.image_states():
         table.add_row(row.image.tag, "yes" if row.present else "no", row.source, row.image.built_from)
     console.rich.print(table)
 
@@ -139,6 +139,6 @@ def list_command() -> None:
 def times_command() -> None:
     """Show how long each part took when it was last made."""
     table = Table("part", "seconds", box=None)
-    for name, took_s in sorted(build.timings().items(), key=lambda part: -part[1]):
+    for name, took_s in sorted(build.read_build_times_s().items(), key=lambda part: -part[1]):
         table.add_row(name, f"{took_s:.0f}")
     terminal().rich.print(table)

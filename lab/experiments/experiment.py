@@ -22,7 +22,7 @@ from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
 from lab.shippers import table as shipper_table
-from lab.shippers.objects import read_config
+from lab.shippers.objects import read_shipper_config
 
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
@@ -303,7 +303,7 @@ class Experiment(Strict):
         if name == DEFAULT_SHIPPER and self.workload.shipper_image and not self.workload.shipper_command:
             raise ValueError("workload.shipper_image needs workload.shipper own or own-daemonset, or the name of the stock shipper in it")
         if info.context and self.workload.shipper_config:
-            read_config(first.config)
+            read_shipper_config(first.config)
         return self
 
     def _check_neighbour(self) -> None:

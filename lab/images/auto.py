@@ -8,13 +8,13 @@ from lab.adapters import registry as registries
 from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
 from lab.images import golang, state, target
-from lab.images.build import build_all, build_missing, parts
+from lab.images.build import build_all, build_missing, default_parts
 from lab.images.needs import ImageSource, require_disk_space
-from lab.images.pull import OFFICIAL, NotPulled, pulled_parts
+from lab.images.pull import PULLABLE_PARTS, ImageNotPulled, pulled_parts
 from lab.images.schedule import missing_parts
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 
-Mode = Literal["auto", "pull", "build"]
+ImageMode = Literal["auto", "pull", "build"]
 
 REGISTRY_VARIABLE = "CASCADE_LAB_REGISTRY"
 """This environment variable holds HOST:PORT of a registry with the official images."""
@@ -24,7 +24,7 @@ REGISTRY_LONG_TIMEOUT_S = 60.0
 """This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
 
 
-def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> ImageSource:
+def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = "") -> ImageSource:
     """Get every missing image, and return how the official ones were obtained.
 
     Args:
@@ -39,31 +39,31 @@ def ensure(progress: Progress, mode: Mode = "auto", registry: str = "") -> Image
         LabError: an image failed; the message names its log. Finished images are kept.
     """
     if mode == "build":
-        require_disk_space("build", state.missing())
+        require_disk_space("build", state.missing_image_share())
         build_all(progress)
         return "build"
-    golang.prepare(progress)  # Consul is always compiled.
-    wanted = OFFICIAL if mode == "pull" else pulled_parts()
-    missing = OFFICIAL & set(missing_parts(parts(wanted)))
+    golang.ensure_toolchain(progress)  # Consul is always compiled.
+    wanted = PULLABLE_PARTS if mode == "pull" else pulled_parts()
+    missing = PULLABLE_PARTS & set(missing_parts(default_parts(wanted)))
     if missing:
-        refusal = _refusal(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else _registry_timeout_s())
+        refusal = _check_registry(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else _registry_timeout_s())
         if mode == "pull" and refusal:
             raise Unavailable("pull the images", refusal, "lab images build")
-        require_disk_space("build" if refusal else "pull", state.missing())
+        require_disk_space("build" if refusal else "pull", state.missing_image_share())
         wanted = wanted - missing if refusal else wanted | missing
-    _make(progress, wanted, registry)
+    _pull_or_build(progress, wanted, registry)
     return "pull" if wanted else "build"
 
 
-def _make(progress: Progress, wanted: Collection[str], registry: str) -> None:
+def _pull_or_build(progress: Progress, wanted: Collection[str], registry: str) -> None:
     """Get every part, pulling these images. An image that cannot be pulled is built instead; the others are still pulled."""
     left = set(wanted)
     while True:
         try:
-            build_missing(progress, parts(left, registry))
-        except NotPulled as refused:
+            build_missing(progress, default_parts(left, registry))
+        except ImageNotPulled as refused:
             _require_login(refused.cause, registry)
-            require_disk_space("build", state.missing())
+            require_disk_space("build", state.missing_image_share())
             left.discard(refused.part)
             with progress.step(f"Cannot pull {refused.source}; building it instead") as step:
                 step.say(refused.cause)
@@ -71,7 +71,7 @@ def _make(progress: Progress, wanted: Collection[str], registry: str) -> None:
             return
 
 
-def _refusal(progress: Progress, registry: str, timeout_s: float) -> str | None:
+def _check_registry(progress: Progress, registry: str, timeout_s: float) -> str | None:
     """Return the reason why no image can be pulled, or None if the registry answers.
 
     Raises:
@@ -91,7 +91,7 @@ def _registry_timeout_s() -> float:
 
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
     """Return the engine's error message for a request to the registry, or None if the registry answers."""
-    name = str(by_part("python").pulled_from)
+    name = str(image_of_part("python").pulled_from)
     return registries.lookup_error(f"{registry}/{name}" if registry else name, timeout_s or _registry_timeout_s())
 
 

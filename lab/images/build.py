@@ -16,23 +16,23 @@ from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, DOCKERD, DOCKERD_FLUENTD, NodeRuntime
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import containers, golang, linked, nodes, programs, pull, versions
-from lab.images.debian import debian
-from lab.images.docker_node import node_dockerd
-from lab.images.jars import jars
-from lab.images.parts import BuildContext, Make, Part, files_present, last_made, read_json
-from lab.images.schedule import Made, make_all
-from lab.images.table import IMAGES, by_part
+from lab.images.debian import build_debian_image
+from lab.images.docker_node import build_dockerd_node
+from lab.images.jars import download_kafka_jars
+from lab.images.parts import BuildContext, BuildFunction, Part, are_files_present, last_build_result, read_json
+from lab.images.schedule import BuildResults, build_parts
+from lab.images.table import IMAGES, image_of_part
 
 CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 """Debian and Red Hat keep the host's trusted certificates in these files."""
 
-NODE_SETTINGS = (*nodes.UNUSED_IMAGES, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_HOOK)
+NODE_IMAGE_SETTINGS = (*nodes.UNUSED_IMAGES, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_CONTAINER_HOOK)
 
 SIMPLE_IMAGE_BUILD_S = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20, "syslog-ng": 30}
 """These images need only their folder below images/. The values are build times in seconds."""
 
 
-def build_all(progress: Progress, *, from_scratch: bool = False) -> Made:
+def build_all(progress: Progress, *, from_scratch: bool = False) -> BuildResults:
     """Build all missing images. The container engine must be running (lab.clusters.kind.engine.ensure).
 
     Args:
@@ -43,13 +43,13 @@ def build_all(progress: Progress, *, from_scratch: bool = False) -> Made:
         Refused: a build tool is missing and the lab cannot install it.
         LabError: a part failed; the message names its log. Finished parts are kept.
     """
-    golang.prepare(progress)
+    golang.ensure_toolchain(progress)
     if from_scratch:
         remove_built_images(progress)
-    return build_missing(progress, parts())
+    return build_missing(progress, default_parts())
 
 
-def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
+def default_parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
     """Return every part that `lab up` needs.
 
     Args:
@@ -57,7 +57,7 @@ def parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
         registry: HOST:PORT of a registry to use instead of the engine's default.
     """
     running = [image.part for image in IMAGES if image.on != "build"]
-    kubectl = [pull.kubectl()] if "kindest-node" in pulled else []
+    kubectl = [pull.kubectl_part()] if "kindest-node" in pulled else []
     return [*with_dependencies(["go-kind", *running], pulled, registry), *kubectl]
 
 
@@ -77,7 +77,7 @@ def parts_on_request(
         runtime.part: runtime != CONTAINERD,
     }
     if any(wanted.values()):
-        golang.prepare(progress)
+        golang.ensure_toolchain(progress)
     return with_dependencies([name for name in wanted if wanted[name]], pull.pulled_parts())
 
 
@@ -86,85 +86,101 @@ def parts_for_existing_cluster() -> list[Part]:
     return with_dependencies(["locust"], pull.pulled_parts())
 
 
-def build_missing(progress: Progress, wanted: Sequence[Part]) -> Made:
+def build_missing(progress: Progress, wanted: Sequence[Part]) -> BuildResults:
     """Build the wanted parts that are missing or outdated.
 
     Raises:
         Refused: a build tool is missing and the lab cannot install it.
         LabError: a part failed; the message names its log.
     """
-    return make_all(wanted, progress, SystemClock(), nodes.clean_work)
+    return build_parts(wanted, progress, SystemClock(), nodes.remove_build_leftovers)
 
 
 def with_dependencies(names: Sequence[str], pulled: Collection[str], registry: str = "") -> list[Part]:
     """Return these parts, each after those that it is made from."""
     needed: dict[str, Part] = {}
     for name in names:
-        part = pull.part(by_part(name), registry) if name in pulled else _built_part(name)
+        part = pull.pulled_image_part(image_of_part(name), registry) if name in pulled else _part_to_build(name)
         needed |= {need.name: need for need in with_dependencies(part.needs, pulled, registry)}
         needed[name] = part
     return list(needed.values())
 
 
-def _built_part(name: str) -> Part:
+def _part_to_build(name: str) -> Part:
     """Return the variant of a part that is built from package registries."""
     if name.startswith("go-"):
-        return programs.part(name)
+        return programs.go_program_part(name)
     if name == DOCKERD.part:
-        return _node_dockerd()
+        return _dockerd_node_part()
     vaults = ("vault", versions.VAULT_RAFT_RECIPE)
     consuls = versions.CONSUL_RECIPES.values()
     table = (
-        Part("jars", jars, files_present, files=_recipe("kafka", "pom.xml", "jars.lock"), expect_s=30, tools=("mvn",)),
-        replace(_image_part("debian", debian, 60), tools=("debootstrap",)),
-        _image_part("node-base", nodes.node_base, 60, _recipe("node-base")),
-        _image_part(
-            "kindest-node", nodes.kindest_node, 60, _recipe("kube-proxy"), (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER)
+        Part(
+            "jars",
+            download_kafka_jars,
+            are_files_present,
+            files=_recipe_files("kafka", "pom.xml", "jars.lock"),
+            expect_s=30,
+            tools=("mvn",),
         ),
-        _image_part("node-core", partial(nodes.build_node_image, "node-core"), 25, _recipe("node-core"), NODE_SETTINGS),
-        _image_part("node-app", partial(nodes.build_node_image, "node-app"), 20, settings=NODE_SETTINGS),
-        *(_image_part(part, partial(_build_with_pip, part), 20, _recipe(part)) for part in ("workload", "locust")),
-        _from_dockerfile("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
-        _from_dockerfile("consul-template", 3, {"consul-template": golang.binary("consul-template")}, "Dockerfile"),
-        _from_dockerfile("otel-collector", 3, {"otelcol-contrib": golang.binary("otelcol-contrib")}, "Dockerfile"),
-        _from_dockerfile("filebeat", 3, {"filebeat": golang.binary("filebeat")}, "Dockerfile"),
-        _from_dockerfile(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary("fluentd-collector")}),
-        *(_from_dockerfile(vault, 3, {"vault": golang.binary(vault)}, "Dockerfile") for vault in vaults),
-        *(_from_dockerfile(part, expect_s, {}) for part, expect_s in SIMPLE_IMAGE_BUILD_S.items()),
-        *(_image_part(consul, partial(_build_consul, consul), 3, _recipe("consul", "Dockerfile"), (linked.LABEL,)) for consul in consuls),
+        replace(_image_part("debian", build_debian_image, 60), tools=("debootstrap",)),
+        _image_part("node-base", nodes.build_node_base, 60, _recipe_files("node-base")),
+        _image_part(
+            "kindest-node",
+            nodes.build_kindest_node,
+            60,
+            _recipe_files("kube-proxy"),
+            (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER),
+        ),
+        _image_part("node-core", partial(nodes.build_node_image, "node-core"), 25, _recipe_files("node-core"), NODE_IMAGE_SETTINGS),
+        _image_part("node-app", partial(nodes.build_node_image, "node-app"), 20, settings=NODE_IMAGE_SETTINGS),
+        *(_image_part(part, partial(_build_with_pip, part), 20, _recipe_files(part)) for part in ("workload", "locust")),
+        _dockerfile_part("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
+        _dockerfile_part("consul-template", 3, {"consul-template": golang.binary_path("consul-template")}, "Dockerfile"),
+        _dockerfile_part("otel-collector", 3, {"otelcol-contrib": golang.binary_path("otelcol-contrib")}, "Dockerfile"),
+        _dockerfile_part("filebeat", 3, {"filebeat": golang.binary_path("filebeat")}, "Dockerfile"),
+        _dockerfile_part(DOCKERD_FLUENTD.part, 5, {"fluentd-collector": golang.binary_path("fluentd-collector")}),
+        *(_dockerfile_part(vault, 3, {"vault": golang.binary_path(vault)}, "Dockerfile") for vault in vaults),
+        *(_dockerfile_part(part, expect_s, {}) for part, expect_s in SIMPLE_IMAGE_BUILD_S.items()),
+        *(
+            _image_part(consul, partial(_build_consul, consul), 3, _recipe_files("consul", "Dockerfile"), (linked.LINKED_MODULES_LABEL,))
+            for consul in consuls
+        ),
     )
     return next(part for part in table if part.name == name)
 
 
-def _node_dockerd() -> Part:
+def _dockerd_node_part() -> Part:
     """Return the dockerd node's part, which is rebuilt whenever the app node image changes."""
-    base = by_part("node-app").tag
+    base = image_of_part("node-app").tag
     made_from = containers.image_id(base)
     if made_from is None:
-        raise Refused(f"make {by_part(DOCKERD.part).tag}", f"it is made from {base}, which is not here", "lab images ensure")
-    return _image_part(DOCKERD.part, node_dockerd, 60, _recipe(DOCKERD.part), (made_from,))
+        raise Refused(f"make {image_of_part(DOCKERD.part).tag}", f"it is made from {base}, which is not here", "lab images ensure")
+    return _image_part(DOCKERD.part, build_dockerd_node, 60, _recipe_files(DOCKERD.part), (made_from,))
 
 
-def _image_part(part: str, make: Make, expect_s: float, files: tuple[Path, ...] = (), settings: tuple[str, ...] = ()) -> Part:
-    image = by_part(part)
+def _image_part(part: str, make: BuildFunction, expect_s: float, files: tuple[Path, ...] = (), settings: tuple[str, ...] = ()) -> Part:
+    image = image_of_part(part)
     made = containers.removing_old_image(image.stamp, make)
-    return Part(part, made, containers.present, image.needs, files, (image.tag, *settings), expect_s, stamp=image.stamp)
+    return Part(part, made, containers.is_image_present, image.needs, files, (image.tag, *settings), expect_s, stamp=image.stamp)
 
 
-def _from_dockerfile(part: str, expect_s: float, extra: Mapping[str, Path], *files: str) -> Part:
+def _dockerfile_part(part: str, expect_s: float, extra: Mapping[str, Path], *files: str) -> Part:
     """Return a part that builds an image from the `extra` files and its folder below images/, which all its versions share."""
-    image = by_part(part)
+    image = image_of_part(part)
     recipe = image.name or part
-    return _image_part(part, lambda context: containers.build(context, recipe, image.tag, extra), expect_s, _recipe(recipe, *files))
+    return _image_part(
+        part, lambda context: containers.build_image(context, recipe, image.tag, extra), expect_s, _recipe_files(recipe, *files)
+    )
 
 
 def _build_consul(part: str, context: BuildContext) -> dict[str, Any]:
     """Build a Consul image with a label that lists the linked Go modules, for the history of a run."""
-    program = golang.binary(part)
-    return containers.build(context, "consul", by_part(part).tag, {"consul": program}, linked.label(program))
+    program = golang.binary_path(part)
+    return containers.build_image(context, "consul", image_of_part(part).tag, {"consul": program}, linked.linked_modules_label(program))
 
 
-def _recipe(name: str, *files: str) -> tuple[Path, ...]:
+def _recipe_files(name: str, *files: str) -> tuple[Path, ...]:
     """Return the files of images/NAME whose change causes a new build; all, unless some are named."""
     folder = project() / "images" / name
     return tuple(folder / file for file in files) if files else (folder,)
@@ -176,15 +192,15 @@ def _build_with_pip(part: str, context: BuildContext) -> dict[str, Any]:
     """
     candidates = (os.environ.get("PIP_CERT", ""), os.environ.get("SSL_CERT_FILE", ""), *CA_BUNDLES)
     bundle = next((Path(path) for path in candidates if path and Path(path).is_file()), None)
-    return containers.build(context, part, by_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
+    return containers.build_image(context, part, image_of_part(part).tag, {"host-ca.crt": bundle} if bundle else {})
 
 
 def remove_built_images(progress: Progress) -> None:
     """Remove the images and files that the lab has built or pulled, and nothing else."""
     with progress.step("Deleting everything that was built") as step:
-        nodes.clean_work()
+        nodes.remove_build_leftovers()
         for stamp in (cache() / "stamps").glob("*.json"):  # The stamps also cover other versions of each image.
-            made = last_made(stamp.stem)
+            made = last_build_result(stamp.stem)
             if "tag" in made and containers.image_id(made["tag"]) == made["image"]:
                 step.say(made["tag"])
                 shell.attempt(["docker", "image", "rm", "--force", made["tag"]], timeout_s=120)
@@ -205,6 +221,6 @@ def _empty_folder(path: Path) -> None:
         shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
 
 
-def timings() -> dict[str, float]:
+def read_build_times_s() -> dict[str, float]:
     """Return the seconds that each part took when it was last built."""
     return {name: entry["took_s"] for name, entry in read_json(cache() / "logs" / "timings.json").items()}

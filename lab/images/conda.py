@@ -16,7 +16,7 @@ FETCH_S_MAX = 600.0
 
 
 @dataclass(frozen=True, slots=True)
-class Prebuilt:
+class PrebuiltPackages:
     """Lists conda-forge packages whose programs are pinned by hash.
 
     Args:
@@ -28,18 +28,18 @@ class Prebuilt:
     smoke_test: tuple[str, ...]
 
 
-PREBUILT = {
-    "kubernetes": Prebuilt(
+PREBUILT_PACKAGES = {
+    "kubernetes": PrebuiltPackages(
         tuple(f"kubernetes-{part} =={versions.KUBERNETES} {versions.KUBERNETES_BUILD}" for part in ("server", "node", "client")),
         ("kubeadm", "version"),
     ),
-    "kind": Prebuilt((f"kubernetes-kind =={versions.KIND} {versions.KIND_BUILD}",), ("kind", "version")),
-    "coredns": Prebuilt((f"coredns =={versions.COREDNS_PREBUILT} {versions.COREDNS_PREBUILT_BUILD}",), ("coredns", "-version")),
+    "kind": PrebuiltPackages((f"kubernetes-kind =={versions.KIND} {versions.KIND_BUILD}",), ("kind", "version")),
+    "coredns": PrebuiltPackages((f"coredns =={versions.COREDNS_PREBUILT} {versions.COREDNS_PREBUILT_BUILD}",), ("coredns", "-version")),
 }
 """Each key names the folder below images/ whose programs.lock holds the hashes."""
 
 
-def download(context: BuildContext, recipe: str, names: Sequence[str]) -> list[Path]:
+def download_programs(context: BuildContext, recipe: str, names: Sequence[str]) -> list[Path]:
     """Download the packages `PREBUILT[recipe]`, and move the named programs into the cache's bin folder.
 
     Raises:
@@ -50,13 +50,13 @@ def download(context: BuildContext, recipe: str, names: Sequence[str]) -> list[P
     context.step.say(f"conda-forge, log {context.log}")
     work = cache() / "work" / f"{context.log.stem}-prebuilt"
     try:
-        wheel.install(versions.CONDA_WHEEL, work / "venv")
+        wheel.install_into_venv(versions.CONDA_WHEEL, work / "venv")
         argv = [str(work / "venv" / "bin" / "python"), str(project() / "images" / "kubernetes" / "install.py")]
-        shell.run([*argv, str(work / "env"), *PREBUILT[recipe].packages], timeout_s=FETCH_S_MAX, log=context.log)
+        shell.run([*argv, str(work / "env"), *PREBUILT_PACKAGES[recipe].packages], timeout_s=FETCH_S_MAX, log=context.log)
         programs = work / "env" / "bin"
-        lockfile.check(programs, lockfile.read(recipe, "programs.lock"))
-        program, *arguments = PREBUILT[recipe].smoke_test
+        lockfile.verify_checksums(programs, lockfile.read_checksums(recipe, "programs.lock"))
+        program, *arguments = PREBUILT_PACKAGES[recipe].smoke_test
         shell.run([str(programs / program), *arguments], timeout_s=60, log=context.log)
-        return [golang.move_atomically(programs / name, golang.binary(name)) for name in names]
+        return [golang.move_atomically(programs / name, golang.binary_path(name)) for name in names]
     finally:
         shutil.rmtree(work, ignore_errors=True)

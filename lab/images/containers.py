@@ -14,7 +14,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters import shell
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache, project
-from lab.images.parts import BuildContext, Make, last_made
+from lab.images.parts import BuildContext, BuildFunction, last_build_result
 
 CLASSIC_BUILDER = {"DOCKER_BUILDKIT": "0"}
 """This selects the engine's built-in builder, which needs no extra package and finds base images in the engine's store."""
@@ -33,7 +33,7 @@ COMMITTED_IMAGE_LABEL = "LABEL cascade-lab.bake=done"
 BUILD_STAGE_LABEL = "cascade-lab.stage"
 """Temporary stages in images/*/Dockerfile carry this label; the engine keeps them as a build cache."""
 
-PROXIES = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
+PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY")
 
 
 def image_id(tag: str) -> str | None:
@@ -52,7 +52,7 @@ def image_ids() -> dict[str, str]:
     return dict(line.split() for line in listed.splitlines())
 
 
-def present(made: Mapping[str, Any]) -> bool:
+def is_image_present(made: Mapping[str, Any]) -> bool:
     """Return whether the engine still has the stamp's image, and restore its tag if that was moved or removed."""
     here = image_id(made["tag"])
     if here != made["image"] and image_id(made["image"]) == made["image"]:
@@ -61,12 +61,12 @@ def present(made: Mapping[str, Any]) -> bool:
     return bool(here == made["image"])
 
 
-def made_image(tag: str) -> dict[str, Any]:
+def image_stamp(tag: str) -> dict[str, Any]:
     """Return the stamp of a part that builds an image."""
     return {"tag": tag, "image": image_id(tag)}
 
 
-def build(
+def build_image(
     context: BuildContext, recipe: str, tag: str, extra: Mapping[str, Path], image_labels: Mapping[str, str] | None = None
 ) -> dict[str, Any]:
     """Build images/RECIPE/Dockerfile with additional files in its context.
@@ -82,28 +82,28 @@ def build(
     argv = ["docker", "build", "--network", "host", "--force-rm", "--pull=false", "--tag", tag]
     for name, text in (image_labels or {}).items():
         argv += ["--label", f"{name}={text}"]
-    for name in PROXIES:
+    for name in PROXY_VARIABLES:
         argv += ["--build-arg", name] if name in os.environ else []
-    with archive(f"context-{recipe}") as context_tar:
-        _pack(context_tar, project() / "images" / recipe, extra)
+    with temporary_tar_path(f"context-{recipe}") as context_tar:
+        _pack_build_context(context_tar, project() / "images" / recipe, extra)
         shell.run([*argv, "-"], timeout_s=BUILD_S_MAX, log=context.log, env=CLASSIC_BUILDER, stdin=context_tar)
-    return made_image(tag)
+    return image_stamp(tag)
 
 
-def removing_old_image(stamp: str, make: Make) -> Make:
+def removing_old_image(stamp: str, make: BuildFunction) -> BuildFunction:
     """Wrap `make` so that it removes the image that this part built before."""
 
     def replace(context: BuildContext) -> dict[str, Any]:
-        before = last_made(stamp)
+        before = last_build_result(stamp)
         made = make(context)
         if before and before["image"] != made["image"]:
-            remove_unused(before["image"])
+            remove_unused_image(before["image"])
         return made
 
     return replace
 
 
-def remove_unused(image: str) -> None:
+def remove_unused_image(image: str) -> None:
     """Remove an image of the lab, unless it has a tag or a container uses it."""
     named = shell.attempt(["docker", "image", "inspect", "--format", "{{len .RepoTags}}", image], timeout_s=60)
     if named.out.strip() == "0":
@@ -111,7 +111,7 @@ def remove_unused(image: str) -> None:
 
 
 @contextlib.contextmanager
-def archive(name: str) -> Iterator[Path]:
+def temporary_tar_path(name: str) -> Iterator[Path]:
     """Yield a path for a tar file, and remove the file on exit."""
     path = cache() / "work" / f"{name}-{uuid.uuid4().hex[:8]}.tar"
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -121,7 +121,7 @@ def archive(name: str) -> Iterator[Path]:
         path.unlink(missing_ok=True)
 
 
-def _pack(path: Path, folder: Path, extra: Mapping[str, Path]) -> None:
+def _pack_build_context(path: Path, folder: Path, extra: Mapping[str, Path]) -> None:
     """Pack a folder and the extra files with fixed owners and times, so that the builder can use its cache."""
 
     def normalize(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
@@ -140,7 +140,7 @@ def _pack(path: Path, folder: Path, extra: Mapping[str, Path]) -> None:
 
 
 @contextlib.contextmanager
-def container(image: str) -> Iterator[str]:
+def temporary_container(image: str) -> Iterator[str]:
     """Run an idle temporary container and yield its name; remove it and its volumes on exit."""
     name = f"cascade-lab-bake-{uuid.uuid4().hex[:8]}"
     argv = [
@@ -162,11 +162,11 @@ def container(image: str) -> Iterator[str]:
         shell.run(argv, timeout_s=300)
         yield name
     finally:
-        remove(name)
+        remove_container(name)
 
 
 @retry(retry=retry_if_exception_type(LabError), stop=stop_after_attempt(REMOVE_TRIES), reraise=True)
-def remove(name: str) -> None:
+def remove_container(name: str) -> None:
     """Remove a container and its volumes, if it exists.
 
     Raises:
@@ -178,12 +178,12 @@ def remove(name: str) -> None:
     shell.run(["docker", "rm", "--force", "--volumes", name], timeout_s=120)
 
 
-def exec_in(name: str, command: Sequence[str]) -> str:
+def exec_in_container(name: str, command: Sequence[str]) -> str:
     """Run a command in a container and return its output."""
     return shell.run(["docker", "exec", name, *command], timeout_s=120)
 
 
-def labels(tag: str) -> dict[str, str]:
+def read_image_labels(tag: str) -> dict[str, str]:
     """Return an image's labels."""
     output = shell.run(["docker", "image", "inspect", "--format", "{{json .Config.Labels}}", tag], timeout_s=60)
     return json.loads(output) or {}

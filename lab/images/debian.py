@@ -7,7 +7,7 @@ from lab.adapters import shell
 from lab.core.paths import cache, project
 from lab.images import containers, versions
 from lab.images.parts import BuildContext
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 
 BOOTSTRAP_S_MAX = 1800.0
 """debootstrap takes 35 s with a fast mirror."""
@@ -15,11 +15,11 @@ BOOTSTRAP_S_MAX = 1800.0
 EMPTIED_FOLDERS = ("usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info", "var/lib/apt/lists", "var/cache/apt", "var/log")
 """These folders are emptied, as in Debian's official slim images."""
 
-DPKG = "\n".join([*(f"path-exclude /{path}/*" for path in EMPTIED_FOLDERS[:4]), "force-unsafe-io"]) + "\n"
+DPKG_CONFIG = "\n".join([*(f"path-exclude /{path}/*" for path in EMPTIED_FOLDERS[:4]), "force-unsafe-io"]) + "\n"
 """An interrupted build starts again, so dpkg need not wait for the disk after each file; Debian's official images have this too."""
 
 
-def debian(context: BuildContext) -> dict[str, Any]:
+def build_debian_image(context: BuildContext) -> dict[str, Any]:
     """Run debootstrap (in a mount namespace, so that an interrupt leaves no mounts) and import the result as an image.
 
     Signatures are checked with Debian's key for this release, because other distributions may only have older keys.
@@ -34,13 +34,13 @@ def debian(context: BuildContext) -> dict[str, Any]:
     for path in EMPTIED_FOLDERS:
         for entry in (root / path).iterdir() if (root / path).is_dir() else ():
             shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
-    (root / "etc/dpkg/dpkg.cfg.d/cascade-lab").write_text(DPKG)
+    (root / "etc/dpkg/dpkg.cfg.d/cascade-lab").write_text(DPKG_CONFIG)
     (root / "etc/apt/apt.conf.d/cascade-lab").write_text('Acquire::Languages "none";\nAPT::Install-Recommends "false";\n')
     for name in ("etc/resolv.conf", "etc/hostname"):
         (root / name).unlink(missing_ok=True)
-    tag = by_part("debian").tag
+    tag = image_of_part("debian").tag
     context.step.say("importing it as an image")
     pack = ["tar", "--create", "--numeric-owner", "--one-file-system", "--directory", str(root), "."]
     shell.pipe(pack, ["docker", "import", "--change", 'CMD ["bash"]', "-", tag], timeout_s=600, log=context.log)
     shutil.rmtree(root)
-    return containers.made_image(tag)
+    return containers.image_stamp(tag)

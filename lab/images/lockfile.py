@@ -9,13 +9,13 @@ from lab.core.errors import LabError
 from lab.core.paths import project
 
 
-def read(recipe: str, name: str) -> dict[str, str]:
+def read_checksums(recipe: str, name: str) -> dict[str, str]:
     """Read the lock file images/RECIPE/NAME, and return the SHA-256 by file name."""
     lines = (project() / "images" / recipe / name).read_text().splitlines()
     return {file: digest for digest, file in (line.split() for line in lines if line and not line.startswith("#"))}
 
 
-def digests(path: Path) -> dict[str, str]:
+def compute_checksums(path: Path) -> dict[str, str]:
     """Return the SHA-256 of every file in a folder."""
     by_name = {}
     for entry in sorted(path.iterdir()):
@@ -24,9 +24,9 @@ def digests(path: Path) -> dict[str, str]:
     return by_name
 
 
-def check(path: Path, locked: Mapping[str, str]) -> None:
+def verify_checksums(path: Path, locked: Mapping[str, str]) -> None:
     """Delete the folder and raise an error unless it has exactly the locked files."""
-    here = digests(path)
+    here = compute_checksums(path)
     wrong = sorted(name for name in here.keys() | locked.keys() if here.get(name) != locked.get(name))
     if wrong:
         shutil.rmtree(path)

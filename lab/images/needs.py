@@ -33,13 +33,13 @@ BUILD_REQUIREMENTS: dict[ImageSource, BuildRequirements] = {
 """A running cluster was measured at 8 GB with pulled images, 10 GiB with built ones, and 12 GiB with a compiled Kubernetes. The rest is
 room for runs."""
 
-DISK_TO_RUN = 5 * GIB
+RUN_DISK_BYTES = 5 * GIB
 """The nodes' file systems and logs need this much, in addition to the images."""
 
 
-def disk_bytes(way: ImageSource, missing: float) -> int:
+def needed_disk_bytes(way: ImageSource, missing: float) -> int:
     """Return the disk space needed if this share (0 to 1) of the images is missing."""
-    return round(DISK_TO_RUN + missing * (BUILD_REQUIREMENTS[way].disk_bytes - DISK_TO_RUN))
+    return round(RUN_DISK_BYTES + missing * (BUILD_REQUIREMENTS[way].disk_bytes - RUN_DISK_BYTES))
 
 
 def require_disk_space(way: ImageSource, missing: float) -> None:
@@ -49,7 +49,7 @@ def require_disk_space(way: ImageSource, missing: float) -> None:
         Refused: there is not enough.
     """
     cache().mkdir(parents=True, exist_ok=True)
-    needed, free = disk_bytes(way, missing), shutil.disk_usage(cache()).free
+    needed, free = needed_disk_bytes(way, missing), shutil.disk_usage(cache()).free
     if free < needed:
         raise Refused(
             f"{way} the images",

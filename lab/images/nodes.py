@@ -19,12 +19,17 @@ from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache, project
 from lab.images import containers, golang, versions
 from lab.images.parts import BuildContext
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 
-VERSION = f"v{versions.KUBERNETES}"
-NO_PROXY = "ENV " + " ".join(f'{name}=""' for name in containers.PROXIES)
+KUBERNETES_VERSION = f"v{versions.KUBERNETES}"
+CLEAR_PROXY_VARIABLES = "ENV " + " ".join(f'{name}=""' for name in containers.PROXY_VARIABLES)
 """The docker command gives the user's proxies to every container, and a committed image would keep them for good."""
-AS_NODE = ('ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]', "CMD []", NO_PROXY, containers.COMMITTED_IMAGE_LABEL)
+NODE_IMAGE_CHANGES = (
+    'ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]',
+    "CMD []",
+    CLEAR_PROXY_VARIABLES,
+    containers.COMMITTED_IMAGE_LABEL,
+)
 IMPORT_S_MAX = 600.0
 """Importing 1 GB takes 20 s on 2 cores."""
 
@@ -59,60 +64,69 @@ REMOVE_FUSE_SNAPSHOTTER = r"sed -i '/^\[proxy_plugins\]/,/containerd-fuse-overla
 """This script removes a snapshotter that only rootless engines have. Elsewhere containerd keeps retrying its socket, which costs 2 % of
 a core per node."""
 
-REMOVE_HOOK = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >new.json && mv new.json cri-base.json"
+REMOVE_CONTAINER_HOOK = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >new.json && mv new.json cri-base.json"
 """This script removes kind's container hook, which the lab does not need and which takes 5 % of all CPU while the pods start."""
 
-NO_STORAGE = "rm -f /kind/manifests/default-storage.yaml"
+REMOVE_VOLUME_PROVISIONER = "rm -f /kind/manifests/default-storage.yaml"
 """This script removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
 
-ADAPT_NODE = f"{DROP_RESOURCE_LIMITS}\n{REMOVE_FUSE_SNAPSHOTTER}\n{NO_STORAGE}"
+ADAPT_NODE = f"{DROP_RESOURCE_LIMITS}\n{REMOVE_FUSE_SNAPSHOTTER}\n{REMOVE_VOLUME_PROVISIONER}"
 """This script applies the lab's changes to a published node image."""
 
 
-def node_base(context: BuildContext) -> dict[str, Any]:
+def build_node_base(context: BuildContext) -> dict[str, Any]:
     """Build the base of the node image: Debian with systemd, containerd and the files of kind's Go module."""
     kind = golang.module_folder(context, f"sigs.k8s.io/kind@v{versions.KIND}")
-    return containers.build(context, "node-base", by_part("node-base").tag, {"kind": kind / "images" / "base" / "files"})
+    return containers.build_image(context, "node-base", image_of_part("node-base").tag, {"kind": kind / "images" / "base" / "files"})
 
 
-def kindest_node(context: BuildContext) -> dict[str, Any]:
+def build_kindest_node(context: BuildContext) -> dict[str, Any]:
     """Build a node image like kind's own: node-base with Kubernetes and the images that kubeadm needs."""
     wanted = kubeadm_images()
     ours = {name: f"cascade-lab/{name}:{tag.rpartition(':')[2]}" for name, tag in wanted.items()}
     for name, tag in ours.items():
         context.step.say(f"image {tag}, log {context.log}")
-        _program_image(context, name, tag)
-    with containers.container(by_part("node-base").tag) as container:
+        _build_program_image(context, name, tag)
+    with containers.temporary_container(image_of_part("node-base").tag) as container:
         for name in ("kubeadm", "kubelet", "kubectl"):
-            shell.run(["docker", "cp", str(golang.binary(name)), f"{container}:/usr/bin/{name}"], timeout_s=120)
-        containers.exec_in(container, ["sh", "-c", f"chown root:root /usr/bin/kube* && printf {VERSION} > /kind/version"])
+            shell.run(["docker", "cp", str(golang.binary_path(name)), f"{container}:/usr/bin/{name}"], timeout_s=120)
+        containers.exec_in_container(
+            container, ["sh", "-c", f"chown root:root /usr/bin/kube* && printf {KUBERNETES_VERSION} > /kind/version"]
+        )
         pause = wanted["pause"].replace("/", r"\/")
-        containers.exec_in(container, ["sed", "-i", f's/sandbox_image = .*/sandbox_image = "{pause}"/', "/etc/containerd/config.toml"])
-        containers.exec_in(container, ["sh", "-c", DROP_RESOURCE_LIMITS])
-        containers.exec_in(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
+        containers.exec_in_container(
+            container, ["sed", "-i", f's/sandbox_image = .*/sandbox_image = "{pause}"/', "/etc/containerd/config.toml"]
+        )
+        containers.exec_in_container(container, ["sh", "-c", DROP_RESOURCE_LIMITS])
+        containers.exec_in_container(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
         import_images(context, container, list(ours.values()), names=dict(zip(ours.values(), wanted.values(), strict=True)))
-        made = commit(container, by_part("kindest-node").tag)
+        made = commit_node_image(container, image_of_part("kindest-node").tag)
     shell.attempt(["docker", "image", "rm", *ours.values()], timeout_s=120)  # The node image has copies.
     return made
 
 
 def adapt_published_node(source: str, tag: str) -> dict[str, Any]:
     """Apply the lab's changes to a published node image, and give it a name of the lab."""
-    with containers.container(source) as container:
-        containers.exec_in(container, ["sh", "-c", ADAPT_NODE])
-        return commit(container, tag)
+    with containers.temporary_container(source) as container:
+        containers.exec_in_container(container, ["sh", "-c", ADAPT_NODE])
+        return commit_node_image(container, tag)
 
 
 def build_node_image(part: str, context: BuildContext) -> dict[str, Any]:
     """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/PART."""
-    with containers.container(by_part("kindest-node").tag) as container:
-        containers.exec_in(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
-        containers.exec_in(container, ["sh", "-c", REMOVE_HOOK])
+    with containers.temporary_container(image_of_part("kindest-node").tag) as container:
+        containers.exec_in_container(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
+        containers.exec_in_container(container, ["sh", "-c", REMOVE_CONTAINER_HOOK])
         for unit in sorted((project() / "images" / part).glob("*.service")):
             shell.run(["docker", "cp", str(unit), f"{container}:/etc/systemd/system/{unit.name}"], timeout_s=60)
-            containers.exec_in(container, ["systemctl", "enable", unit.name])
-        import_images(context, container, [by_part(need).tag for need in by_part(part).needs if need != "kindest-node"], drop=UNUSED_IMAGES)
-        return commit(container, by_part(part).tag)
+            containers.exec_in_container(container, ["systemctl", "enable", unit.name])
+        import_images(
+            context,
+            container,
+            [image_of_part(need).tag for need in image_of_part(part).needs if need != "kindest-node"],
+            drop=UNUSED_IMAGES,
+        )
+        return commit_node_image(container, image_of_part(part).tag)
 
 
 def import_images(
@@ -128,7 +142,7 @@ def import_images(
         names: new names in the node, by tag, for images that are renamed.
     """
     with running_containerd(container) as ctr:
-        _remove(ctr, refs_of(shell.run([*ctr, "list"], timeout_s=60), drop))
+        _remove_references(ctr, references_to_images(shell.run([*ctr, "list"], timeout_s=60), drop))
         context.step.say(f"importing {len(tags)} images, log {context.log}")
         # --all-platforms would fail: the archive of a pulled image lists platforms whose layers the engine does not have.
         importer = ["docker", "exec", "--interactive", *ctr[2:], "import", "--no-unpack", "--digests", "-"]
@@ -144,7 +158,7 @@ def import_images(
             shell.run([*ctr, "tag", f"docker.io/{tag}", name], timeout_s=60)
         stored = shell.run([*ctr, "list", "--quiet"], timeout_s=60).split()
         # Otherwise the archive's index would keep removed images.
-        _remove(ctr, [name for name in stored if name.startswith("import-") or name.removeprefix("docker.io/") in (names or {})])
+        _remove_references(ctr, [name for name in stored if name.startswith("import-") or name.removeprefix("docker.io/") in (names or {})])
 
 
 @contextlib.contextmanager
@@ -156,7 +170,7 @@ def running_containerd(container: str) -> Iterator[list[str]]:
     shell.run(["docker", "exec", container, "sh", "-c", STOP_CONTAINERD], timeout_s=60)
 
 
-def refs_of(listing: str, names: Sequence[str]) -> list[str]:
+def references_to_images(listing: str, names: Sequence[str]) -> list[str]:
     """Return all references to these images. containerd keeps an image until all of its names and digests are removed.
 
     Args:
@@ -168,35 +182,39 @@ def refs_of(listing: str, names: Sequence[str]) -> list[str]:
     return [ref for ref, _, digest in rows if digest in digests]
 
 
-def _remove(ctr: Sequence[str], refs: Sequence[str]) -> None:
+def _remove_references(ctr: Sequence[str], refs: Sequence[str]) -> None:
     if refs:
         shell.run([*ctr, "remove", "--sync", *refs], timeout_s=120)
 
 
-def commit(container: str, tag: str) -> dict[str, Any]:
+def commit_node_image(container: str, tag: str) -> dict[str, Any]:
     """Stop a container and commit it as an image that starts like kind's nodes. Committing a running container would pause it, and it
     could stay paused.
     """
     shell.run(["docker", "kill", container], timeout_s=60)
-    shell.run(["docker", "commit", *(word for change in AS_NODE for word in ("--change", change)), container, tag], timeout_s=600)
-    return containers.made_image(tag)
+    shell.run(
+        ["docker", "commit", *(word for change in NODE_IMAGE_CHANGES for word in ("--change", change)), container, tag], timeout_s=600
+    )
+    return containers.image_stamp(tag)
 
 
 def kubeadm_images() -> dict[str, str]:
     """Return the image names by program, as this version of kubeadm expects them."""
-    listed = shell.run([str(golang.binary("kubeadm")), "config", "images", "list", f"--kubernetes-version={VERSION}"], timeout_s=60)
+    listed = shell.run(
+        [str(golang.binary_path("kubeadm")), "config", "images", "list", f"--kubernetes-version={KUBERNETES_VERSION}"], timeout_s=60
+    )
     return {tag.rsplit(":", 1)[0].rsplit("/", 1)[-1]: tag for tag in listed.split()}
 
 
-def _program_image(context: BuildContext, name: str, tag: str) -> None:
+def _build_program_image(context: BuildContext, name: str, tag: str) -> None:
     """Build an image with one program that needs no library; for kube-proxy also with iptables."""
-    program = golang.binary(name)
+    program = golang.binary_path(name)
     if name == "kube-proxy":
-        containers.build(context, "kube-proxy", tag, {"program": program})
+        containers.build_image(context, "kube-proxy", tag, {"program": program})
         return
     path = "/coredns" if name == "coredns" else "/pause" if name == "pause" else f"/usr/local/bin/{name}"
     env_path = "ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-    with containers.archive(name) as tar:
+    with containers.temporary_tar_path(name) as tar:
         _tar_program(tar, program, path)
         argv = ["docker", "import", "--change", env_path, "--change", f'ENTRYPOINT ["{path}"]', str(tar), tag]
         shell.run(argv, timeout_s=120, log=context.log)
@@ -235,11 +253,11 @@ def _wait_for_containerd(container: str) -> None:
     raise Unavailable("start containerd in a node image", ran.err.strip()[-500:], f"docker logs {container}")
 
 
-def clean_work() -> None:
+def remove_build_leftovers() -> None:
     """Remove the work folders and containers of interrupted builds."""
     shutil.rmtree(cache() / "work", ignore_errors=True)
     left = shell.run(
         ["docker", "ps", "--all", "--quiet", "--filter", f"label={containers.TEMPORARY_CONTAINER_LABEL}"], timeout_s=60
     ).split()
     for container in left:
-        containers.remove(container)
+        containers.remove_container(container)

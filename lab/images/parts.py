@@ -25,7 +25,7 @@ class BuildContext:
     """This maps the name of each dependency to the `made` entry of its stamp."""
 
 
-Make = Callable[[BuildContext], dict[str, Any]]
+BuildFunction = Callable[[BuildContext], dict[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class Part:
     """
 
     name: str
-    make: Make
+    make: BuildFunction
     present: Callable[[Mapping[str, Any]], bool]
     needs: tuple[str, ...] = ()
     files: tuple[Path, ...] = ()
@@ -57,7 +57,7 @@ class Part:
     """
 
 
-def key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
+def cache_key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
     """Return a hash of everything that a part is built from: its recipe, its settings and the results of its dependencies."""
     digest = hashlib.sha256()
     digest.update(json.dumps([part.name, part.settings]).encode())
@@ -72,12 +72,12 @@ def key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
 def cached_result(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str, Any] | None:
     """Return the stored result of a part, if it is up to date and still exists."""
     stamp = read_json(stamp_path(part.stamp or part.name))
-    if stamp.get("key") != key(part, made) or not part.present(stamp["made"]):
+    if stamp.get("key") != cache_key(part, made) or not part.present(stamp["made"]):
         return None
     return dict(stamp["made"])
 
 
-def last_made(stamp: str) -> dict[str, Any]:
+def last_build_result(stamp: str) -> dict[str, Any]:
     """Return the last stored result of a part, even if it is outdated or gone; empty if it was never built."""
     return dict(read_json(stamp_path(stamp)).get("made", {}))
 
@@ -94,7 +94,7 @@ def write_stamp(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mappi
     """Write the stamp file, which records that the image or program is built."""
     path = stamp_path(part.stamp or part.name)
     path.parent.mkdir(parents=True, exist_ok=True)
-    write_atomically(path, json.dumps({"key": key(part, made), "made": result}, indent=1))
+    write_atomically(path, json.dumps({"key": cache_key(part, made), "made": result}, indent=1))
 
 
 def stamp_path(name: str) -> Path:
@@ -102,12 +102,12 @@ def stamp_path(name: str) -> Path:
     return cache() / "stamps" / f"{name}.json"
 
 
-def files_present(made: Mapping[str, Any]) -> bool:
+def are_files_present(made: Mapping[str, Any]) -> bool:
     """Return whether all `files` of a stamp (sizes by path) exist with their recorded size."""
     return all(Path(path).is_file() and Path(path).stat().st_size == size for path, size in made["files"].items())
 
 
-def files_made(*paths: Path) -> dict[str, Any]:
+def files_stamp(*paths: Path) -> dict[str, Any]:
     """Return the stamp of a part that builds files."""
     digest = hashlib.sha256()
     for path in paths:

@@ -8,23 +8,29 @@ from typing import Any
 from lab.core.errors import LabError
 from lab.core.paths import project
 from lab.images import conda, golang, versions
-from lab.images.golang import Program
+from lab.images.golang import GoProgram
 from lab.images.needs import require_disk_space
-from lab.images.parts import BuildContext, Part, files_made, files_present
+from lab.images.parts import BuildContext, Part, are_files_present, files_stamp
 from lab.images.slim import BEATS, VAULT
 
-KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubeadm", "kubectl")
+KUBERNETES_PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubeadm", "kubectl")
 
 
-def _kubernetes() -> Program:
+def _kubernetes_program() -> GoProgram:
     major, minor, _ = versions.KUBERNETES.split(".")
     facts = {"gitVersion": f"v{versions.KUBERNETES}", "gitMajor": major, "gitMinor": minor, "gitTreeState": "clean"}
     homes = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
     linker_variables = tuple(f"{home}.{name}={value}" for home in homes for name, value in facts.items())
-    return Program("kubernetes", tuple(f"k8s.io/kubernetes/cmd/{name}" for name in KUBERNETES), KUBERNETES, linker_variables, expect_s=420)
+    return GoProgram(
+        "kubernetes",
+        tuple(f"k8s.io/kubernetes/cmd/{name}" for name in KUBERNETES_PROGRAMS),
+        KUBERNETES_PROGRAMS,
+        linker_variables,
+        expect_s=420,
+    )
 
 
-def _consul(version: str, expect_s: float) -> Program:
+def _consul_program(version: str, expect_s: float) -> GoProgram:
     """Describe Consul at a version of `versions.CONSUL_RECIPES`. The 1.2 versions get their release name, without which 1.2.2 reports
     "1.2.2-dev".
     """
@@ -32,48 +38,48 @@ def _consul(version: str, expect_s: float) -> Program:
     main = "github.com/hashicorp/consul"
     names = ("consul",) if recipe == "consul" else (f"consul={recipe}",)
     linker_variables = (f"{main}/version.GitDescribe={version}",) if version.startswith("1.2.") else ()
-    return Program(recipe, (main,), names, linker_variables, expect_s=expect_s)
+    return GoProgram(recipe, (main,), names, linker_variables, expect_s=expect_s)
 
 
 PROGRAMS = (
-    _kubernetes(),
-    Program("coredns", (".",), ("coredns",), expect_s=100),
+    _kubernetes_program(),
+    GoProgram("coredns", (".",), ("coredns",), expect_s=100),
     # etcd has the same go.mod as CoreDNS, so that the packages they share are compiled once. conda-forge and Debian only have etcd 3.4.
-    Program("coredns", ("go.etcd.io/etcd/server/v3",), ("server=etcd",), expect_s=80, name="etcd"),
-    _consul(versions.CONSUL, expect_s=120),
-    Program("pause", (".",), ("pause",), expect_s=3),
-    Program("vault", (VAULT,), ("vault",), flags=("-tags=vault",), slimmed_module=VAULT, expect_s=80),
-    Program("consul-template", ("github.com/hashicorp/consul-template",), ("consul-template",), expect_s=60),
-    _consul("1.2.2-newgossip", expect_s=120),
-    _consul("1.2.3", expect_s=160),
-    _consul("1.22.3", expect_s=440),
-    Program(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
-    Program("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.
-    Program("otel-collector", (".",), ("otelcol-contrib",), expect_s=260),
-    Program("filebeat", (".",), ("filebeat",), slimmed_module=BEATS, expect_s=150),
-    Program("fluentd-collector", (".",), ("fluentd-collector",), expect_s=40),
+    GoProgram("coredns", ("go.etcd.io/etcd/server/v3",), ("server=etcd",), expect_s=80, name="etcd"),
+    _consul_program(versions.CONSUL, expect_s=120),
+    GoProgram("pause", (".",), ("pause",), expect_s=3),
+    GoProgram("vault", (VAULT,), ("vault",), flags=("-tags=vault",), slimmed_module=VAULT, expect_s=80),
+    GoProgram("consul-template", ("github.com/hashicorp/consul-template",), ("consul-template",), expect_s=60),
+    _consul_program("1.2.2-newgossip", expect_s=120),
+    _consul_program("1.2.3", expect_s=160),
+    _consul_program("1.22.3", expect_s=440),
+    GoProgram(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
+    GoProgram("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.
+    GoProgram("otel-collector", (".",), ("otelcol-contrib",), expect_s=260),
+    GoProgram("filebeat", (".",), ("filebeat",), slimmed_module=BEATS, expect_s=150),
+    GoProgram("fluentd-collector", (".",), ("fluentd-collector",), expect_s=40),
 )
 
 
-def part(name: str) -> Part:
+def go_program_part(name: str) -> Part:
     """Return the part `go-kind`, or `go-NAME` for one of `PROGRAMS`."""
     if name == "go-kind":
         make = partial(_download_or_compile, "kind", ("kind",), _compile_kind)
-        return Part(name, make, files_present, (), _pins("kind"), (golang.toolchain(), versions.KIND), expect_s=30)
+        return Part(name, make, are_files_present, (), _recipe_files("kind"), (golang.toolchain_version(), versions.KIND), expect_s=30)
     program = next(program for program in PROGRAMS if name == f"go-{program.name or program.recipe}")
     settings = (
-        golang.toolchain(),
+        golang.toolchain_version(),
         *program.packages,
         *program.names,
         *program.linker_variables,
         *program.flags,
         *filter(None, [program.slimmed_module]),
     )
-    make = partial(_download_or_compile, program.name or program.recipe, program.names, partial(golang.build, program=program))
-    return Part(name, make, files_present, (), _pins(program.recipe), settings, program.expect_s)
+    make = partial(_download_or_compile, program.name or program.recipe, program.names, partial(golang.compile_program, program=program))
+    return Part(name, make, are_files_present, (), _recipe_files(program.recipe), settings, program.expect_s)
 
 
-def _pins(recipe: str) -> tuple[Path, ...]:
+def _recipe_files(recipe: str) -> tuple[Path, ...]:
     folder = project() / "images" / recipe
     return tuple(sorted(entry for entry in folder.iterdir() if entry.suffix in {".go", ".mod", ".sum", ".lock", ".py"}))
 
@@ -85,15 +91,15 @@ def _download_or_compile(
 
     The expected time of such a part is that of compiling, so that it starts early in either case.
     """
-    if name in conda.PREBUILT:
+    if name in conda.PREBUILT_PACKAGES:
         try:
-            return files_made(*conda.download(context, name, programs))
+            return files_stamp(*conda.download_programs(context, name, programs))
         except LabError as failed:
             context.log.write_text(f"{failed}\n")
             if name == "kubernetes":
                 require_disk_space("compile", missing=1.0)
-    return files_made(*compile_all(context))
+    return files_stamp(*compile_all(context))
 
 
 def _compile_kind(context: BuildContext) -> list[Path]:
-    return [golang.install(context, f"sigs.k8s.io/kind@v{versions.KIND}", "kind")]
+    return [golang.install_module(context, f"sigs.k8s.io/kind@v{versions.KIND}", "kind")]

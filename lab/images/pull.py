@@ -7,17 +7,17 @@ from typing import Any
 from lab.adapters import shell
 from lab.core.errors import LabError, Unavailable
 from lab.images import containers, golang, nodes, target
-from lab.images.parts import BuildContext, Part, files_made, files_present, last_made
-from lab.images.table import IMAGES, Image, by_part
+from lab.images.parts import BuildContext, Part, are_files_present, files_stamp, last_build_result
+from lab.images.table import IMAGES, Image, image_of_part
 
 PULL_S_MAX = 1800.0
 """This allows for the 350 MB of kindest/node at 2 Mbit/s."""
 
-OFFICIAL = frozenset(image.part for image in IMAGES if image.pulled_from)
+PULLABLE_PARTS = frozenset(image.part for image in IMAGES if image.pulled_from)
 """The images of these parts can be pulled."""
 
 
-class NotPulled(Unavailable):
+class ImageNotPulled(Unavailable):
     """The registry answers but does not provide this image."""
 
     def __init__(self, part: str, source: str, cause: str) -> None:
@@ -28,40 +28,40 @@ class NotPulled(Unavailable):
 
 def pulled_parts() -> frozenset[str]:
     """Return the parts whose images were last pulled, not built."""
-    return frozenset(part for part in OFFICIAL if "pulled" in last_made(by_part(part).stamp))
+    return frozenset(part for part in PULLABLE_PARTS if "pulled" in last_build_result(image_of_part(part).stamp))
 
 
-def part(image: Image, registry: str = "") -> Part:
+def pulled_image_part(image: Image, registry: str = "") -> Part:
     """Return a part that pulls an official image.
 
     It is up to date whichever registry it came from.
     """
-    make = containers.removing_old_image(image.stamp, partial(_pull, image=image, registry=registry))
+    make = containers.removing_old_image(image.stamp, partial(_pull_image, image=image, registry=registry))
     adapted = (nodes.ADAPT_NODE,) if image.part == "kindest-node" else ()
     settings = ("pulled", str(image.pulled_from), image.tag, *adapted)
-    return Part(image.part, make, containers.present, settings=settings, expect_s=60, stamp=image.stamp)
+    return Part(image.part, make, containers.is_image_present, settings=settings, expect_s=60, stamp=image.stamp)
 
 
-def kubectl() -> Part:
-    """Return a part that copies `kubectl` from the pulled node image, or the user's own if that one cannot run on this machine."""
+def kubectl_part() -> Part:
+    """Return a part that copies `kubectl_part` from the pulled node image, or the user's own if that one cannot run on this machine."""
 
     def make(context: BuildContext) -> dict[str, Any]:
-        program = golang.binary("kubectl")
+        program = golang.binary_path("kubectl")
         program.parent.mkdir(parents=True, exist_ok=True)
         if not target.is_native_platform():
             if (own := shell.which("kubectl")) is None:
                 raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
             program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
             shutil.copy(own, program)
-            return files_made(program)
-        with containers.container(str(context.made["kindest-node"]["image"])) as container:
+            return files_stamp(program)
+        with containers.temporary_container(str(context.made["kindest-node"]["image"])) as container:
             shell.run(["docker", "cp", f"{container}:/usr/bin/kubectl", str(program)], timeout_s=120)
-        return files_made(program)
+        return files_stamp(program)
 
-    return Part("kubectl", make, files_present, ("kindest-node",), expect_s=3)
+    return Part("kubectl", make, are_files_present, ("kindest-node",), expect_s=3)
 
 
-def _pull(context: BuildContext, image: Image, registry: str) -> dict[str, Any]:
+def _pull_image(context: BuildContext, image: Image, registry: str) -> dict[str, Any]:
     asked = str(image.pulled_from)
     if registry:  # Other registries have the same tag, but not the publisher's digest.
         asked = f"{registry}/{asked.partition('@')[0]}"
@@ -72,12 +72,12 @@ def _pull(context: BuildContext, image: Image, registry: str) -> dict[str, Any]:
     try:
         shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_S_MAX, log=context.log)
     except LabError as refused:
-        raise NotPulled(image.part, asked, refused.cause) from refused
+        raise ImageNotPulled(image.part, asked, refused.cause) from refused
     if image.part == "kindest-node":
         made = nodes.adapt_published_node(here, image.tag)
     else:
         shell.run(["docker", "tag", here, image.tag], timeout_s=60)
-        made = containers.made_image(image.tag)
+        made = containers.image_stamp(image.tag)
     if not was_present:
         shell.run(["docker", "image", "rm", here], timeout_s=60)
     return {**made, "pulled": asked}

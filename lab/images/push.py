@@ -15,10 +15,10 @@ from lab.core.progress import Progress
 from lab.images import containers, target
 from lab.images.parts import read_json
 
-RECORD_FILE = "pushed.json"
+PUSHED_IMAGES_FILE = "pushed.json"
 PUSH_TIMEOUT_S = 1800.0
 """The largest image has 200 MB, which takes 13 minutes at 2 Mbit/s."""
-NO_REPOSITORY = re.compile(r"name[ _]unknown|repository .*(does not exist|not found)", re.IGNORECASE)
+NO_REPOSITORY_ERROR = re.compile(r"name[ _]unknown|repository .*(does not exist|not found)", re.IGNORECASE)
 ECR_HOST = re.compile(r"\d+[.]dkr[.]ecr(?:-fips)?[.](?P<region>[a-z0-9-]+)[.]amazonaws[.]com(?:[.]cn)?")
 
 
@@ -33,12 +33,12 @@ class PushedImage:
 
 def last_registry() -> str | None:
     """Return the registry that this machine pushed to last, if any."""
-    return next(reversed(read_json(cache() / RECORD_FILE)), None)
+    return next(reversed(read_json(cache() / PUSHED_IMAGES_FILE)), None)
 
 
 def pushed_images(registry: str) -> dict[str, PushedImage]:
     """Return the images that this machine has pushed to the registry, by tag."""
-    return {tag: PushedImage(**fields) for tag, fields in read_json(cache() / RECORD_FILE).get(registry, {}).items()}
+    return {tag: PushedImage(**fields) for tag, fields in read_json(cache() / PUSHED_IMAGES_FILE).get(registry, {}).items()}
 
 
 def outdated_tags(registry: str, tags: Sequence[str]) -> list[str]:
@@ -47,7 +47,7 @@ def outdated_tags(registry: str, tags: Sequence[str]) -> list[str]:
     return [tag for tag in tags if (image := containers.image_id(tag)) and (tag not in pushed or pushed[tag].image != image)]
 
 
-def push(progress: Progress, registry: str, tags: Sequence[str]) -> None:
+def push_tags(progress: Progress, registry: str, tags: Sequence[str]) -> None:
     """Push images from the local engine to the registry.
 
     Raises:
@@ -60,10 +60,10 @@ def push(progress: Progress, registry: str, tags: Sequence[str]) -> None:
             result = _docker_push(tag, name)
             if result.code or not (digest := re.search(r"digest: (sha256:[0-9a-f]{64})", result.out)):
                 raise _push_error(result.err.strip()[-300:], names[index:])
-        records = read_json(cache() / RECORD_FILE)
-        pushed = PushedImage(containers.image_id(tag) or "", digest[1], target.architecture())
+        records = read_json(cache() / PUSHED_IMAGES_FILE)
+        pushed = PushedImage(containers.image_id(tag) or "", digest[1], target.engine_architecture())
         records[registry] = {**records.pop(registry, {}), tag: asdict(pushed)}
-        write_atomically(cache() / RECORD_FILE, json.dumps(records, indent=1))
+        write_atomically(cache() / PUSHED_IMAGES_FILE, json.dumps(records, indent=1))
 
 
 def _docker_push(tag: str, name: str) -> shell.ExitResult:
@@ -79,7 +79,7 @@ def _push_error(cause: str, remaining: Sequence[str]) -> LabError:
     tried, host = f"push {remaining[0]}", remaining[0].partition("/")[0]
     if needs_login(cause) or "denied" in cause:
         return Refused(tried, cause, f"docker login {host}, then run it again")
-    if not NO_REPOSITORY.search(cause):
+    if not NO_REPOSITORY_ERROR.search(cause):
         return Unavailable(tried, cause, f"check that this machine reaches {host}, then run it again")
     repositories = " ".join(dict.fromkeys(name.partition("/")[2].rpartition(":")[0] for name in remaining))
     if ecr := ECR_HOST.fullmatch(host):

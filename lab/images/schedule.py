@@ -19,15 +19,15 @@ from lab.core.progress import Progress
 from lab.images import target
 from lab.images.parts import BuildContext, Part, cached_result, read_json, write_stamp
 
-WORKERS = 2
+BUILD_WORKERS = 2
 """Two workers let compiling and downloading overlap; more would only need more memory."""
 
-Made = dict[str, dict[str, Any]]
-Outcome = tuple[dict[str, Any], float | None]
+BuildResults = dict[str, dict[str, Any]]
+TimedBuildResult = tuple[dict[str, Any], float | None]
 """An Outcome holds a part's result and its build time in seconds, which is None if the part was up to date."""
 
 
-def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: Callable[[], None] = lambda: None) -> Made:
+def build_parts(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: Callable[[], None] = lambda: None) -> BuildResults:
     """Build all missing parts.
 
     Args:
@@ -40,7 +40,7 @@ def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: C
         Refused: a tool is missing and the lab cannot install it.
         LabError: from the first part that failed; finished parts are kept.
     """
-    made: Made = {}
+    made: BuildResults = {}
     left = _skip_present(parts, made)
     if not left:
         return made
@@ -53,26 +53,26 @@ def make_all(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup: C
     packages.install_missing(tools, progress)
     with _cache_lock():
         cleanup()
-        return _make(parts, left, made, progress, clock)
+        return _build_in_parallel(parts, left, made, progress, clock)
 
 
-def _make(parts: Sequence[Part], left: list[Part], made: Made, progress: Progress, clock: Clock) -> Made:
+def _build_in_parallel(parts: Sequence[Part], left: list[Part], made: BuildResults, progress: Progress, clock: Clock) -> BuildResults:
     critical_paths = critical_path_s(parts)
     halted = Event()
-    running: dict[Future[Outcome], Part] = {}
-    with ThreadPoolExecutor(WORKERS) as pool:
+    running: dict[Future[TimedBuildResult], Part] = {}
+    with ThreadPoolExecutor(BUILD_WORKERS) as pool:
         try:
             while left or running:
                 ready = [part for part in left if set(part.needs) <= made.keys()]
-                for part in sorted(ready, key=lambda part: -critical_paths[part.name])[: WORKERS - len(running)]:
+                for part in sorted(ready, key=lambda part: -critical_paths[part.name])[: BUILD_WORKERS - len(running)]:
                     left.remove(part)
-                    running[pool.submit(_make_part, part, dict(made), progress, clock, halted)] = part
+                    running[pool.submit(_build_part, part, dict(made), progress, clock, halted)] = part
                 done, _ = wait(running, return_when=FIRST_COMPLETED)
                 for future in done:
                     name = running.pop(future).name
                     made[name], took_s = future.result()
                     if took_s is not None:
-                        _note_time(name, took_s, clock.utc().isoformat(timespec="seconds"))
+                        _record_build_time(name, took_s, clock.utc().isoformat(timespec="seconds"))
         except BaseException:
             halted.set()
             shell.terminate_all()
@@ -116,7 +116,7 @@ def _cache_lock() -> Iterator[None]:
         yield
 
 
-def _skip_present(parts: Sequence[Part], made: Made) -> list[Part]:
+def _skip_present(parts: Sequence[Part], made: BuildResults) -> list[Part]:
     left = []
     for part in in_dependency_order(parts):
         before = cached_result(part, made) if set(part.needs) <= made.keys() else None
@@ -127,7 +127,7 @@ def _skip_present(parts: Sequence[Part], made: Made) -> list[Part]:
     return left
 
 
-def _make_part(part: Part, made: Made, progress: Progress, clock: Clock, halted: Event) -> Outcome:
+def _build_part(part: Part, made: BuildResults, progress: Progress, clock: Clock, halted: Event) -> TimedBuildResult:
     before = cached_result(part, made)  # A rebuilt dependency may give the same result.
     if before is not None:
         return before, None
@@ -144,7 +144,7 @@ def _make_part(part: Part, made: Made, progress: Progress, clock: Clock, halted:
     return result, clock.now_s() - start
 
 
-def _note_time(name: str, took_s: float, ended_utc: str) -> None:
+def _record_build_time(name: str, took_s: float, ended_utc: str) -> None:
     path = cache() / "logs" / "timings.json"
     times = read_json(path)
     times[name] = {"took_s": round(took_s, 1), "ended_utc": ended_utc}

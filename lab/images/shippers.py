@@ -8,23 +8,23 @@ from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.images import build, containers, golang, pull
-from lab.images.parts import last_made
-from lab.images.table import ON_REQUEST, Image
-from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, STOCK, Shipper
+from lab.images.parts import last_build_result
+from lab.images.table import ON_REQUEST_IMAGES, Image
+from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, STOCK_SHIPPERS, Shipper
 
 
-def lab_images(shippers: Iterable[Shipper]) -> list[Image]:
+def buildable_images(shippers: Iterable[Shipper]) -> list[Image]:
     """Return the images of these shippers that the lab pulls or builds on request."""
     tags = {shipper.image for shipper in shippers}
-    return [image for image in ON_REQUEST if image.tag in tags]
+    return [image for image in ON_REQUEST_IMAGES if image.tag in tags]
 
 
 def has_stock_image(shipper: Shipper) -> bool:
     """Return whether the shipper runs the image of a stock shipper, and not the user's image or the lab's own logger."""
-    return any(shipper.image == stock.image for stock in STOCK if stock.image)
+    return any(shipper.image == stock.image for stock in STOCK_SHIPPERS if stock.image)
 
 
-def provide(progress: Progress, shippers: Iterable[Shipper]) -> None:
+def ensure_shipper_images(progress: Progress, shippers: Iterable[Shipper]) -> None:
     """Pull the makers' images if the lab's other images were pulled, and build those that cannot be pulled.
 
     Raises:
@@ -33,29 +33,29 @@ def provide(progress: Progress, shippers: Iterable[Shipper]) -> None:
     """
     shippers = list(shippers)
     for shipper in shippers:
-        if not _is_available(progress, shipper):
+        if not _is_image_available(progress, shipper):
             raise Refused(
                 f"use the shipper {shipper.name}", f"Docker does not have the image {shipper.image}", f"docker pull {shipper.image}"
             )
-    for image in lab_images(shippers):
-        made = last_made(image.stamp)
+    for image in buildable_images(shippers):
+        made = last_build_result(image.stamp)
         if image.pulled_from and ("pulled" in made or (not made and pull.pulled_parts())):
-            with contextlib.suppress(pull.NotPulled):
-                build.build_missing(progress, [pull.part(image)])
+            with contextlib.suppress(pull.ImageNotPulled):
+                build.build_missing(progress, [pull.pulled_image_part(image)])
                 continue
         if any(need.startswith("go-") for need in image.needs):
-            golang.prepare(progress)
+            golang.ensure_toolchain(progress)
         build.build_missing(progress, build.with_dependencies([image.part], pull.pulled_parts()))
 
 
-def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Experiment, list[str]]:
+def without_unavailable_shippers(progress: Progress, experiment: Experiment) -> tuple[Experiment, list[str]]:
     """Return the experiment without the compared shippers whose image cannot be had, and a line for the user about each such image."""
     compared = experiment.workload.compared_shippers
     by_image = {SHIPPERS[name].image: SHIPPERS[name] for name in compared}
     absent = {
         image: [name for name in compared if SHIPPERS[name].image == image]
         for image, one in by_image.items()
-        if not _is_available(progress, one)
+        if not _is_image_available(progress, one)
     }
     if not absent:
         return experiment, []
@@ -68,9 +68,9 @@ def without_unavailable(progress: Progress, experiment: Experiment) -> tuple[Exp
     return experiment.model_copy(update={"workload": workload}), lines
 
 
-def _is_available(progress: Progress, shipper: Shipper) -> bool:
+def _is_image_available(progress: Progress, shipper: Shipper) -> bool:
     """Return whether the lab can make the shipper's image or the engine has it. A stock image is pulled if a registry answers."""
-    if shipper.image in ("", SHIPPERS[DEFAULT_SHIPPER].image) or lab_images([shipper]) or containers.image_id(shipper.image):
+    if shipper.image in ("", SHIPPERS[DEFAULT_SHIPPER].image) or buildable_images([shipper]) or containers.image_id(shipper.image):
         return True
     if not has_stock_image(shipper) or not pull.pulled_parts():
         return False

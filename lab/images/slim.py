@@ -12,7 +12,7 @@ KEPT_BACKENDS = frozenset(
 )
 """These backends are kept. Each is the last component of a package name."""
 
-BACKEND = re.compile(
+BACKEND_IMPORT = re.compile(
     r'^\t(?:(\w+) )?"github\.com/hashicorp/vault'
     r"(?:-plugin-|/(?:builtin/credential|builtin/logical|physical|plugins/(?:helper/)?database|command/agent/auth)/)"
     r'(?:[\w-]+-)?(\w+)(?:/plugin)?"\n',
@@ -23,8 +23,8 @@ BACKEND = re.compile(
 BACKEND_LIST_FILES = ("command/commands.go", "command/agent.go", "helper/builtinplugins/registry.go")
 """These files list all backends, one per line."""
 
-SEALS = "command/server/seal"
-CLOUD_SEAL = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault):\n.*\n\n")
+SEALS_FOLDER = "command/server/seal"
+CLOUD_SEAL_CASE = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault):\n.*\n\n")
 
 UNUSED_BEATS_PLUGIN = re.compile(
     r'^\t(?:_|m\d) "github\.com/elastic/beats/v7/\w+/'
@@ -63,11 +63,11 @@ def copy_vault_without_backends(source: Path, target: Path) -> None:
     (target / "go.mod").write_text(f"module {VAULT}\n")
     for name in BACKEND_LIST_FILES:
         (target / name).write_text(strip_backends(target.joinpath(name).read_text(), KEPT_BACKENDS))
-    for entry in (target / SEALS).glob("server_seal_*.go"):
+    for entry in (target / SEALS_FOLDER).glob("server_seal_*.go"):
         if entry.stem != "server_seal_transit":
             entry.unlink()
-    seals = target / SEALS / "server_seal.go"
-    seals.write_text(CLOUD_SEAL.sub("", seals.read_text()))
+    seals = target / SEALS_FOLDER / "server_seal.go"
+    seals.write_text(CLOUD_SEAL_CASE.sub("", seals.read_text()))
 
 
 def strip_backends(text: str, used: Collection[str]) -> str:
@@ -80,7 +80,7 @@ def strip_backends(text: str, used: Collection[str]) -> str:
         gone.append(backend[1] or backend[2])
         return ""
 
-    text = BACKEND.sub(keep, text)
+    text = BACKEND_IMPORT.sub(keep, text)
     return re.sub(rf"^.*\b(?:{'|'.join(gone)})\.\w.*\n", "", text, flags=re.MULTILINE)
 
 

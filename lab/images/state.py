@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from typing import Literal
 
 from lab.images import containers
-from lab.images.parts import last_made
-from lab.images.table import IMAGES, ON_REQUEST, Image
+from lab.images.parts import last_build_result
+from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image
 
-Origin = Literal["built", "pulled", "unknown", ""]
+ImageOrigin = Literal["built", "pulled", "unknown", ""]
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,25 +16,25 @@ class ImageState:
 
     image: Image
     present: bool
-    source: Origin
+    source: ImageOrigin
 
 
-def status() -> list[ImageState]:
+def image_states() -> list[ImageState]:
     """Return the state of every image, in the order of the table."""
     here = containers.image_ids()
-    return [ImageState(image, image.tag in here, _source(image, here.get(image.tag))) for image in (*IMAGES, *ON_REQUEST)]
+    return [ImageState(image, image.tag in here, _image_origin(image, here.get(image.tag))) for image in (*IMAGES, *ON_REQUEST_IMAGES)]
 
 
-def missing() -> float:
+def missing_image_share() -> float:
     """Return the share (0 to 1) of the runtime images that have no stamp in the cache. This needs no engine."""
-    made = [bool(last_made(image.stamp)) for image in IMAGES if image.on != "build"]
+    made = [bool(last_build_result(image.stamp)) for image in IMAGES if image.on != "build"]
     return made.count(False) / len(made)
 
 
-def _source(image: Image, image_id: str | None) -> Origin:
+def _image_origin(image: Image, image_id: str | None) -> ImageOrigin:
     if image_id is None:
         return ""
-    made = last_made(image.stamp)
+    made = last_build_result(image.stamp)
     if made.get("image") != image_id:
         return "unknown"
     return "pulled" if "pulled" in made else "built"

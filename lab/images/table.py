@@ -43,24 +43,24 @@ class Image:
         return self.tag.replace("/", "-").replace(":", "-")
 
 
-def _release(name: str, version: str, on: str) -> Image:
+def _other_version_image(name: str, version: str, on: str) -> Image:
     """Describe another version of a Go program's image."""
     recipe = f"{name}-{version}"
     return Image(recipe, version, ("debian", f"go-{recipe}"), on, f"Go modules with the pins in images/{recipe}", name=name)
 
 
-NODE = f"v{versions.KUBERNETES}"
+NODE_IMAGE_VERSION = f"v{versions.KUBERNETES}"
 
 IMAGES: tuple[Image, ...] = (
     Image("debian", versions.DEBIAN, (), "build", "debootstrap, minbase, without manuals", f"debian:{versions.DEBIAN}-slim"),
-    Image("node-base", NODE, ("debian", "go-kind"), "build", "Debian's systemd and containerd with kind's own files"),
+    Image("node-base", NODE_IMAGE_VERSION, ("debian", "go-kind"), "build", "Debian's systemd and containerd with kind's own files"),
     Image(
         "kindest-node",
-        NODE,
+        NODE_IMAGE_VERSION,
         ("node-base", "go-kubernetes", "go-coredns", "go-etcd", "go-pause"),
         "node",
         "node-base with Kubernetes and CoreDNS from conda-forge; etcd and pause from Go modules",
-        f"kindest/node:{NODE}@{versions.NODE_DIGEST}",
+        f"kindest/node:{NODE_IMAGE_VERSION}@{versions.NODE_DIGEST}",
         name="node",
     ),
     # Consul is never pulled: compared versions must be built with the same toolchain (lab/images/versions.py).
@@ -88,22 +88,34 @@ IMAGES: tuple[Image, ...] = (
     Image("node-agent", "1", ("python",), "beside", "Python for lab/agent"),
     Image(
         "node-core",
-        NODE,
+        NODE_IMAGE_VERSION,
         ("kindest-node", "kafka", "consul", "vault", "haproxy", "consul-template"),
         "node",
         "the node image with the core's images in its store",
     ),
-    Image("node-app", NODE, ("kindest-node", "workload", "consul"), "node", "the node image with the workload's images in its store"),
+    Image(
+        "node-app",
+        NODE_IMAGE_VERSION,
+        ("kindest-node", "workload", "consul"),
+        "node",
+        "the node image with the workload's images in its store",
+    ),
 )
 
 
-ON_REQUEST: tuple[Image, ...] = (
-    *(_release("consul", version, "core app") for version in versions.CONSUL_RECIPES if version != versions.CONSUL),
-    _release("vault", versions.VAULT_RAFT, "core"),
-    Image(DOCKERD.part, NODE, ("go-cri-dockerd",), "node", "the app node's image with Debian's dockerd, and cri-dockerd from Go modules"),
+ON_REQUEST_IMAGES: tuple[Image, ...] = (
+    *(_other_version_image("consul", version, "core app") for version in versions.CONSUL_RECIPES if version != versions.CONSUL),
+    _other_version_image("vault", versions.VAULT_RAFT, "core"),
+    Image(
+        DOCKERD.part,
+        NODE_IMAGE_VERSION,
+        ("go-cri-dockerd",),
+        "node",
+        "the app node's image with Debian's dockerd, and cri-dockerd from Go modules",
+    ),
     Image(
         DOCKERD_FLUENTD.part,
-        NODE,
+        NODE_IMAGE_VERSION,
         (DOCKERD.part, "go-fluentd-collector"),
         "node",
         "the same with Docker's logging driver fluentd and images/fluentd-collector",
@@ -131,6 +143,6 @@ ON_REQUEST: tuple[Image, ...] = (
 """Only some experiments need these images. They are built on first use, and loaded into the nodes of the running cluster."""
 
 
-def by_part(part: str) -> Image:
+def image_of_part(part: str) -> Image:
     """Return the image that a part builds."""
-    return next(image for image in (*IMAGES, *ON_REQUEST) if image.part == part)
+    return next(image for image in (*IMAGES, *ON_REQUEST_IMAGES) if image.part == part)

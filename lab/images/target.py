@@ -9,7 +9,7 @@ from lab.core.errors import Refused
 HOST_ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 
 
-def architecture() -> str:
+def engine_architecture() -> str:
     """Return the engine's architecture, as Go and registries name it; this machine's if no engine answers."""
     ask = ["docker", "version", "--format", "{{.Server.Arch}}"]
     return (shell.which("docker") and shell.attempt(ask, timeout_s=60).out.strip()) or HOST_ARCH
@@ -17,7 +17,7 @@ def architecture() -> str:
 
 def is_native_platform() -> bool:
     """Return whether the images' programs also run on this machine."""
-    return sys.platform == "linux" and architecture() == HOST_ARCH
+    return sys.platform == "linux" and engine_architecture() == HOST_ARCH
 
 
 def require_same_platform() -> None:
@@ -28,7 +28,7 @@ def require_same_platform() -> None:
     """
     if not is_native_platform():
         raise Refused(
-            f"build Debian and Kubernetes for linux/{architecture()}",
+            f"build Debian and Kubernetes for linux/{engine_architecture()}",
             f"this machine is {sys.platform}/{HOST_ARCH}, so their images must come from a container registry",
             "lab images pull, or with a mirror: lab images pull --registry HOST:PORT",
         )

@@ -12,7 +12,7 @@ INSTALL_S_MAX = 900.0
 """This allows for 60 MB at 0.6 Mbit/s."""
 
 
-def install(requirement: str, venv: Path) -> None:
+def install_into_venv(requirement: str, venv: Path) -> None:
     """Create the virtual environment `venv`, and install the package into it.
 
     The environment gets no pip, which would require Debian's python3-venv. The lab's own pip, or else uv, installs the package.

@@ -135,7 +135,7 @@ def fingerprint(overlay: Overlay, manifests: Path) -> str:
                 content = path.read_bytes()
                 digest.update(f"{name.as_posix()} {len(content)}\n".encode() + content)
     if overlay.shipper_pods:
-        digest.update(json.dumps(shipper_objects.component(overlay.shipper_pods)).encode())
+        digest.update(json.dumps(shipper_objects.component_files(overlay.shipper_pods)).encode())
     return digest.hexdigest()[:16]
 
 
@@ -174,7 +174,7 @@ def write(overlay: Overlay, pods: int, folder: Path | None = None) -> Path:
     folder.mkdir(parents=True, exist_ok=True)
     files = {"kustomization.yaml": kustomization(overlay, paths.project() / "manifests", folder, pods)}
     if overlay.shipper_pods:
-        files |= {f"shippers/{name}": content for name, content in shipper_objects.component(overlay.shipper_pods).items()}
+        files |= {f"shippers/{name}": content for name, content in shipper_objects.component_files(overlay.shipper_pods).items()}
     for name, content in files.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(json.dumps(content, indent=1, ensure_ascii=False), encoding="utf-8")  # JSON is YAML.

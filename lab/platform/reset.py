@@ -22,7 +22,7 @@ from lab.platform.overlays import Overlay
 from lab.platform.redeploy import restore_deployment
 from lab.platform.shipper_pods import refuse_crashing_shipper
 from lab.platform.wait import wait_until
-from lab.shippers.objects import COLLECTOR
+from lab.shippers.objects import COLLECTOR_NAME
 
 SETTLE_ALLOWED_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""
@@ -49,7 +49,7 @@ CORE_PODS = {"vault": INSTANCE_COUNTS[DEFAULT_STORAGE], "balancer": 1, "consul":
 the new lock.
 """
 CORE_KINDS = {"vault": "statefulsets", "balancer": "deployments", "consul": "statefulsets", "kafka": "statefulsets"}
-COLLECTORS = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR}"
+COLLECTORS = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR_NAME}"
 
 
 class StaleGossipMembers(Aborted):
@@ -237,7 +237,7 @@ def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]
     core = {**CORE_PODS, "vault": INSTANCE_COUNTS[overlay.vault]} if overlay.consul_and_vault else {"kafka": 1}
     if not overlay.logging:
         del core["kafka"]
-    return {COLLECTOR: len(cluster.app_nodes), **core} if overlay.collects else core
+    return {COLLECTOR_NAME: len(cluster.app_nodes), **core} if overlay.collects else core
 
 
 @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
@@ -254,7 +254,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
     """
 
     def left() -> str | None:
-        pods = _describe_remaining([pod for name in (COLLECTOR, *CORE_PODS) for pod in kube.pods(label_selector(name))])
+        pods = _describe_remaining([pod for name in (COLLECTOR_NAME, *CORE_PODS) for pod in kube.pods(label_selector(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
 
     overlays.record_applied(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again

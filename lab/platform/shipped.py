@@ -14,10 +14,10 @@ from lab.shippers.table import Shipper
 LINE_ID_PATTERN = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
 """The message of each line starts with its pod and sequence number (images/workload/app.py). JSON, MessagePack and protobuf all store
 these characters unchanged, at any depth and in any order of fields."""
-LINE_START = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
+LINE_START_PATTERN = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
 """A logger that drops the message can still be counted if it keeps the start of the line."""
-SAMPLE_BYTES = 400
-CHECKPOINT_S = 3.0
+UNREADABLE_SAMPLE_BYTES = 400
+CHECKPOINT_INTERVAL_S = 3.0
 """The time at which a lost line was written is known to this precision."""
 
 
@@ -42,33 +42,33 @@ class Arrivals:
         self.unreadable = b""
         self.arrived_s = self.gaps_changed_s = now_s
 
-    def highest(self, pod: str) -> int:
+    def highest_number(self, pod: str) -> int:
         """Return the highest sequence number of this pod that arrived, or 0."""
         return len(self.seen.get(pod, b"\1")) - 1
 
-    def unread(self) -> int:
+    def unread_lines(self) -> int:
         """Estimate the lines that are in the topic but not counted yet. Many shippers together can write faster than the lab reads."""
-        return max(0, self.end_offset - self.offset) * self.total() // max(1, self.offset)
+        return max(0, self.end_offset - self.offset) * self.counted_lines() // max(1, self.offset)
 
-    def total(self) -> int:
+    def counted_lines(self) -> int:
         """Return the number of counted lines, with duplicates."""
         return sum(self.distinct.copy().values()) + self.duplicates
 
     def add(self, raw: bytes, now_s: float) -> None:
         """Count the lines in the batches of one fetch."""
-        lines_before, gaps_before = self.distinct.total(), self._gaps()
+        lines_before, gaps_before = self.distinct.total(), self._count_gaps()
         numbers: defaultdict[bytes, list[int]] = defaultdict(list)
         offset = self.offset
         for batch in split_batches(raw):
-            for pod, number in self._lines(batch):
+            for pod, number in self._find_line_ids(batch):
                 numbers[pod].append(int(number))
             offset = batch.next_offset
         for pod, arrived in numbers.items():
-            self._mark(pod.decode(), arrived)
+            self._mark_arrived(pod.decode(), arrived)
         self.offset = offset
         if self.distinct.total() > lines_before:
             self.arrived_s = now_s
-        if self._gaps() != gaps_before:
+        if self._count_gaps() != gaps_before:
             self.gaps_changed_s = now_s
 
     def forget_pods_except(self, pods: Collection[str]) -> None:
@@ -76,14 +76,14 @@ class Arrivals:
         for pod in self.seen.keys() - pods:
             del self.seen[pod], self.distinct[pod]
 
-    def _lines(self, batch: Batch) -> list[tuple[bytes, bytes]]:
-        lines = LINE_ID_PATTERN.findall(batch.payload) or LINE_START.findall(batch.payload)
+    def _find_line_ids(self, batch: Batch) -> list[tuple[bytes, bytes]]:
+        lines = LINE_ID_PATTERN.findall(batch.payload) or LINE_START_PATTERN.findall(batch.payload)
         if batch.records and not lines:
-            self.unreadable = batch.payload[:SAMPLE_BYTES]
+            self.unreadable = batch.payload[:UNREADABLE_SAMPLE_BYTES]
         # A record that has a line both raw and parsed has its marker twice in a row, which is no duplicate.
         return lines if len(lines) <= batch.records else [line for line, _ in groupby(lines)]
 
-    def _mark(self, pod: str, numbers: list[int]) -> None:
+    def _mark_arrived(self, pod: str, numbers: list[int]) -> None:
         seen = self.seen.setdefault(pod, bytearray(b"\1"))
         seen.extend(bytes(max(0, max(numbers) + 1 - len(seen))))
         new = 0
@@ -93,8 +93,8 @@ class Arrivals:
         self.distinct[pod] += new
         self.duplicates += len(numbers) - new
 
-    def _gaps(self) -> int:
-        return sum(map(self.highest, self.seen)) - self.distinct.total()
+    def _count_gaps(self) -> int:
+        return sum(map(self.highest_number, self.seen)) - self.distinct.total()
 
 
 class TopicFollower:
@@ -137,14 +137,14 @@ class TopicFollower:
                     arrivals.end_offset = end
                 behind = [shipper for shipper in behind if self.arrivals[shipper.name].offset < ends[shipper.name]]
 
-    def checkpoint(self, written: Mapping[str, int]) -> None:
-        """Remember how many lines each pod has written, at most every `CHECKPOINT_S`."""
-        if not self.checkpoints or self._clock.now_s() - self.checkpoints[-1][0] >= CHECKPOINT_S:
+    def record_checkpoint(self, written: Mapping[str, int]) -> None:
+        """Remember how many lines each pod has written, at most every `CHECKPOINT_INTERVAL_S`."""
+        if not self.checkpoints or self._clock.now_s() - self.checkpoints[-1][0] >= CHECKPOINT_INTERVAL_S:
             self.checkpoints.append((self._clock.now_s(), written))
 
     def lines(self) -> int:
         """Return the number of lines that arrived in all topics, with duplicates."""
-        return sum(arrivals.total() + arrivals.unread() for arrivals in self.arrivals.values())
+        return sum(arrivals.counted_lines() + arrivals.unread_lines() for arrivals in self.arrivals.values())
 
     def close(self) -> None:
         """Close the connection to the broker."""

@@ -9,12 +9,12 @@ from lab.adapters.kube import NAME_LABEL, PODS, Kube, Object
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.nodes import Nodes, in_parallel
 from lab.platform.shipped import Arrivals
-from lab.shippers.objects import COLLECTOR, MARKER
+from lab.shippers.objects import COLLECTOR_NAME, SHIPPER_NAME_VARIABLE
 from lab.shippers.table import DEFAULT_SHIPPER, Shipper
 
-SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR})"
+SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 """This label selector matches all pods that can have a shipper."""
-LOG_LINES = 12
+LOG_TAIL_LINES = 12
 _IMAGE_IS_MISSING = re.compile(r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)", re.IGNORECASE)
 """This matches the reason and message of a waiting container whose image will not arrive by itself, unlike after a time-out."""
 _EGRESS_RULES = [
@@ -43,7 +43,7 @@ def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
     for pod in pods:
         statuses = {status.get("name"): status for status in pod.get("status", {}).get("containerStatuses", ())}
         for spec in pod.get("spec", {}).get("containers", ()):
-            shipper = next((variable.get("value") for variable in spec.get("env", ()) if variable["name"] == MARKER), None)
+            shipper = next((variable.get("value") for variable in spec.get("env", ()) if variable["name"] == SHIPPER_NAME_VARIABLE), None)
             if shipper and (status := statuses.get(spec["name"])):
                 yield ShipperContainer(
                     shipper,
@@ -75,7 +75,7 @@ def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
             raise Refused(f"start the shipper {container.shipper}", cause, "correct its config or command, and run again")
 
 
-def nothing_shipped(kube: Kube, shipper: Shipper, arrivals: Arrivals, waited_s: float) -> Aborted:
+def nothing_shipped_error(kube: Kube, shipper: Shipper, arrivals: Arrivals, waited_s: float) -> Aborted:
     """Return the error for a shipper from which no line has arrived, with a sample of its records or the end of its log."""
     if arrivals.unreadable:
         return Aborted(
@@ -98,13 +98,13 @@ def nothing_shipped(kube: Kube, shipper: Shipper, arrivals: Arrivals, waited_s: 
 
 def _log_tail(kube: Kube, container: ShipperContainer) -> str:
     try:
-        return kube.text(f"{PODS}/{container.pod}/log?{urlencode({'container': container.name, 'tailLines': LOG_LINES})}")
+        return kube.text(f"{PODS}/{container.pod}/log?{urlencode({'container': container.name, 'tailLines': LOG_TAIL_LINES})}")
     except LabError:  # The lab's role on an existing cluster does not include pods/log.
         return f"(not readable; see kubectl --namespace lab logs {container.pod} --container {container.name})"
 
 
 def _indented(log: str) -> str:
-    return "\n".join(f"           {line[:500]}" for line in log.strip().splitlines()[-LOG_LINES:] or ["(nothing)"])
+    return "\n".join(f"           {line[:500]}" for line in log.strip().splitlines()[-LOG_TAIL_LINES:] or ["(nothing)"])
 
 
 def block_egress(nodes: Nodes, names: Sequence[str]) -> None:

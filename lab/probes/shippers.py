@@ -19,7 +19,7 @@ from lab.probes.reflector import Reflector
 from lab.shippers.table import Shipper
 
 USAGE_SERIES = ("shipper_cpu_cores", "shipper_memory_bytes", "shipper_disk_bytes", "shipper_restarts_total", "shipper_oom_kills_total")
-POLL_ALLOWED_S = 10.0
+TOPIC_POLL_TIMEOUT_S = 10.0
 
 
 class ShipperWatch(Reflector):
@@ -46,14 +46,14 @@ class ShipperWatch(Reflector):
         return sum(name == shipper for name, _ in list(self._oom_kills))
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:  # noqa: ARG002
-        self._by_pod = {pod["metadata"]["name"]: self._observe(pod) for pod in objects}
+        self._by_pod = {pod["metadata"]["name"]: self._record_pod(pod) for pod in objects}
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:  # noqa: ARG002
-        self._by_pod[item["metadata"]["name"]] = self._observe(item)
+        self._by_pod[item["metadata"]["name"]] = self._record_pod(item)
         if change == "DELETED":
             del self._by_pod[item["metadata"]["name"]]
 
-    def _observe(self, pod: Object) -> list[ShipperContainer]:
+    def _record_pod(self, pod: Object) -> list[ShipperContainer]:
         containers = list(shipper_containers([pod]))
         for container in containers:
             self._restarts[container.shipper, container.pod] = container.restarts
@@ -82,34 +82,34 @@ class BacklogProbe:
     def sample(self) -> Sequence[Reading]:
         """Return the backlog of each node and of the worst pod, the written lines, and the undelivered lines of each shipper."""
         if self.watch.problem:
-            return self._unknown(self.watch.problem)
+            return self._missing_backlog(self.watch.problem)
         try:
             counted = tallies(self.nodes.read_counter_files())
         except Unavailable as error:
-            return self._unknown(reason(error))
+            return self._missing_backlog(reason(error))
         written = {pod: tally.written_lines for pod, tally in counted.items()}
-        self.topics.checkpoint(written)
-        self._polling.poll(self._poll, self.name)
+        self.topics.record_checkpoint(written)
+        self._polling.poll(self._poll_topics, self.name)
         line_bytes = sum(tally.written_bytes for tally in counted.values()) / max(1, sum(written.values()))
         running = {pod.name: pod.node for pod in self.watch.pods() if pod.phase not in ("Succeeded", "Failed") and pod.name in written}
         by_node: Counter[str] = Counter()
         worst, readings = 0, [Reading("log_written_lines", "lab", sum(written.values()))]
         for shipper, arrivals in self.topics.arrivals.items():
             for pod, node in running.items():
-                behind = max(0, written[pod] - arrivals.highest(pod))
+                behind = max(0, written[pod] - arrivals.highest_number(pod))
                 by_node[node] += behind
                 worst = max(worst, behind)
             undelivered = sum(max(0, written[pod] - arrivals.distinct[pod]) for pod in running)
-            readings.append(Reading("shipper_undelivered_lines", shipper, max(0, undelivered - arrivals.unread())))
+            readings.append(Reading("shipper_undelivered_lines", shipper, max(0, undelivered - arrivals.unread_lines())))
         readings += [Reading("log_backlog_bytes", node, round(by_node[node] * line_bytes)) for node in self.app_nodes]
         return [*readings, Reading("log_backlog_bytes_max", "pod-max", round(worst * line_bytes))]
 
-    def _poll(self) -> list[Reading]:
+    def _poll_topics(self) -> list[Reading]:
         with contextlib.suppress(LabError):  # Nothing arrives while Kafka is away. The count at the end reports a lasting error.
-            self.topics.poll(POLL_ALLOWED_S)
+            self.topics.poll(TOPIC_POLL_TIMEOUT_S)
         return []
 
-    def _unknown(self, why: str) -> list[Reading]:
+    def _missing_backlog(self, why: str) -> list[Reading]:
         return [
             *(Reading("log_backlog_bytes", node, None, why) for node in self.app_nodes),
             Reading("log_backlog_bytes_max", "pod-max", None, why),
@@ -135,13 +135,13 @@ class UsageProbe:
         if self.watch.problem:
             self._last.clear()
             return [
-                *self._no_usage(self.watch.problem),
+                *self._missing_usage(self.watch.problem),
                 *(Reading("sidecar_cpu_cores", n, None, self.watch.problem) for n in self.app_nodes),
             ]
         usage: defaultdict[str, list[tuple[float, float | None, float | None]]] = defaultdict(list)
-        readings = [self._read_node(node, usage) for node in self.app_nodes]
+        readings = [self._read_node_usage(node, usage) for node in self.app_nodes]
         if why := next((reading.reason for reading in readings if reading.value is None), None):
-            return [*readings, *self._no_usage(why)]
+            return [*readings, *self._missing_usage(why)]
         for name in (shipper.name for shipper in self.shippers):
             memory, disk = (max((size for row in usage[name] if (size := row[column]) is not None), default=None) for column in (1, 2))
             values = (round(sum(row[0] for row in usage[name]), 4), memory, disk, self.watch.restarts(name), self.watch.oom_kills(name))
@@ -151,7 +151,7 @@ class UsageProbe:
             ]
         return readings
 
-    def _read_node(self, node: str, usage: defaultdict[str, list[tuple[float, float | None, float | None]]]) -> Reading:
+    def _read_node_usage(self, node: str, usage: defaultdict[str, list[tuple[float, float | None, float | None]]]) -> Reading:
         """Add the cores, memory and disk of each container on the node to `usage`, and return the node's CPU reading."""
         owners = {container.id: container.shipper for container in self.watch.containers() if container.node == node and container.id}
         owners |= {shipper.service: shipper.name for shipper in self.shippers if shipper.service}
@@ -171,5 +171,5 @@ class UsageProbe:
             total += cores
         return Reading("sidecar_cpu_cores", node, round(total, 4))
 
-    def _no_usage(self, why: str) -> list[Reading]:
+    def _missing_usage(self, why: str) -> list[Reading]:
         return [reading for shipper in self.shippers for reading in missing(USAGE_SERIES, shipper.name, why)]

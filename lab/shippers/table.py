@@ -1,4 +1,4 @@
-"""Lists the log shippers. To add one, put its configs into a folder below manifests/shippers and add a line to `STOCK`."""
+"""Lists the log shippers. To add one, put its configs into a folder below manifests/shippers and add a line to `STOCK_SHIPPERS`."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -33,11 +33,11 @@ class Shipper:
     topic: str = TOPIC
 
 
-_SYSLOG_NG_STATE = ("--persist-file=$(STATE_DIR)/persist", "--pidfile=$(STATE_DIR)/pid", "--control=$(STATE_DIR)/control")
+_SYSLOG_NG_STATE_OPTIONS = ("--persist-file=$(STATE_DIR)/persist", "--pidfile=$(STATE_DIR)/pid", "--control=$(STATE_DIR)/control")
 _FILEBEAT_OPTIONS = ("-e", "--strict.perms=false", "--path.data=$(STATE_DIR)", "--path.logs=$(STATE_DIR)")
 """Filebeat logs to stderr, accepts a config file of any owner, and writes only to its state folder, so it runs as any user."""
 
-STOCK = (
+STOCK_SHIPPERS = (
     Shipper(OWN),
     Shipper("rsyslog", "cascade-lab/rsyslog:1", ("/bin/sh", "/etc/shipper/ship.sh")),
     Shipper(
@@ -51,14 +51,14 @@ STOCK = (
     Shipper(
         "syslog-ng",
         "cascade-lab/syslog-ng:3.38.1",
-        ("/usr/sbin/syslog-ng", "--foreground", "--stderr", "--no-caps", "--cfgfile=$(CONFIG_FILE)", *_SYSLOG_NG_STATE),
+        ("/usr/sbin/syslog-ng", "--foreground", "--stderr", "--no-caps", "--cfgfile=$(CONFIG_FILE)", *_SYSLOG_NG_STATE_OPTIONS),
         "default.conf",
     ),
 )
 """Each of these can run as a sidecar or as a DaemonSet. Next to each `default` config there is a `lossless` one."""
 
 
-def _variants(stock: Shipper) -> Iterator[Shipper]:
+def _config_and_daemonset_variants(stock: Shipper) -> Iterator[Shipper]:
     configs = {"": ""}
     if stock.config:
         folder = f"manifests/shippers/{stock.name}/"
@@ -73,6 +73,6 @@ SHIPPERS: Mapping[str, Shipper] = {
     for shipper in (
         Shipper(DEFAULT_SHIPPER, "cascade-lab/workload:1", ("python3", "-S", "logger.py")),
         Shipper("docker-fluentd", per_node=True, service="fluentd-collector.service"),
-        *(variant for stock in STOCK for variant in _variants(stock)),
+        *(variant for stock in STOCK_SHIPPERS for variant in _config_and_daemonset_variants(stock)),
     )
 }

@@ -18,7 +18,7 @@ from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, load_experiment, parse_location
 from lab.images import containers
-from lab.images.table import IMAGES, by_part
+from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
@@ -131,7 +131,7 @@ class ContainerRunner:
             return max(self._experiments, key=lambda experiment: experiment.workload.pods * experiment.workload.agents_per_pod)
 
     def _verify_inputs(self) -> None:
-        tags = {image.tag for image in IMAGES if image.on != "build"} | ({by_part("locust").tag} if self._target else set())
+        tags = {image.tag for image in IMAGES if image.on != "build"} | ({image_of_part("locust").tag} if self._target else set())
         if components.can_render():  # a new machine gets kubectl and its images together
             tags.update(*(prepare.images_to_load(Overlay.of(experiment)) for experiment in self._study.experiments.values()))
         local = containers.image_ids() if engine.find() else {}

@@ -47,7 +47,7 @@ def account(tallies: Mapping[str, Tally], arrivals: Arrivals, running: Collectio
     total = Accounting(duplicates=arrivals.duplicates)
     for pod in tallies.keys() | arrivals.seen.keys():
         tally, seen = tallies.get(pod), arrivals.seen.get(pod, bytearray(b"\1"))
-        written = max(tally.written_lines if tally else 0, arrivals.highest(pod))
+        written = max(tally.written_lines if tally else 0, arrivals.highest_number(pod))
         acknowledged = min(tally.shipped_lines, written) if tally and acks else 0
         unaccounted = acknowledged - seen.count(1, 1, acknowledged + 1)
         missing = written - arrivals.distinct[pod] - unaccounted

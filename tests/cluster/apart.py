@@ -18,7 +18,7 @@ from lab.agent import tunnel
 from lab.clusters.kind import config, engine
 from lab.core.paths import cache, project
 from lab.images import golang
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 from tests.cluster.command import docker, wait_for
 
 
@@ -61,10 +61,10 @@ def forwarded_ports(engine_pid):
 def container_with_socket(engine_pid):
     """Start a container without network or privileges that has the lab installed, and yield the prefix for commands in it."""
     socket = address().host.removeprefix("unix://")
-    go_root = json.loads(shell.run([str(golang.go()), "env", "-json"], timeout_s=60))["GOROOT"]
+    go_root = json.loads(shell.run([str(golang.find_go()), "env", "-json"], timeout_s=60))["GOROOT"]
     variables = [f"--env=CASCADE_LAB_CACHE={cache()}", f"--env=PATH={go_root}/bin:/usr/bin"]
     options = ["--detach", "--rm", "--init", "--network=none", f"--volume={socket}:/var/run/docker.sock", *variables]
-    box = docker("run", *options, by_part("python").tag, "sleep", "infinity")
+    box = docker("run", *options, image_of_part("python").tag, "sleep", "infinity")
     try:
         installed = [project(), sys.base_prefix, go_root, *(cache() / name for name in ("stamps", "bin", "jars"))]
         folders = [str(folder) for folder in installed if folder != "/usr"]  # the image has Debian's Python

@@ -16,7 +16,7 @@ from lab.adapters import shell
 from lab.clusters.kind import cluster, engine, host, network
 from lab.core.paths import cache
 from lab.images import golang
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 from lab.platform.caps import cpu_weights
 from tests.cluster.command import docker, wait_for
 from tests.fakes import FakeProgress
@@ -48,7 +48,7 @@ class Foreign:
     def kubectl(self, *words, stdin=None):
         if stdin is not None:
             (self.folder / "stdin").write_text(json.dumps(stdin))
-        argv = [str(golang.binary("kubectl")), "--kubeconfig", str(self.kubeconfig), "--context", CONTEXT, *words]
+        argv = [str(golang.binary_path("kubectl")), "--kubeconfig", str(self.kubeconfig), "--context", CONTEXT, *words]
         return shell.run(argv, timeout_s=300, stdin=None if stdin is None else self.folder / "stdin")
 
     def create(self):
@@ -174,7 +174,7 @@ KWOK_OPTIONS = (
 
 
 def _config():
-    image, (_, port) = by_part("kindest-node").tag, HOST.split(":")
+    image, (_, port) = image_of_part("kindest-node").tag, HOST.split(":")
     return {
         "kind": "Cluster",
         "apiVersion": "kind.x-k8s.io/v1alpha4",
@@ -195,8 +195,8 @@ def _config():
 
 def kwok():
     """Return the kwok command, with its stages that make nodes Ready at once. The first call compiles it, which takes two minutes."""
-    program, go = golang.binary("kwok"), str(golang.go())
-    env = {**golang.environment(), "GOBIN": str(program.parent)}
+    program, go = golang.binary_path("kwok"), str(golang.find_go())
+    env = {**golang.go_environment(), "GOBIN": str(program.parent)}
     if not program.exists():
         shell.run([go, "install", golang.NO_DEBUG_INFO, "-ldflags=-s -w", KWOK.replace("@", "/cmd/kwok@")], timeout_s=1800, env=env)
     stages = Path(json.loads(shell.run([go, "mod", "download", "-json", KWOK], timeout_s=600, env=env))["Dir"]) / "kustomize/stage/node"

@@ -39,7 +39,7 @@ def bare() -> Iterator[Path]:
     engine.ensure(FakeProgress())
     if pull.pulled_parts():
         pytest.skip("stand-ins are made of built images, and here the official ones were pulled")
-    if missing_parts(build.parts()):
+    if missing_parts(build.default_parts()):
         assert lab("images", "build", timeout_s=3600).code == 0
     usual = cache()
     place = Path(tempfile.mkdtemp(prefix="cascade-lab-bare-", dir="/var/tmp"))  # pytest would delete its folder too early.
@@ -66,9 +66,9 @@ def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> No
     before = set(containers.image_ids())
     answer = lab("up", timeout_s=1800)
     assert answer.code == 0, answer.text
-    assert pull.pulled_parts() == pull.OFFICIAL
+    assert pull.pulled_parts() == pull.PULLABLE_PARTS
     made = set(json.loads((bare / "logs" / "timings.json").read_text(encoding="utf-8")))
-    assert made == pull.OFFICIAL | BUILT_NOT_PULLED | {"kubectl"}
+    assert made == pull.PULLABLE_PARTS | BUILT_NOT_PULLED | {"kubectl"}
     assert [name for name in set(containers.image_ids()) - before if not name.startswith(("cascade-lab/", "<none>"))] == []
 
 

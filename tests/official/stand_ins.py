@@ -28,8 +28,8 @@ from lab.clusters.kind import engine
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import containers, golang, nodes, versions
-from lab.images.pull import OFFICIAL
-from lab.images.table import Image, by_part
+from lab.images.pull import PULLABLE_PARTS
+from lab.images.table import Image, image_of_part
 from lab.live.console import terminal
 
 HOST_ARCH = Path(__file__).parent
@@ -99,8 +99,8 @@ def _await(address: str) -> None:
 
 def _fill(progress: Progress, address: str, place: Path) -> None:
     """Push a stand-in for each official image, built from the engine's current images."""
-    for part in sorted(OFFICIAL):
-        image = by_part(part)
+    for part in sorted(PULLABLE_PARTS):
+        image = image_of_part(part)
         recipe = HOST_ARCH / RECIPES.get(part, part)
         digest = hashlib.sha256(f"{containers.image_id(image.tag)} {FACTS[official(image)[0]]}".encode())
         for file in sorted(recipe.glob("*")):
@@ -152,12 +152,12 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
         shutil.rmtree(module, ignore_errors=True)
         shutil.copytree(HOST_ARCH / "containerd", module)
         packages = [f"github.com/containerd/containerd/v2/cmd/{program}" for program in CONTAINERD]
-        build = [str(golang.go()), "build", "-ldflags=-s -w", "-o", f"{place}/", *packages]
-        shell.run(build, timeout_s=golang.BUILD_S_MAX, env=golang.environment(), cwd=module)
+        build = [str(golang.find_go()), "build", "-ldflags=-s -w", "-o", f"{place}/", *packages]
+        shell.run(build, timeout_s=golang.BUILD_S_MAX, env=golang.go_environment(), cwd=module)
     for program in CONTAINERD:
         os.link(place / program, context / program)
-    fetched = [str(golang.go()), "mod", "download", "-json", f"sigs.k8s.io/kind@v{versions.KIND}"]
-    kind = Path(json.loads(shell.run(fetched, timeout_s=600, env=golang.environment()))["Dir"])
+    fetched = [str(golang.find_go()), "mod", "download", "-json", f"sigs.k8s.io/kind@v{versions.KIND}"]
+    kind = Path(json.loads(shell.run(fetched, timeout_s=600, env=golang.go_environment()))["Dir"])
     shutil.copytree(kind / "images" / "base" / "files", context / "kind")
     source = (kind / "pkg" / "build" / "nodeimage" / "const_storage.go").read_text(encoding="utf-8")
     constants = dict(re.findall(r'^const (\w+) = "(.*)"', source, re.MULTILINE))
@@ -167,8 +167,8 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
 
 def _name_images(tag: str) -> None:
     """Name the images as kind's build does: Kubernetes' also by their archive names, and the sandbox image as containerd expects it."""
-    with containers.container(tag) as container:
-        sandbox = containers.exec_in(
+    with containers.temporary_container(tag) as container:
+        sandbox = containers.exec_in_container(
             container, ["sed", "-n", 's/.*sandbox_image = "\\(.*\\)"/\\1/p', "/etc/containerd/config.toml"]
         ).strip()
         with nodes.running_containerd(container) as ctr:
@@ -178,7 +178,7 @@ def _name_images(tag: str) -> None:
                 if "/pause:" in name and name != sandbox:
                     shell.run([*ctr, "tag", name, sandbox], timeout_s=60)
                     shell.run([*ctr, "remove", name], timeout_s=60)
-        nodes.commit(container, tag)
+        nodes.commit_node_image(container, tag)
 
 
 def _make_index(place: str, tag: str, platforms: list[str]) -> None:

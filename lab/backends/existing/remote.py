@@ -23,8 +23,8 @@ from lab.core.image_names import parse_registry
 from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
 from lab.images import auto, build, containers, push, shippers
-from lab.images.table import IMAGES, ON_REQUEST
-from lab.images.target import architecture
+from lab.images.table import IMAGES, ON_REQUEST_IMAGES
+from lab.images.target import engine_architecture
 from lab.live.console import LabConsole
 from lab.platform import overlays, reset
 from lab.platform.overlays import Overlay
@@ -69,7 +69,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
     """
     wanted = [one for experiment in experiments for one in experiment.workload.shippers if shippers.has_stock_image(one)]
     if wanted and engine.find():
-        shippers.provide(console, wanted)
+        shippers.ensure_shipper_images(console, wanted)
     with connect(target.context, console) as kube:
         plan = _show_plan(kube, target, experiments, console, runs)
         if taken := [port for port in ExistingCluster.endpoints.services if not forwarder.is_port_free(port)]:
@@ -98,7 +98,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
 def without_unavailable_shippers(experiment: Experiment, console: LabConsole) -> Experiment:
     """Leave out the compared shippers whose image this machine cannot push. Without Docker, assume that the registry has all images."""
     if experiment.workload.compared_shippers and engine.find():
-        experiment, left_out = shippers.without_unavailable(console, experiment)
+        experiment, left_out = shippers.without_unavailable_shippers(console, experiment)
         for line in left_out:
             console.line(line)
     return experiment
@@ -157,12 +157,12 @@ def push_images(console: LabConsole, registry: str) -> None:
     registry = parse_registry(registry)
     engine.ensure(console)
     console.line(
-        f"The images are for linux/{architecture()}, like this Docker. For other nodes, push from a machine of their architecture."
+        f"The images are for linux/{engine_architecture()}, like this Docker. For other nodes, push from a machine of their architecture."
     )
-    auto.ensure(console)
+    auto.ensure_images(console)
     build.build_missing(console, build.parts_for_existing_cluster())
-    tags = [image.tag for image in (*IMAGES, *ON_REQUEST) if image.on not in ("build", "node")]
-    push.push(console, registry, list(filter(containers.image_id, tags)))
+    tags = [image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES) if image.on not in ("build", "node")]
+    push.push_tags(console, registry, list(filter(containers.image_id, tags)))
 
 
 @contextlib.contextmanager
@@ -193,7 +193,7 @@ def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: La
                 cluster.nodes.acquire_client_lock()  # This fails if a run on another machine is active, which must not lose its pods.
         install.ensure_namespace(console, kube, plan.installation)
         print_checks(console, [checks.admission(kube, adapt(plan.objects, plan.installation))])
-        push.push(console, registry, plan.tags_to_push)
+        push.push_tags(console, registry, plan.tags_to_push)
         cluster.installation = replace(
             plan.installation, digests={tag: image.digest for tag, image in push.pushed_images(registry).items()}
         )

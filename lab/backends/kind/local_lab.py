@@ -18,14 +18,14 @@ from lab.experiments.runtime import NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
 from lab.images.auto import REGISTRY_VARIABLE
-from lab.images.needs import BUILD_REQUIREMENTS, disk_bytes
+from lab.images.needs import BUILD_REQUIREMENTS, needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.runner.lock import run_lock
 
 
 def host() -> doctor.Host:
     """Return the state of this machine for `lab doctor`."""
-    missing, running = images.missing(), engine.find()
+    missing, running = images.missing_image_share(), engine.find()
     info = engine.info(running)
     unusable = obstacle(info, ours=running is not None and running.ours)
     usable = running is not None and not unusable
@@ -38,13 +38,13 @@ def host() -> doctor.Host:
         lab_is_up=bring_up.is_up(),
         tools_missing=packages.missing_tools(),
         images_made=not missing,
-        disk=(disk_bytes("pull", missing), disk_bytes("build", missing)),
+        disk=(needed_disk_bytes("pull", missing), needed_disk_bytes("build", missing)),
     )
 
 
 def bring_lab_up(
     console: LabConsole,
-    mode: auto.Mode = "auto",
+    mode: auto.ImageMode = "auto",
     registry: str = "",
     runtime: NodeRuntime | None = None,
     first: bring_up.FirstWorkload | None = None,
@@ -64,7 +64,7 @@ def bring_lab_up(
             "\n        ".join(f.fix for f in missing),
         )
     engine.ensure(console)
-    auto.ensure(console, mode, registry)
+    auto.ensure_images(console, mode, registry)
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
@@ -83,7 +83,7 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
     doctor.require_memory(experiment, engine.info(engine.find()))
     if not bring_up.is_up():
         console.line(f"{startup_notice()}. To remove it later: lab down")
-    elif not images.missing() and not bring_up.why_unusable(open_all()[0]):
+    elif not images.missing_image_share() and not bring_up.why_unusable(open_all()[0]):
         return
     registry = os.environ.get(REGISTRY_VARIABLE, "")
     bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
@@ -92,7 +92,9 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
 def startup_notice() -> str:
     """Return a sentence that says that the lab is started first, and how long that takes."""
     pulled, built = (BUILD_REQUIREMENTS[way].minutes for way in ("pull", "build"))
-    takes = f"images are missing: {pulled} minutes to pull them, {built} to build them" if images.missing() else "about a minute"
+    takes = (
+        f"images are missing: {pulled} minutes to pull them, {built} to build them" if images.missing_image_share() else "about a minute"
+    )
     return f"The lab is not running, so it is started first ({takes})"
 
 

@@ -19,7 +19,7 @@ from lab.images import shippers, versions
 from lab.images.build import build_missing, parts_on_request
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 from lab.platform import components, evictions, reset
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
@@ -49,7 +49,7 @@ def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> No
     cluster = open_all()[0]
     with run_lock(paths.LOCK, SystemClock()):
         for experiment in experiments:
-            build_images(progress, cluster, shippers.without_unavailable(progress, experiment)[0])
+            build_images(progress, cluster, shippers.without_unavailable_shippers(progress, experiment)[0])
 
 
 def build_images(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
@@ -66,7 +66,7 @@ def build_images(progress: Progress, cluster: KindCluster, experiment: Experimen
         with contextlib.closing(cluster.kube()) as kube:
             pause_unrecoverable(cluster, kube)
     build_missing(progress, parts)
-    shippers.provide(progress, overlay.shipper_pods)
+    shippers.ensure_shipper_images(progress, overlay.shipper_pods)
 
 
 @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
@@ -121,7 +121,7 @@ def images_to_load(overlay: Overlay) -> dict[str, list[str]]:
         versions.CONSUL_RECIPES[overlay.consul]: overlay.consul != versions.CONSUL,
         versions.VAULT_RAFT_RECIPE: overlay.vault != DEFAULT_STORAGE,
     }
-    own = (by_part(part) for part, is_needed in needed.items() if is_needed)
+    own = (image_of_part(part) for part, is_needed in needed.items() if is_needed)
     of_shippers = {shipper.image: ["app"] for shipper in overlay.shipper_pods if shipper.image != SHIPPERS[DEFAULT_SHIPPER].image}
     return {image.tag: image.on.split() for image in own} | of_shippers | {tag: ["core", "app"] for tag in components.user_images(overlay)}
 

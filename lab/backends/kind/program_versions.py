@@ -7,8 +7,8 @@ from importlib.metadata import version
 from lab.experiments.experiment import Experiment
 from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import versions
-from lab.images.linked import of_image
-from lab.images.table import by_part
+from lab.images.linked import linked_modules_of_image
+from lab.images.table import image_of_part
 from lab.shippers.table import OWN
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
@@ -22,7 +22,7 @@ def of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
         "python": platform.python_version(),
         "Kubernetes": versions.KUBERNETES,
         "Consul": consul,
-        "linked into Consul": of_image(by_part(versions.CONSUL_RECIPES[consul]).tag),
+        "linked into Consul": linked_modules_of_image(image_of_part(versions.CONSUL_RECIPES[consul]).tag),
         "Kafka": versions.KAFKA,
         "Vault": versions.VAULT if experiment.vault.storage == DEFAULT_STORAGE else versions.VAULT_RAFT,
         "HAProxy": versions.HAPROXY,

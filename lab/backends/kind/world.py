@@ -65,7 +65,7 @@ class KindWorld:
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
-        self._requested, left_out = shippers.without_unavailable(self._console, self._requested)
+        self._requested, left_out = shippers.without_unavailable_shippers(self._console, self._requested)
         self._experiment = self._requested
         for line in left_out:
             self._console.line(line)

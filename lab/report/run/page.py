@@ -57,7 +57,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
             "sentence": sentence,
             "figures": list(zip((tile[0] for tile in key_figures), SHORT_KEY_FIGURE_LABELS, strict=False)),
         },
-        shippers=shippers.rows(verdict.shippers, time),
+        shippers=shippers.shipper_rows(verdict.shippers, time),
         control=control,
         timeline=timeline,
         log=log[: kube_log.ROWS_MAX],

@@ -10,7 +10,7 @@ from lab.report.run.chain import TimeAxis
 COLUMNS = ("Lost", "Duplicated", "Still waiting", "Peak memory", "Peak disk", "CPU per line", "CPU burst", "Time to catch up", "Restarts")
 
 
-def cells(result: ShipperResult) -> list[str]:
+def shipper_cells(result: ShipperResult) -> list[str]:
     """Return the text of each of `COLUMNS`."""
     share = f" ({number(result.lost / result.written, 'share')})" if result.lost and result.written else ""
     return [
@@ -26,20 +26,20 @@ def cells(result: ShipperResult) -> list[str]:
     ]
 
 
-def text_table(results: Sequence[ShipperResult]) -> Iterator[str]:
+def shipper_text_table(results: Sequence[ShipperResult]) -> Iterator[str]:
     """Yield the lines of a table for the terminal, with the columns that fit into 100 characters."""
-    table = [("Shipper", *COLUMNS), *((result.shipper, *cells(result)) for result in results)] if results else []
+    table = [("Shipper", *COLUMNS), *((result.shipper, *shipper_cells(result)) for result in results)] if results else []
     for name, lost, duplicated, _, memory, _, _, _, catch_up, _ in table:
         yield f"  {name:<34}{lost:>18}{duplicated:>12}{memory:>13}{catch_up:>18}"
 
 
-def rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[str, Any]]:
+def shipper_rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[str, Any]]:
     """Return the name, the cells and the missing periods of each shipper."""
     return [
         {
             "name": result.shipper,
             "lost": result.lost,
-            "cells": list(zip(COLUMNS, cells(result), strict=True)),
+            "cells": list(zip(COLUMNS, shipper_cells(result), strict=True)),
             "missing": [{**time.period_geometry(begin_s, end_s), "share": share} for begin_s, end_s, share in result.missing_periods],
         }
         for result in results

@@ -10,7 +10,7 @@ from lab.adapters.registry import lookup_error
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.images import auto, build, containers, golang, nodes, parts, pull, state
 from lab.images.parts import Part
-from lab.images.table import by_part
+from lab.images.table import image_of_part
 from tests.fakes import FakeProgress, FakeStep
 from tests.mock_engine import MockEngine, served
 
@@ -30,11 +30,11 @@ class FakeImages:
     def part(self, name, pulled, *needs):
         def make(_):
             if pulled and name in self.lacks:
-                raise pull.NotPulled(name, name, self.lacks[name])
+                raise pull.ImageNotPulled(name, name, self.lacks[name])
             self.made.append(f"{name} {'pulled' if pulled else 'built'}")
             return {"image": name, **({"pulled": name} if pulled else {})}
 
-        stamp = "" if needs else by_part(name).stamp
+        stamp = "" if needs else image_of_part(name).stamp
         return Part(name, make, lambda _: True, needs, settings=("pulled",) if pulled else (), stamp=stamp)
 
     def refusal(self, image, timeout_s):
@@ -45,36 +45,36 @@ class FakeImages:
 @pytest.fixture
 def images(monkeypatch):
     images = FakeImages()
-    monkeypatch.setattr(auto, "parts", images.parts)
+    monkeypatch.setattr(auto, "default_parts", images.parts)
     monkeypatch.setattr(auto.target, "is_native_platform", lambda: True)
-    monkeypatch.setattr(auto, "OFFICIAL", frozenset({"kafka", "vault"}))
+    monkeypatch.setattr(auto, "PULLABLE_PARTS", frozenset({"kafka", "vault"}))
     monkeypatch.setattr(auto.registries, "lookup_error", images.refusal)
     monkeypatch.setattr(auto, "require_disk_space", lambda way, missing: None)
     return images
 
 
 def test_available_images_are_pulled_once(images):
-    assert auto.ensure(FakeProgress()) == auto.ensure(FakeProgress()) == "pull"
+    assert auto.ensure_images(FakeProgress()) == auto.ensure_images(FakeProgress()) == "pull"
     assert sorted(images.made) == ["kafka pulled", "node built", "vault pulled"]
     assert images.asked == 1
 
 
 def test_built_images_are_kept_until_a_pull_is_requested(images):
     images.refuses = "no such host"
-    assert auto.ensure(FakeProgress()) == "build"
+    assert auto.ensure_images(FakeProgress()) == "build"
     images.refuses = ""
-    assert auto.ensure(FakeProgress()) == "build"
+    assert auto.ensure_images(FakeProgress()) == "build"
     assert sorted(images.made) == ["kafka built", "node built", "vault built"]
-    auto.ensure(FakeProgress(), "pull")
+    auto.ensure_images(FakeProgress(), "pull")
     assert sorted(images.made[3:]) == ["kafka pulled", "node built", "vault pulled"]
 
 
 def test_only_the_image_that_the_registry_lacks_is_built(images):
     images.lacks = {"vault": "not found"}
     progress = FakeProgress()
-    assert auto.ensure(progress) == "pull"
+    assert auto.ensure_images(progress) == "pull"
     assert "Cannot pull vault; building it instead" in progress.titles
-    auto.ensure(progress)
+    auto.ensure_images(progress)
     assert sorted(images.made) == ["kafka pulled", "node built", "vault built"]
 
 
@@ -88,7 +88,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     monkeypatch.setattr(auto.target, "is_native_platform", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
         monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(unencrypted_host=host))
-        assert auto.ensure(FakeProgress()) == way
+        assert auto.ensure_images(FakeProgress()) == way
 
 
 def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(monkeypatch):
@@ -109,7 +109,7 @@ LIMIT = "toomanyrequests: You have reached your unauthenticated pull rate limit.
 def test_a_rate_limit_advises_login_and_builds_nothing(images, later):
     images.refuses, images.lacks = ("", {"kafka": LIMIT, "vault": LIMIT}) if later else (LIMIT, {})
     with pytest.raises(Refused, match="docker login") as refused:
-        auto.ensure(FakeProgress())
+        auto.ensure_images(FakeProgress())
     assert refused.value.cause == LIMIT
     assert images.made == []
 
@@ -117,14 +117,14 @@ def test_a_rate_limit_advises_login_and_builds_nothing(images, later):
 def test_the_disk_is_checked_again_before_an_image_is_built_instead_of_pulled(images, monkeypatch):
     images.lacks, checked = {"vault": "not found"}, []
     monkeypatch.setattr(auto, "require_disk_space", lambda way, missing: checked.append(way))
-    auto.ensure(FakeProgress())
+    auto.ensure_images(FakeProgress())
     assert checked == ["pull", "build"]
 
 
 def test_pull_mode_fails_without_a_registry(images):
     images.refuses = "no such host"
     with pytest.raises(Unavailable, match="no such host"):
-        auto.ensure(FakeProgress(), "pull", "127.0.0.1:5000")
+        auto.ensure_images(FakeProgress(), "pull", "127.0.0.1:5000")
     assert images.made == []
 
 
@@ -140,7 +140,7 @@ def test_the_node_is_pulled_by_its_digest_and_from_another_registry_by_its_tag(m
     monkeypatch.setattr(containers, "image_id", lambda tag: None)
     monkeypatch.setattr(shell, "run", lambda argv, **_: said.append(" ".join(argv)))
     monkeypatch.setattr(pull.nodes, "adapt_published_node", lambda source, tag: {"source": source, "tag": tag})
-    made = pull.part(by_part("kindest-node"), registry).make(parts.BuildContext(FakeStep(), "log", {}))
+    made = pull.pulled_image_part(image_of_part("kindest-node"), registry).make(parts.BuildContext(FakeStep(), "log", {}))
     assert made["pulled"].startswith(asked)
     assert (made["source"][: len(here)], made["tag"]) == (here, "cascade-lab/node:v1.34.3")
     assert said == [f"docker pull --quiet {made['pulled']}", f"docker image rm {made['source']}"]
@@ -182,7 +182,7 @@ def test_a_clean_build_removes_what_the_lab_made_under_any_name_and_nothing_else
     for name, tag, image in (("a", "kafka:1", "ours"), ("b", "debian:bookworm-slim", "ours too"), ("c", "consul:1.2.2", "ours once")):
         stamp(name, tag=tag, image=image)
     stamp("go-kind", files={})
-    monkeypatch.setattr(build, "parts", list)
+    monkeypatch.setattr(build, "default_parts", list)
     build.build_all(FakeProgress(), from_scratch=True)
     assert engine.tags == {"consul:1.2.2": "theirs", "<none>": "theirs"}
     assert not list((tmp_path / "stamps").iterdir())
@@ -194,11 +194,11 @@ def test_the_stamp_gives_the_origin_of_an_image(tmp_path, monkeypatch):
     (tmp_path / "stamps" / "cascade-lab-vault-1.1.2.json").write_text("{")
     here = {"cascade-lab/consul:1.2.2": "sha256:1", "cascade-lab/kafka:4.3.1": "sha256:2", "cascade-lab/vault:1.1.2": "sha256:3"}
     monkeypatch.setattr(containers, "image_ids", lambda: here)
-    present = {row.image.part: row.source for row in state.status() if row.present}
+    present = {row.image.part: row.source for row in state.image_states() if row.present}
     assert present == {"consul": "built", "kafka": "pulled", "vault": "unknown"}
 
 
 @pytest.mark.parametrize(("said", "minor"), [("go1.26.3", 26), ("go1.9", 9), ("devel +abc", 0)])
 def test_the_go_version_is_parsed(monkeypatch, said, minor):
     monkeypatch.setattr(shell, "attempt", lambda argv, **_: shell.ExitResult(0, said, ""))
-    assert golang._minor("go") == minor
+    assert golang._go_minor_version("go") == minor

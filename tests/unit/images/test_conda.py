@@ -11,7 +11,7 @@ from lab.images import conda, golang, lockfile, programs, target, wheel
 from lab.images.parts import BuildContext
 from tests.fakes import FakeStep
 
-PROGRAMS = {"kubernetes": programs.KUBERNETES, "kind": ("kind",), "coredns": ("coredns",)}
+PROGRAMS = {"kubernetes": programs.KUBERNETES_PROGRAMS, "kind": ("kind",), "coredns": ("coredns",)}
 
 
 class Channel:
@@ -31,22 +31,24 @@ class Channel:
 
 
 def compiled(name):
-    golang.binary(name).parent.mkdir(exist_ok=True)
-    golang.binary(name).write_text("compiled")
-    return golang.binary(name)
+    golang.binary_path(name).parent.mkdir(exist_ok=True)
+    golang.binary_path(name).write_text("compiled")
+    return golang.binary_path(name)
 
 
 @pytest.fixture
 def channel(monkeypatch):
     channel = Channel()
     monkeypatch.setattr(shell, "run", channel.run)
-    monkeypatch.setattr(wheel, "install", lambda requirement, venv: None)
-    monkeypatch.setattr(lockfile, "read", lambda recipe, name: dict.fromkeys(PROGRAMS[recipe], hashlib.sha256(b"prebuilt").hexdigest()))
+    monkeypatch.setattr(wheel, "install_into_venv", lambda requirement, venv: None)
+    monkeypatch.setattr(
+        lockfile, "read_checksums", lambda recipe, name: dict.fromkeys(PROGRAMS[recipe], hashlib.sha256(b"prebuilt").hexdigest())
+    )
     monkeypatch.setattr(target, "HOST_ARCH", "amd64")
     monkeypatch.setattr(target, "is_native_platform", lambda: True)
     monkeypatch.setattr(programs, "require_disk_space", lambda way, missing: None)
-    monkeypatch.setattr(golang, "build", lambda context, program: [compiled(name) for name in program.names])
-    monkeypatch.setattr(golang, "install", lambda context, module, name: compiled(name))
+    monkeypatch.setattr(golang, "compile_program", lambda context, program: [compiled(name) for name in program.names])
+    monkeypatch.setattr(golang, "install_module", lambda context, module, name: compiled(name))
     return channel
 
 
@@ -54,8 +56,8 @@ def make(name, folder):
     """Make the part; return the contents of its programs, and its log."""
     log = folder / f"go-{name}.log"
     log.touch()
-    programs.part(f"go-{name}").make(BuildContext(FakeStep(), log, {}))
-    return {golang.binary(program).read_text() for program in PROGRAMS[name]}, log.read_text()
+    programs.go_program_part(f"go-{name}").make(BuildContext(FakeStep(), log, {}))
+    return {golang.binary_path(program).read_text() for program in PROGRAMS[name]}, log.read_text()
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
@@ -77,6 +79,6 @@ def test_kind_is_compiled_on_a_platform_without_a_pinned_build(channel, tmp_path
     assert make("kind", tmp_path)[0] == {"compiled"}
 
 
-@pytest.mark.parametrize("name", conda.PREBUILT)
+@pytest.mark.parametrize("name", conda.PREBUILT_PACKAGES)
 def test_the_lock_file_has_every_program(name):
-    assert set(PROGRAMS[name]) <= lockfile.read(name, "programs.lock").keys()
+    assert set(PROGRAMS[name]) <= lockfile.read_checksums(name, "programs.lock").keys()

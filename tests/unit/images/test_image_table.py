@@ -6,8 +6,8 @@ from lab.core.errors import LabError, Refused
 from lab.core.paths import project
 from lab.experiments.runtime import DOCKERD, DOCKERD_FLUENTD
 from lab.images import build, containers, docker_node, lockfile, nodes, schedule, versions
-from lab.images.pull import OFFICIAL
-from lab.images.table import IMAGES, ON_REQUEST
+from lab.images.pull import PULLABLE_PARTS
+from lab.images.table import IMAGES, ON_REQUEST_IMAGES
 from tests.fakes import FakeProgress
 
 LISTING = """\
@@ -20,7 +20,7 @@ docker.io/library/consul:1.2.2            manifest  sha256:ccc  99 MiB  linux/am
 
 
 def test_every_image_that_kind_config_and_the_manifests_name_is_in_the_table():
-    tags = {image.tag for image in (*IMAGES, *ON_REQUEST)}
+    tags = {image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES)}
     files = [*project().glob("kind-*.yaml"), *(project() / "manifests").rglob("*.yaml")]
     named = {
         name
@@ -31,14 +31,14 @@ def test_every_image_that_kind_config_and_the_manifests_name_is_in_the_table():
     assert "cascade-lab/node:v1.34.3" in named
 
 
-@pytest.mark.parametrize("pulled", [(), OFFICIAL])
+@pytest.mark.parametrize("pulled", [(), PULLABLE_PARTS])
 def test_every_part_has_its_recipe_and_what_is_pulled_is_not_compiled(pulled):
-    parts = schedule.in_dependency_order(build.parts(pulled))
+    parts = schedule.in_dependency_order(build.default_parts(pulled))
     names = {part.name for part in parts}
     assert all(file.exists() for part in parts for file in part.files)
     assert {"node-core", "node-app", "go-kind", "go-consul"} <= names
     assert names & {"kubectl", "go-kubernetes"} == {"kubectl" if pulled else "go-kubernetes"}
-    assert not names & {image.part for image in ON_REQUEST}
+    assert not names & {image.part for image in ON_REQUEST_IMAGES}
 
 
 @pytest.mark.parametrize(
@@ -72,11 +72,11 @@ def test_the_dockerd_archive_has_the_tagged_app_images_in_start_order():
         "registry.k8s.io/pause:3",
     ]
     digests = ["registry.k8s.io/pause@sha256:1", "sha256:2"]
-    assert docker_node.wanted([*stored, *digests]) == [stored[2], stored[3], stored[0]]
+    assert docker_node.select_app_node_images([*stored, *digests]) == [stored[2], stored[3], stored[0]]
 
 
 def test_every_dockerfile_base_is_in_the_image_table():
-    tags = {"scratch", *(image.tag for image in (*IMAGES, *ON_REQUEST))}  # scratch is the word for no base
+    tags = {"scratch", *(image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES))}  # scratch is the word for no base
     for recipe in (project() / "images").glob("*/Dockerfile"):
         for base in re.findall(r"^FROM (\S+)", recipe.read_text(), re.MULTILINE):
             assert base in tags, f"{recipe} stands on {base}"
@@ -98,19 +98,19 @@ def test_the_pins_agree_with_the_versions(recipe, pin):
 
 
 def test_the_jars_lock_names_kafka_at_its_version():
-    assert f"kafka_2.13-{versions.KAFKA}.jar" in lockfile.read("kafka", "jars.lock")
+    assert f"kafka_2.13-{versions.KAFKA}.jar" in lockfile.read_checksums("kafka", "jars.lock")
     assert f"<kafka.version>{versions.KAFKA}<" in (project() / "images" / "kafka" / "pom.xml").read_text()
 
 
 def test_a_changed_a_new_and_a_missing_jar_are_all_named(tmp_path):
     for name in ("good", "changed", "new"):
         (tmp_path / f"{name}.jar").write_text(name)
-    locked = {**lockfile.digests(tmp_path), "changed.jar": "0" * 64, "missing.jar": "0" * 64}
+    locked = {**lockfile.compute_checksums(tmp_path), "changed.jar": "0" * 64, "missing.jar": "0" * 64}
     del locked["new.jar"]
     with pytest.raises(LabError, match=r"changed\.jar, missing\.jar, new\.jar"):
-        lockfile.check(tmp_path, locked)
+        lockfile.verify_checksums(tmp_path, locked)
 
 
 def test_all_references_of_an_image_are_found():
-    assert nodes.refs_of(LISTING, ("etcd",)) == ["registry.example/etcd:3.6.5-0", "sha256:0123"]
-    assert nodes.refs_of(LISTING, ()) == []
+    assert nodes.references_to_images(LISTING, ("etcd",)) == ["registry.example/etcd:3.6.5-0", "sha256:0123"]
+    assert nodes.references_to_images(LISTING, ()) == []

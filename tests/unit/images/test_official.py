@@ -7,11 +7,11 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.core.paths import project
-from lab.images.pull import OFFICIAL
-from lab.images.table import by_part
+from lab.images.pull import PULLABLE_PARTS
+from lab.images.table import image_of_part
 from tests.official.stand_ins import FACTS, official
 
-BY_TAG = {by_part(part).tag: FACTS[official(by_part(part))[0]] for part in OFFICIAL}
+BY_TAG = {image_of_part(part).tag: FACTS[official(image_of_part(part))[0]] for part in PULLABLE_PARTS}
 SHELLS = {"/bin/sh", "sh"}
 
 

@@ -33,7 +33,7 @@ def factory():
 
 
 def make(parts):
-    return schedule.make_all(parts, FakeProgress(), FakeClock())
+    return schedule.build_parts(parts, FakeProgress(), FakeClock())
 
 
 def test_parts_are_built_once_and_after_their_dependencies(factory):
@@ -41,7 +41,7 @@ def test_parts_are_built_once_and_after_their_dependencies(factory):
     assert make(parts) == make(parts)
     assert factory.made == ["base", "image"]
     assert schedule.missing_parts(parts) == []
-    assert build.timings() == {"base": 0.0, "image": 0.0}
+    assert build.read_build_times_s() == {"base": 0.0, "image": 0.0}
 
 
 def test_an_identical_rebuild_does_not_rebuild_dependents(factory):
@@ -80,7 +80,7 @@ def test_a_broken_stamp_counts_as_none(factory):
 
 
 def test_the_critical_path_starts_first(factory, monkeypatch):
-    monkeypatch.setattr(schedule, "WORKERS", 1)
+    monkeypatch.setattr(schedule, "BUILD_WORKERS", 1)
     short, long = factory.part("short", expect_s=5), factory.part("long", expect_s=1)
     make([short, long, factory.part("node", "long", expect_s=50)])
     assert factory.made == ["long", "node", "short"]

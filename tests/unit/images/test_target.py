@@ -5,7 +5,7 @@ import pytest
 from lab.core.errors import Refused
 from lab.images import golang, target
 from lab.images.parts import BuildContext, Part
-from lab.images.schedule import make_all
+from lab.images.schedule import build_parts
 from tests.fakes import FakeClock, FakeProgress
 
 
@@ -16,16 +16,16 @@ def arm_engine(tmp_path, monkeypatch):
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}")
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    monkeypatch.setattr(golang, "go", lambda: tmp_path / "go")
+    monkeypatch.setattr(golang, "find_go", lambda: tmp_path / "go")
     monkeypatch.setattr(target, "HOST_ARCH", "amd64")
 
 
 def test_programs_are_compiled_for_the_engine(tmp_path):
     with FakeProgress().step("pause") as step:
-        (program,) = golang.build(BuildContext(step, tmp_path / "pause.log", {}), golang.Program("pause", (".",), ("pause",)))
+        (program,) = golang.compile_program(BuildContext(step, tmp_path / "pause.log", {}), golang.GoProgram("pause", (".",), ("pause",)))
     assert program.read_text() == "linux/arm64\n"
 
 
 def test_a_base_image_for_another_platform_is_refused_before_anything_is_built():
     with pytest.raises(Refused, match="for linux/arm64"):
-        make_all([Part("debian", pytest.fail, bool, tools=("debootstrap",))], FakeProgress(), FakeClock())
+        build_parts([Part("debian", pytest.fail, bool, tools=("debootstrap",))], FakeProgress(), FakeClock())

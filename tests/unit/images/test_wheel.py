@@ -16,9 +16,9 @@ def test_a_package_is_installed_by_pip_or_uv_into_the_new_environment(pip, uv, p
     monkeypatch.setattr(wheel.shell, "run", lambda argv, **_: said.append(argv))
     if program is None:
         with pytest.raises(Unavailable, match="ensurepip"):
-            wheel.install("one==1", tmp_path / "venv")
+            wheel.install_into_venv("one==1", tmp_path / "venv")
         return
-    wheel.install("one==1", tmp_path / "venv")
+    wheel.install_into_venv("one==1", tmp_path / "venv")
     assert program in said[-1]
     assert said[-1][-1] == "one==1"
     assert str(tmp_path / "venv/bin/python") in said[-1]

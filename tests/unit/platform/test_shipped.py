@@ -53,7 +53,7 @@ def test_snappy_blocks_of_java_clients_are_joined():
 
 
 def test_logger_that_keeps_only_the_start_of_each_line_is_counted():
-    assert counted(batch([json.dumps({"pod": "a", "seq": 7, "at": 1.5}).encode()])).highest("a") == 7
+    assert counted(batch([json.dumps({"pod": "a", "seq": 7, "at": 1.5}).encode()])).highest_number("a") == 7
 
 
 def test_same_line_in_two_adjacent_records_is_a_duplicate():

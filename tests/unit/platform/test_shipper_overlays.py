@@ -10,7 +10,7 @@ from lab.experiments.load import load_experiment
 from lab.images import containers, pull, shippers
 from lab.platform import components, overlays
 from lab.platform.overlays import Overlay
-from lab.shippers.objects import read_config
+from lab.shippers.objects import read_shipper_config
 from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeProgress
 
@@ -36,7 +36,7 @@ def test_log_loss_gives_each_shipper_its_own_topic_state_and_config_and_has_no_c
         assert {"name": f"state-{name}", "mountPath": variables(container)["STATE_DIR"]} in container["volumeMounts"]
         if config := SHIPPERS[name].config:
             text = objects["ConfigMap", "shippers"]["data"][variables(container)["CONFIG_FILE"].rpartition("/")[2]]
-            assert text == read_config(config)
+            assert text == read_shipper_config(config)
             assert set(re.findall(r"[{:`]([A-Z_]{5,})[}`]", text)) <= set(variables(container))
     assert "consul" not in [one["name"] for one in everything]
     assert [objects["StatefulSet", name]["spec"]["replicas"] for name in ("consul", "vault", "kafka")] == [0, 0, 1]
@@ -89,13 +89,13 @@ def test_shipper_that_cannot_work_is_refused_before_the_run(experiment, setting,
 def test_missing_fluent_bit_image_is_left_out_of_a_comparison_but_refused_alone(monkeypatch):
     monkeypatch.setattr(containers, "image_id", lambda _: None)
     monkeypatch.setattr(pull, "pulled_parts", frozenset)
-    experiment, lines = shippers.without_unavailable(FakeProgress(), load_experiment("log-loss"))
+    experiment, lines = shippers.without_unavailable_shippers(FakeProgress(), load_experiment("log-loss"))
     assert (len(experiment.workload.shippers), len(lines)) == (13, 1)
     assert lines[0].endswith("docker pull fluent/fluent-bit:5.1.1")
     with pytest.raises(Refused, match="does not have the image"):
-        shippers.provide(FakeProgress(), [SHIPPERS["fluent-bit"]])
+        shippers.ensure_shipper_images(FakeProgress(), [SHIPPERS["fluent-bit"]])
 
 
 def test_lab_can_build_every_shipper_image_that_has_its_prefix():
     tags = {shipper.image for shipper in SHIPPERS.values() if shipper.image.startswith("cascade-lab/")} - {"cascade-lab/workload:1"}
-    assert {image.tag for image in shippers.lab_images(SHIPPERS.values())} == tags
+    assert {image.tag for image in shippers.buildable_images(SHIPPERS.values())} == tags
