@@ -28,21 +28,31 @@ def describe_hint(search: Search) -> str | None:
 
 def _survival(search: Search) -> Iterator[str]:
     threshold, survived, first_loss = search.threshold(NODES_LOST), search.survived, search.first_loss
-    nodes = "The simulated nodes" if search.simulated else "Your nodes"
+    nodes = f"{'The simulated' if search.simulated else 'Your'} {search.node_noun}s"
+    harshest, mildest = ("most", "least") if search.axis.is_rising else ("least", "most")
     if survived is not None:
-        yield f"{nodes} survive {_describe_value(search, survived)}{', the most that was tried' if first_loss is None else ''}."
+        limit = f", the {harshest} that was tried" if first_loss is None else ""
+        yield f"{nodes} survive {_describe_value(search, survived)}{limit}."
     elif first_loss is not None:
-        yield f"{nodes} do not even survive {_describe_value(search, first_loss)}, the least that was tried."
+        yield f"{nodes} do not even survive {_describe_value(search, first_loss)}, the {mildest} that was tried."
     else:
         yield f"No {'simulated ' if search.simulated else ''}run shows whether nodes are lost."
     if first_loss is not None:
-        verdict = next(run.verdict for run in search.runs if run.value == first_loss and run.fired(NODES_LOST))
-        effects = [link for link in verdict.links if link.status == "fired" and 2 <= link.link < NO_RECOVERY]
-        first = min(effects, key=lambda link: link.fired_at_s or 0.0)
-        reasons = dict.fromkeys(re.split("[,:;] ", link.reason)[0] for link in (first, verdict.link(NODES_LOST)))
-        yield f"With {_with_unit(search, first_loss)}, {', then '.join(reasons)}."
+        yield f"With {_with_unit(search, first_loss)}, {_describe_harm(search, first_loss)}."
     if threshold and threshold.exceptions:
-        yield f"That edge is not sharp: no node was lost with {_list_values(search, (value for value, _ in threshold.exceptions))}."
+        exceptions = _list_values(search, (value for value, _ in threshold.exceptions))
+        yield f"That edge is not sharp: no {search.node_noun} was lost with {exceptions}."
+
+
+def _describe_harm(search: Search, value: float) -> str:
+    """Say what happened in the first run that lost nodes with this value."""
+    verdict = next(run.verdict for run in search.runs if run.value == value and run.fired(NODES_LOST))
+    if search.has_injected_loss:
+        count = len(verdict.link(NODES_LOST).evidence["nodes"])
+        return f"{pluralize(count, 'other node')} {'was' if count == 1 else 'were'} lost after the injected loss"
+    effects = [link for link in verdict.links if link.status == "fired" and 2 <= link.link < NO_RECOVERY]
+    first = min(effects, key=lambda link: link.fired_at_s or 0.0)
+    return ", then ".join(dict.fromkeys(re.split("[,:;] ", link.reason)[0] for link in (first, verdict.link(NODES_LOST))))
 
 
 def _recovery(search: Search) -> Iterator[str]:
@@ -56,7 +66,8 @@ def _recovery(search: Search) -> Iterator[str]:
     if threshold.value is None:
         yield f"The platform recovered by itself in {recovered} of {pluralize(len(outcomes), 'run')}."
     else:
-        yield f"From {_with_unit(search, threshold.value)} on, the platform does not recover by itself."
+        direction = "on" if search.axis.is_rising else "down"
+        yield f"From {_with_unit(search, threshold.value)} {direction}, the platform does not recover by itself."
     if exceptions := list(_recovery_exceptions(search, threshold)):
         yield f"Exceptions: it {', and it '.join(exceptions)}."
 

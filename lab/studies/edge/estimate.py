@@ -44,6 +44,11 @@ class Axis:
         """Return the geometric mean of both ends."""
         return self.value(self.steps / 2)
 
+    @property
+    def is_rising(self) -> bool:
+        """Return whether larger values are more harmful."""
+        return self.harmless < self.harmful
+
     def contains(self, value: float) -> bool:
         """Return whether the value is within the range."""
         return min(self.harmless, self.harmful) <= value <= max(self.harmless, self.harmful)

@@ -23,6 +23,7 @@ def render_page(experiment: str, changes: Sequence[str], searches: Sequence[Sear
         rows=[_row(search) for search in searches],
         total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=searches[0].simulated,
+        node=searches[0].node_noun,
     )
 
 
@@ -31,13 +32,16 @@ def _row(search: Search) -> dict[str, Any]:
     axis = search.axis
     dots: list[dict[str, Any]] = []
     for ordinal, run in enumerate(search.runs, 1):
-        x, (kind, outcome) = _x_percent(axis, run.value), _outcome(run)
+        x, (kind, outcome) = _x_percent(axis, run.value), _outcome(run, search.node_noun)
         lane = sum(abs(dot["x"] - x) < 1 for dot in dots)
         label = f"run {ordinal}, {search.field}={run.value:g}: {outcome}"
         dots.append({"x": x, "lane": lane, "kind": kind, "label": label, "href": run.href})
     marks = [
         {"x": _x_percent(axis, threshold.value), "kind": kind, "label": label}
-        for link, kind, label in ((NODES_LOST, "lost", "no node lost up to here"), (NO_RECOVERY, "down", "no recovery from here on"))
+        for link, kind, label in (
+            (NODES_LOST, "lost", f"no {search.node_noun} lost up to here"),
+            (NO_RECOVERY, "down", "no recovery from here on"),
+        )
         if (threshold := search.threshold(link)) and threshold.value is not None
     ]
     inner = [round_to_two_digits(axis.value(axis.steps * section / AXIS_SECTIONS)) for section in range(1, AXIS_SECTIONS)]
@@ -45,13 +49,13 @@ def _row(search: Search) -> dict[str, Any]:
     return {"arm": search.arm, "answer": answer(search), "hint": describe_hint(search), "dots": dots, "marks": marks, "ticks": ticks}
 
 
-def _outcome(run: Trial) -> tuple[str, str]:
+def _outcome(run: Trial, node_noun: str) -> tuple[str, str]:
     """Return the CSS class and the description of a run's dot."""
     lost, down = run.fired(NODES_LOST), run.fired(NO_RECOVERY)
     if lost is None:
         return "unknown", "no clear result, not counted"
     recovery = {True: "did not recover by itself", False: "recovered", None: "not known whether it recovered"}[down]
-    return ("down" if down else "lost" if lost else "survived"), f"{'nodes lost' if lost else 'no node lost'}, {recovery}"
+    return ("down" if down else "lost" if lost else "survived"), f"{f'{node_noun}s lost' if lost else f'no {node_noun} lost'}, {recovery}"
 
 
 def _x_percent(axis: Axis, value: float) -> float:

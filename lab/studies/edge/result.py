@@ -72,6 +72,16 @@ class Search:
         return estimate(self.axis, self.outcomes(link), self.hints.get(link) if link == NODES_LOST else None)
 
     @property
+    def has_injected_loss(self) -> bool:
+        """Return whether the fault itself takes nodes down. Only the loss of other nodes then counts as harm."""
+        return any("injected_nodes" in run.verdict.link(NODES_LOST).evidence for run in self.runs)
+
+    @property
+    def node_noun(self) -> str:
+        """Return what sentences call a node whose loss counts."""
+        return "other node" if self.has_injected_loss else "node"
+
+    @property
     def first_loss(self) -> float | None:
         """Return the most harmless value at which a run lost nodes, if any did."""
         return next((value for value, lost in self.outcomes(NODES_LOST) if lost), None)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from lab.backends.dispatch import refuse_unsupported
-from lab.core.errors import Refused
+from lab.core.errors import LabError
 from lab.core.formatting import pluralize
 from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
@@ -66,7 +66,8 @@ class _Bisection:
 
     def _bisect(self) -> float | None:
         for position, link in enumerate(self.links, 1):
-            if self.budget_used >= position * RUNS_MAX:
+            never_judged = link != NODES_LOST and not self.search.outcomes(link)  # An experiment may have no recovery phase.
+            if never_judged or self.budget_used >= position * RUNS_MAX:
                 continue
             if not (estimated := self.search.estimate(link)).converged:
                 return self.spec.rounded(estimated.next)
@@ -183,7 +184,7 @@ def _hints(spec: SearchSpec, study: Study, console: LabConsole) -> Hints:
         one_arm = replace(spec, plan=replace(spec.plan, world="sim", arms=spec.plan.arms[index : index + 1]), at_least=None)
         try:
             (search,) = in_simulator(one_arm, study, study.folder / HINTS_FOLDER, console, lambda _: None)
-        except Refused as error:
+        except LabError as error:
             console.line(f"{error.failure}, so this search starts in the middle of the range")
         else:
             hints[arm] = {link: search.estimate(link).middle for link in (NODES_LOST, NO_RECOVERY) if search.outcomes(link)}

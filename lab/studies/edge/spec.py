@@ -58,7 +58,7 @@ class SearchSpec:
             raise Refused(
                 f"use --at-least {at_least}", f"it is not within --vary {varied}", "give a number in the range, or widen the range"
             )
-        round_to_harmful = math.ceil if spec.axis.harmless < spec.axis.harmful else math.floor
+        round_to_harmful = math.ceil if spec.axis.is_rising else math.floor
         return replace(spec, at_least=round_to_harmful(required) if spec.is_integer else required)
 
     @property
