@@ -42,6 +42,8 @@ PODS_WEIGHT = 96.0
 WEIGHT_SHARE_MIN = 0.5
 """The pods must have this share of their intended weight. With the kubelet's default for 2 cores, no node is lost."""
 
+SATURATED_REASON = "the machine itself was saturated, so this run proves nothing about nodes"
+
 CORE_THROTTLED_MAX = 0.4
 """The core node may be throttled in this share of the steady phase's periods. Above it, Vault and Consul can fail before any app node is
 starved.
@@ -131,7 +133,7 @@ def _node_loss_doubts(history: History) -> list[str]:
     settings = _prepared_settings(history)
     if first is None or "caps" not in settings or not (saturation := describe_saturation(history, settings, first, lost_s[first])):
         return []
-    return [f"the machine itself was saturated, so this run proves nothing about nodes: {saturation}; stop other work, or use fewer pods"]
+    return [f"{SATURATED_REASON}: {saturation}; stop other work, or use fewer pods"]
 
 
 def _saturation_warnings(history: History, times: RunTimes) -> list[str]:

@@ -48,8 +48,8 @@ def why(
 ) -> None:
     """Explain what caused an event of a stored run.
 
-    Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. Seconds
-    count from the start of the steady phase.
+    Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. If nodes
+    were lost, it also tells where their pods moved. Seconds count from the start of the steady phase.
     """
     history, verdict = read_and_judge(run)
     say = terminal().line
@@ -62,6 +62,7 @@ def why(
     for answer in answers:
         say(*causes.lines(answer, history.origin_s))
     say(causes.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
+    say(*causes.pod_move_lines(history, event))
 
 
 @register_command(

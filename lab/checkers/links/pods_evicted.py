@@ -25,7 +25,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     counted = read_series(history, "evictions_total")
     if not present_values(samples_after_steady(counted, times)) and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
-    names = evicted(history, times)
+    names = eviction_times_s(history, times)
     total = max(len(names), _counted(history, times))
     pods = pods_in_steady(history, times)
     by_fault = {"faults": ["stress-node"]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
@@ -42,7 +42,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(history, times, fired_at_s), **common)
 
 
-def evicted(history: History, times: RunTimes) -> dict[str, float]:
+def eviction_times_s(history: History, times: RunTimes) -> dict[str, float]:
     """Return the time of eviction of each pod evicted after the steady phase."""
     first: dict[str, float] = {}
     for event in history.events_of("pod"):
@@ -53,7 +53,7 @@ def evicted(history: History, times: RunTimes) -> dict[str, float]:
 
 def evicted_share(history: History, times: RunTimes) -> float:
     """Return the share of the pods of the steady phase that were evicted, without evicted replacements."""
-    names = evicted(history, times)
+    names = eviction_times_s(history, times)
     before = {event["pod"] for event in history.events_of("pod") if event.at_s < times.steady_end_s}
     total = len(before & names.keys()) if before else max(len(names), _counted(history, times))
     return min(1.0, total / max(1, pods_in_steady(history, times)))
@@ -78,7 +78,7 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
     if usual is None:
         return None
     back = trailing_samples(samples_after_steady(running, times), fired_at_s, lambda pods: pods >= RECOVERED_SHARE * usual.low)
-    return max([back[0].at_s, *evicted(history, times).values()]) if back else None
+    return max([back[0].at_s, *eviction_times_s(history, times).values()]) if back else None
 
 
 def _describe(result: LinkResult, _: RunTimes) -> str:

@@ -8,10 +8,12 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.run_times import RunTimes, has_consul
+from lab.checkers.trust import SATURATED_REASON
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, number, pluralize
 from lab.faults.table import ACTIONS
 from lab.history.history import History
+from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
 from lab.shippers.table import OWN
 
 WORDS_MAX = 30
@@ -47,8 +49,13 @@ def _lost_lines(verdict: Verdict) -> str:
 
 def _describe_events(history: History, verdict: Verdict) -> str:
     times = RunTimes.from_history(history)
-    if times is None or (verdict.verdict == "unknown" and not _fired(verdict)):
+    losses = find_node_losses(history) if "injected_nodes" in verdict.link(3).evidence else None
+    if any(reason.startswith(SATURATED_REASON) for reason in verdict.reasons):
+        return f"This run cannot be judged: {SATURATED_REASON}."
+    if times is None or (verdict.verdict == "unknown" and (losses is not None or not _fired(verdict))):
         return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
+    if losses and any(loss.is_injected for loss in losses):
+        return f"{summarize_injected_loss(losses)}{_describe_recovery(verdict, losses[0].at_s)}."
     if not _fired(verdict):
         return _describe_no_effect(history, times, verdict)
     fired = [result for result in verdict.links if result.status == "fired"]

@@ -19,6 +19,7 @@ from lab.core.formatting import seconds, short_node
 from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.run.chain import describe_lag_origin
+from lab.report.run.pod_moves import describe_losses, find_node_losses
 
 REPORTED_WITHIN_S = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""
@@ -143,6 +144,15 @@ def lines(answer: Explanation, origin_s: float) -> list[str]:
     head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
     rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s - origin_s:9.1f} s  {describe_event(event)}" for event in answer.path]
     return [*head, *(rows or ["  (no event of the history shows it)"])]
+
+
+def pod_move_lines(history: History, question: str | None) -> list[str]:
+    """Tell which pods moved where and which nodes were lost after them, unless the question is about something else."""
+    losses = find_node_losses(history)
+    topics = {"link3", "link4", *(name for loss in losses for name in (loss.node, short_node(loss.node)))}
+    if not losses or not (question is None or question.lower().replace(" ", "") in topics):
+        return []
+    return ["Lost nodes and their pods, in order of time:", *(f"  {line}" for line in describe_losses(losses, history.origin_s))]
 
 
 CAVEAT = (
