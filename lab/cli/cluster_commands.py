@@ -13,6 +13,7 @@ from lab.backends.kind import local_lab, prepare
 from lab.cli.context_options import ContextOption, KubeconfigOption, resolve_context_options, with_context_options
 from lab.cli.help import ABORT_EXIT_CODES, HEAL_EXIT_CODES, register_command
 from lab.cli.image_commands import RegistryOption
+from lab.cli.output import JsonOption
 from lab.clusters.kind import bring_up, doctor, engine
 from lab.clusters.kind.cluster import open_all
 from lab.core import paths
@@ -35,11 +36,10 @@ RUNTIME_HELP = (
 )
 CACHE_FOLDERS = ("engine", "bin", "work", "logs", "simulator")
 """`lab down --all` removes these cache folders in addition to the build results."""
-AsJson = Annotated[bool, typer.Option("--json", help="machine-readable")]
 
 
 @register_command("lab doctor", "lab doctor --json", exits="0 nothing is missing, 2 something is missing", see=("lab up",), name="doctor")
-def doctor_command(as_json: AsJson = False) -> None:
+def doctor_command(as_json: JsonOption = False) -> None:
     """Check this machine and show how to fix it.
 
     Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.

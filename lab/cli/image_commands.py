@@ -1,11 +1,12 @@
 """Implements `lab images`, which gets and lists the images."""
 
+from functools import partial
 from typing import Annotated
 
 import typer
 from rich.table import Table
 
-from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, help_epilog
+from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, help_epilog, register_command
 from lab.clusters.kind import engine
 from lab.core.errors import Refused
 from lab.experiments.consul import ConsulVersion
@@ -27,14 +28,11 @@ images_app = typer.Typer(
     help="Get and list the lab's images.",
     epilog=help_epilog("lab images list", "lab images ensure", exits="", see=("lab up",)),
 )
-
-
 LOADED_COMMANDS.add_typer(images_app, name="images")
+register_subcommand = partial(register_command, group=images_app)
 
 
-@images_app.command(
-    "ensure", epilog=help_epilog("lab images ensure", "lab images ensure --mode pull", exits=ABORT_EXIT_CODES, see=("lab images list",))
-)
+@register_subcommand("lab images ensure", "lab images ensure --mode pull", exits=ABORT_EXIT_CODES, see=("lab images list",), name="ensure")
 def ensure_command(
     mode: Annotated[
         auto.ImageMode,
@@ -53,18 +51,16 @@ def ensure_command(
     console.line(f"images: {auto.ensure_images(console, mode, registry)}")
 
 
-@images_app.command(
-    "build",
-    epilog=help_epilog(
-        "lab images build",
-        "lab images build --clean",
-        "lab images build --consul 1.2.3",
-        "lab images build --shipper rsyslog",
-        "lab images build --vault raft",
-        "lab images build --runtime dockerd",
-        exits=ABORT_EXIT_CODES,
-        see=("lab images list",),
-    ),
+@register_subcommand(
+    "lab images build",
+    "lab images build --clean",
+    "lab images build --consul 1.2.3",
+    "lab images build --shipper rsyslog",
+    "lab images build --vault raft",
+    "lab images build --runtime dockerd",
+    exits=ABORT_EXIT_CODES,
+    see=("lab images list",),
+    name="build",
 )
 def build_command(
     clean: Annotated[bool, typer.Option(help="delete all built images and files first")] = False,
@@ -93,9 +89,8 @@ def build_command(
         build.build_all(console, from_scratch=clean)
 
 
-@images_app.command(
-    "pull",
-    epilog=help_epilog("lab images pull", "lab images pull --registry 127.0.0.1:5000", exits=ABORT_EXIT_CODES, see=("lab images build",)),
+@register_subcommand(
+    "lab images pull", "lab images pull --registry 127.0.0.1:5000", exits=ABORT_EXIT_CODES, see=("lab images build",), name="pull"
 )
 def pull_command(registry: RegistryOption = "") -> None:
     """Pull the official images.
@@ -107,7 +102,7 @@ def pull_command(registry: RegistryOption = "") -> None:
     auto.ensure_images(console, "pull", registry)
 
 
-@images_app.command("push", epilog=help_epilog("lab images push registry.example/team", exits=ABORT_EXIT_CODES, see=("lab up", "lab run")))
+@register_subcommand("lab images push registry.example/team", exits=ABORT_EXIT_CODES, see=("lab up", "lab run"), name="push")
 def push_command(
     registry: Annotated[str, typer.Argument(metavar="REGISTRY", help="HOST[:PORT][/PATH]; log in first with docker login")],
 ) -> None:
@@ -123,7 +118,7 @@ def push_command(
     console.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
 
 
-@images_app.command("list", epilog=help_epilog("lab images list", see=("lab images ensure",)))
+@register_subcommand("lab images list", see=("lab images ensure",), name="list")
 def list_command() -> None:
     """List all images, with their state and origin."""
     if engine.find() is None:
@@ -135,7 +130,7 @@ def list_command() -> None:
     console.rich.print(table)
 
 
-@images_app.command("times", epilog=help_epilog("lab images times", see=("lab images list",)))
+@register_subcommand("lab images times", see=("lab images list",), name="times")
 def times_command() -> None:
     """Show how long each part took when it was last made."""
     table = Table("part", "seconds", box=None)

@@ -4,6 +4,7 @@ import itertools
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Literal
 
 from lab.checkers.links.consul_slow import sliding_p99
@@ -186,21 +187,16 @@ def _latency_lines(history: History, name: str, label: str) -> list[ChartLine]:
     ]
 
 
+def _latency_panel(panel_id: str, title: str, lines: Sequence[ChartLine], *, tall: bool = False) -> Panel:
+    return Panel(panel_id, title, "ms", lines, LATENCY_NOTE, log=True, tall=tall)
+
+
 def _log_panels(history: History) -> list[Panel]:
-    backlog = [
-        ChartLine("all nodes", "flood", total_backlog(history)),
-        series_line(history, "log_backlog_bytes_max", "largest in a pod", "grey"),
-    ]
+    line_for = partial(series_line, history)
+    backlog = [ChartLine("all nodes", "flood", total_backlog(history)), line_for("log_backlog_bytes_max", "largest in a pod", "grey")]
     return [
-        Panel(
-            "kafka",
-            "Kafka's answer",
-            "ms",
-            [series_line(history, "kafka_answer_ms", "metadata request", "ink")],
-            "Gaps: no answer.",
-            log=True,
-        ),
-        Panel("shipped", "Log lines to Kafka", "lines/s", [series_line(history, "shipped_lines_per_s", "per second", "flood")]),
+        Panel("kafka", "Kafka's answer", "ms", [line_for("kafka_answer_ms", "metadata request", "ink")], "Gaps: no answer.", log=True),
+        Panel("shipped", "Log lines to Kafka", "lines/s", [line_for("shipped_lines_per_s", "per second", "flood")]),
         Panel("backlog", "Log backlog", "B", backlog, "Written, but not at Kafka yet."),
     ]
 
@@ -282,36 +278,31 @@ def _stack_samples(points: Series, below: Series) -> list[Sample]:
 
 
 def _gossip_panels(history: History) -> list[Panel]:
+    line_for = partial(series_line, history)
     members = [
-        series_line(history, "members_alive", "alive", "good"),
-        series_line(history, "members_failed", "failed", "bad"),
-        series_line(history, "members_left", "left", "wait"),
-        series_line(history, "gossip_false_positives", "marked as failed, but running", "ink", "dash"),
-        series_line(history, "gossip_missing", "running, but not known as alive", "n2", "dash"),
-        series_line(history, "gossip_phantoms", "returned, but dead", "n4", "dash"),
+        line_for("members_alive", "alive", "good"),
+        line_for("members_failed", "failed", "bad"),
+        line_for("members_left", "left", "wait"),
+        line_for("gossip_false_positives", "marked as failed, but running", "ink", "dash"),
+        line_for("gossip_missing", "running, but not known as alive", "n2", "dash"),
+        line_for("gossip_phantoms", "returned, but dead", "n4", "dash"),
     ]
     views = [
-        series_line(history, "gossip_fp", "at a random agent", "bad", "dots"),
-        series_line(history, "gossip_fp_minus", "at a healthy agent", "good", "dots"),
+        line_for("gossip_fp", "at a random agent", "bad", "dots"),
+        line_for("gossip_fp_minus", "at a healthy agent", "good", "dots"),
     ]
     scores = _lines_per_target(history, "memberlist_health_score", "health score, ")[:2]
     times = RunTimes.from_history(history)
     dropped = "Since the start of a node's pods. An agent's queue has 1,024 messages; more are dropped."
-    health = [*scores, series_line(history, "serf_queue_intent", "queued intents", "ink")]
+    health = [*scores, line_for("serf_queue_intent", "queued intents", "ink")]
     churn = ChartLine("of the steady pool", "bad", churn_share(history, times) if times else [])
     return [
         Panel("members", "Gossip pool", "members", members, tall=True),
         Panel("churn", "Gossip churn", "share", [churn], "Members that failed, left or joined within 20 s."),
-        Panel("joins", "Joins", "per s", [series_line(history, "joins_per_s", "members joining", "good")]),
-        Panel(
-            "views",
-            "Wrongly marked as failed",
-            "members",
-            views,
-            "Running members that one agent sees as failed.",
-        ),
+        Panel("joins", "Joins", "per s", [line_for("joins_per_s", "members joining", "good")]),
+        Panel("views", "Wrongly marked as failed", "members", views, "Running members that one agent sees as failed."),
         _per_node_panel(history, "handoff", "Dropped gossip messages", "messages", "gossip_handoff_dropped", dropped),
-        Panel("returns", "Returned members", "", [series_line(history, "members_returned", "times since the start", "ink")]),
+        Panel("returns", "Returned members", "", [line_for("members_returned", "times since the start", "ink")]),
         Panel("gossip", "Gossip's own health", "", health, "Score 0 is healthy, 7 is worst."),
     ]
 
@@ -326,43 +317,28 @@ def _consul_panels(history: History) -> list[Panel]:
         ChartLine("write", "n2", latencies_ms(history, "consul_write_ms")),
     ]
     return [
-        Panel("agents", "Consul at the pods' agents", "ms", lines, LATENCY_NOTE, log=True, tall=True),
-        Panel("servers", "Consul at the servers", "ms", servers, LATENCY_NOTE, log=True),
+        _latency_panel("agents", "Consul at the pods' agents", lines, tall=True),
+        _latency_panel("servers", "Consul at the servers", servers),
         Panel("leader", "Changes of Consul's leader", "", [series_line(history, "leader_changes", "since the start", "ink")]),
     ]
 
 
 def _platform_panels(history: History) -> list[Panel]:
     """Return the charts of Vault, the load balancer and the deploys."""
+    line_for = partial(series_line, history)
     codes = _lines_per_target(history, "vault_health_code")[:2]
     answers = latencies_ms(history, "lb_answer_ms")
     backends = [
-        series_line(history, "lb_backends_live", "healthy", "good"),
-        series_line(history, "lb_config_differs", "different from the catalog", "bad"),
+        line_for("lb_backends_live", "healthy", "good"),
+        line_for("lb_config_differs", "different from the catalog", "bad"),
     ]
     return [
         Panel("vault", "Vault", "", codes, "Health: 200 is active, 429 standby, 503 sealed. Gaps: no answer."),
-        Panel(
-            "logins",
-            "Vault logins",
-            "ms",
-            _latency_lines(history, "vault_login_ms", "each login"),
-            LATENCY_NOTE,
-            log=True,
-        ),
-        Panel(
-            "config",
-            "Age of the balancer's backends",
-            "s",
-            [series_line(history, "lb_config_age_s", "since they last matched the catalog", "ink")],
-        ),
+        _latency_panel("logins", "Vault logins", _latency_lines(history, "vault_login_ms", "each login")),
+        Panel("config", "Age of the balancer's backends", "s", [line_for("lb_config_age_s", "since they last matched the catalog", "ink")]),
         Panel("backends", "Backends of the load balancer", "backends", backends),
-        Panel("answers", "Requests through the load balancer", "ms", [ChartLine("a page", "n1", answers, "dots")], LATENCY_NOTE, log=True),
-        Panel(
-            "renders", "Renderings of the balancer's configuration", "", [series_line(history, "lb_rerenders", "since the start", "ink")]
-        ),
-        Panel(
-            "deploys", "Canary deploys", "ms", [series_line(history, "deploy_ms", "until the first answer", "n1", "dots")], "Gaps: failed."
-        ),
+        _latency_panel("answers", "Requests through the load balancer", [ChartLine("a page", "n1", answers, "dots")]),
+        Panel("renders", "Renderings of the balancer's configuration", "", [line_for("lb_rerenders", "since the start", "ink")]),
+        Panel("deploys", "Canary deploys", "ms", [line_for("deploy_ms", "until the first answer", "n1", "dots")], "Gaps: failed."),
         Panel("failed", "Failed deploys", "", _lines_per_target(history, "deploys_failed", "at "), "Since the start, by step."),
     ]

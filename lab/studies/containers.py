@@ -65,9 +65,8 @@ class ContainerRunner:
         """Print the checks and the plan of an existing cluster, or the steps of the first experiment on kind."""
         if self._target:
             remote.print_plan(self._target, experiments, self._console, runs_max)
-            return
-        for line in dry_run.lines(experiments[0]):
-            self._console.line(line)
+        else:
+            self._console.line(*dry_run.lines(experiments[0]))
 
     def prepare(self, experiments: Sequence[Experiment], runs_max: int) -> None:
         """Build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment. This happens once."""
