@@ -3,7 +3,6 @@
 Undo files on disk contain the names and parameters of commands, so commands that a fault's `heal` can send must keep both.
 """
 
-import contextlib
 import os
 import signal
 import time
@@ -81,15 +80,6 @@ class Handlers:
     @command(on_existing=True)
     def cpu(self, node: str) -> CpuCounters:
         return self._node(node).cpu()
-
-    @command(on_existing=True, merge=_union)
-    def cpu_batch(self, nodes: Sequence[str]) -> dict[str, dict[str, Any]]:
-        """Return the fields of `CpuCounters` for each of these nodes that can be read."""
-        counters = {}
-        for node in nodes:
-            with contextlib.suppress(CommandFailed):
-                counters[node] = asdict(self.cpu(node))
-        return counters
 
     @command(on_existing=True)
     def cpu_below(self, node: str, group: str) -> float:

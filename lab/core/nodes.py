@@ -153,12 +153,6 @@ class Nodes:
         """Return a node's CPU counters since it started."""
         return self.send_to(node, Handlers.cpu)
 
-    def cpu_batch(self, nodes: Sequence[str]) -> dict[str, CpuCounters]:
-        """Return the CPU counters of several nodes with one command. Nodes that cannot be read are left out."""
-        ids = self._ids_of(nodes)
-        reply = self.send(Handlers.cpu_batch, ids)
-        return {node: CpuCounters(**reply[node_id]) for node, node_id in zip(nodes, ids, strict=True) if node_id in reply}
-
     def cgroup_cpu_s(self, node: str, group: str) -> float:
         """Return the CPU seconds that a cgroup in a node has used."""
         return self.send_to(node, Handlers.cpu_below, group)

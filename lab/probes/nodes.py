@@ -23,14 +23,12 @@ class CpuProbe:
 
     Args:
         read: reads the counters of a node.
-        read_batch: reads many nodes with one command, which is cheaper. `read` is used for nodes that it leaves out.
         interval_s: covers 20 periods of 100 ms, so the share has steps of 5 %.
     """
 
     nodes: Sequence[str]
     read: Callable[[str], CpuCounters]
     clock: Clock
-    read_batch: Callable[[Sequence[str]], dict[str, CpuCounters]] | None = None
     interval_s: float = 2.0
     timeout_s: float = 5.0
     name: str = "node_cpu"
@@ -38,16 +36,11 @@ class CpuProbe:
 
     def sample(self) -> Sequence[Reading]:
         """Return `node_cpu_cores`, `system_services_cpu_cores` and `node_throttled_ratio` of each node."""
-        now_s, batch = self.clock.now_s(), {}
-        try:
-            batch = self.read_batch(self.nodes) if self.read_batch else {}
-        except Unavailable:
-            self.read_batch = None  # One silent agent would delay every later batch, so nodes are read one by one from now on.
-        return [reading for node in self.nodes for reading in self._of(node, now_s, batch.get(node))]
+        return [reading for node in self.nodes for reading in self._of(node)]
 
-    def _of(self, node: str, now_s: float, counters: CpuCounters | None) -> list[Reading]:
+    def _of(self, node: str) -> list[Reading]:
         try:
-            now = (now_s, counters) if counters else (self.clock.now_s(), self.read(node))
+            now = (self.clock.now_s(), self.read(node))
         except Unavailable as error:
             self._last.pop(node, None)
             return _no_cpu(node, reason(error))

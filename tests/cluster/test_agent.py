@@ -71,7 +71,6 @@ def test_a_cap_is_written_exactly_and_read_back(cluster: KindCluster) -> None:
         assert cluster.nodes.cpu_settings(node) == replace(before, cap_cores=0.5312, period_s=0.25)
     finally:
         cluster.nodes.write_cap(node, before.cap_cores, before.period_s)
-    assert cluster.nodes.cpu_batch(cluster.app_nodes).keys() == set(cluster.app_nodes)
 
 
 def test_a_container_that_is_not_a_lab_node_is_out_of_reach(cluster: KindCluster) -> None:

@@ -110,7 +110,7 @@ def test_a_node_that_was_restarted_is_looked_up_again(tmp_path, monkeypatch):
     assert (tmp_path / "proc/8/root/etc/name").read_text() == "new"
 
 
-def test_a_batch_has_the_counters_of_the_nodes_that_are_running(tmp_path, monkeypatch):
+def test_cpu_counters_reach_the_client_through_json(tmp_path, monkeypatch):
     monkeypatch.setattr(nodes, "Node", partial(Node, proc=tmp_path / "proc", groups=tmp_path / "cg"))
     v2(tmp_path, f"/docker/{ID}")
     handlers = Handlers()
@@ -118,8 +118,8 @@ def test_a_batch_has_the_counters_of_the_nodes_that_are_running(tmp_path, monkey
     def transport(command, within_s, **params):
         return json.loads(json.dumps(handlers.dispatch({"order": command, **params})))
 
-    client = Nodes(transport, lambda: {"running": ID, "stopped": "5a" * 32})
-    assert client.cpu_batch(["stopped", "running"]) == {"running": client.cpu("running")} == {"running": CpuCounters(2.5, 100, 40, 1.25)}
+    client = Nodes(transport, lambda: {"running": ID})
+    assert client.cpu("running") == CpuCounters(2.5, 100, 40, 1.25)
 
 
 def test_frozen_groups_below_a_container_are_thawed(tmp_path):

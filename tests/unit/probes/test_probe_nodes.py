@@ -44,14 +44,6 @@ def test_services_come_from_their_own_cgroups_when_the_agent_reports_them(clock)
     assert found == [FIRST_READING, 0.25, "the CPU use of its kubelet and runtime is not known"]
 
 
-def test_nodes_are_read_singly_only_if_the_batch_omits_them_or_has_failed(clock):
-    single = []
-    batches = answers({"n1": CpuCounters(clock.now, 0, 0)}, silent)
-    probe = CpuProbe(["n1", "n2"], lambda node: single.append(node) or CpuCounters(clock.now, 0, 0), clock, lambda _: batches())
-    cores = [sampled(probe)["node_cpu_cores n1"]] + [clock.sleep(2) or sampled(probe)["node_cpu_cores n1"] for _ in range(2)]
-    assert (cores, single) == ([FIRST_READING, 1, 1], ["n2", "n1", "n2", "n1", "n2"])
-
-
 def node(name, ready="True"):
     return {"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]} if ready else {}}
 
