@@ -94,11 +94,6 @@ class Consul:
         info = self._call_api("ask an agent about info", self._client.agent.self)
         return dict(info["Stats"]["serf_lan"])
 
-    def nodes(self) -> list[str]:
-        """Return the names of the nodes in the catalog."""
-        _, catalog = self._call_api("list the catalog", self._client.catalog.nodes)
-        return [node["Node"] for node in catalog]
-
     def gossip_pool_view(self) -> PoolView:
         """Return one agent's view of the pool. Each call opens a new connection, so it may reach another agent behind a Service."""
         with closing(Consul(self._port, timeout_s=self._timeout_s)) as agent:

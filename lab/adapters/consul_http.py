@@ -34,8 +34,8 @@ class PlainHttp(base.HTTPClient):
         self._idle: http.client.HTTPConnection | None = None
 
     def get(self, callback: ResponseCallback, path: str, params: QueryParams = None, headers: Headers = None, raw: bool = False) -> Any:
-        """Send a GET request. With `raw`, the body is not decoded."""
-        return callback(self._request("GET", path, params, b"", headers, raw=raw))
+        assert not raw  # Only snapshots are binary, and the lab takes none.
+        return callback(self._request("GET", path, params, b"", headers))
 
     def put(
         self, callback: ResponseCallback, path: str, params: QueryParams = None, data: str | bytes = "", headers: Headers = None
@@ -58,22 +58,20 @@ class PlainHttp(base.HTTPClient):
             self._idle.close()
             self._idle = None
 
-    def _request(
-        self, method: str, path: str, params: QueryParams, sent: str | bytes, headers: Headers, *, raw: bool = False
-    ) -> base.Response:
+    def _request(self, method: str, path: str, params: QueryParams, sent: str | bytes, headers: Headers) -> base.Response:
         target = self.uri(path, list(params or ()))[len(self.base_uri) :]
         body = sent.encode() if isinstance(sent, str) else sent
         idle, self._idle = self._idle, None
         if idle is not None:
             try:
-                return self._request_on_connection(idle, method, target, body, headers, raw=raw)
+                return self._request_on_connection(idle, method, target, body, headers)
             except (http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError):
                 idle.close()  # The server has closed the idle connection, so the request is repeated on a new one.
         fresh = http.client.HTTPConnection(self.host, self.port, timeout=self._timeout_s)
-        return self._request_on_connection(fresh, method, target, body, headers, raw=raw)
+        return self._request_on_connection(fresh, method, target, body, headers)
 
     def _request_on_connection(
-        self, connection: http.client.HTTPConnection, method: str, target: str, body: bytes, headers: Headers, *, raw: bool
+        self, connection: http.client.HTTPConnection, method: str, target: str, body: bytes, headers: Headers
     ) -> base.Response:
         try:
             response, received = plain_http.request_on_connection(
@@ -86,4 +84,4 @@ class PlainHttp(base.HTTPClient):
             self._idle = connection
         else:
             connection.close()
-        return base.Response(response.status, response.headers, received if raw else received.decode())
+        return base.Response(response.status, response.headers, received.decode())

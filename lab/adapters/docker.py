@@ -90,11 +90,6 @@ class Docker:
         if not base_url and address().unencrypted_host != address().host:
             self._api.mount("http+docker://", _SharedPoolAdapter(f"http+{address().unencrypted_host}"))
 
-    def version(self) -> str:
-        """Return the engine's version."""
-        with _translate_errors("ask the engine its version"):
-            return str(self._api.version()["Version"])
-
     def info(self) -> dict[str, Any]:
         """Return the output of `docker info`, with the `Components` of `docker version`."""
         with _translate_errors("ask the engine about itself"):
@@ -294,19 +289,16 @@ class Docker:
         """
         with _translate_errors("list the lab's containers, networks and volumes"):
             networks = self._lab_networks()
-            kind = [
-                entry
-                for entry in self._api.containers(all=True, filters={"label": _KIND_CLUSTER_LABEL})
-                if _container_address(entry, networks) is not None
-            ]
+            all_kind_nodes = self._api.containers(all=True, filters={"label": _KIND_CLUSTER_LABEL})
+            kind = [entry for entry in all_kind_nodes if _container_address(entry, networks) is not None]
             own = self._api.containers(all=True, filters={"label": _PART_OF_LABEL})
-            volumes: Any = self._api.volumes(filters={"label": _PART_OF_LABEL}).get("Volumes") or []
+            volumes = self._lab_volumes()
         containers = {_container_name(entry): entry for entry in (*kind, *own)}
         mounted = {m["Name"] for entry in containers.values() for m in entry.get("Mounts", []) if m.get("Type") == "volume"}
         return [
             *(f"container {name}" for name in sorted(containers)),
             *(f"network {name}" for name in networks),
-            *(f"volume {name}" for name in sorted(mounted | {entry["Name"] for entry in volumes})),
+            *(f"volume {name}" for name in sorted(mounted.union(volumes))),
         ]
 
     def close(self) -> None:
@@ -315,7 +307,10 @@ class Docker:
 
 
 def _parse_nodes(containers: Iterable[dict[str, Any]]) -> list[NodeContainer]:
-    return sorted((_parse_node(container) for container in containers), key=lambda node: node.name)
+    return [
+        NodeContainer(_container_name(raw), raw["Id"], raw["Labels"].get(_ROLE_LABEL, ""), raw["State"], raw["Image"])
+        for raw in sorted(containers, key=_container_name)
+    ]
 
 
 def _lacks_lab_label(raw: dict[str, Any]) -> bool:
@@ -330,20 +325,16 @@ def _container_address(raw: dict[str, Any], networks: Sequence[str]) -> str | No
     return next((str(joined[name].get("IPAddress") or "") for name in networks if name in joined), None)
 
 
-def _parse_node(raw: dict[str, Any]) -> NodeContainer:
-    return NodeContainer(_container_name(raw), raw["Id"], raw["Labels"].get(_ROLE_LABEL, ""), raw["State"], raw["Image"])
-
-
 def _container_name(raw: dict[str, Any]) -> str:
     return str(raw["Names"][0]).lstrip("/")
 
 
 @contextmanager
-def _translate_errors(tried: str, late: str = "timed out") -> Iterator[None]:
+def _translate_errors(tried: str) -> Iterator[None]:
     try:
         yield
     except (requests.Timeout, TimeoutError, urllib3.exceptions.TimeoutError) as error:
-        raise Unavailable(tried, late) from error
+        raise Unavailable(tried, "timed out") from error
     except NotFound as error:
         raise Unavailable(tried, f"not found: {error.explanation}"[:_CAUSE_CHARS_MAX]) from error
     except (DockerException, requests.RequestException, urllib3.exceptions.HTTPError, OSError, KeyError) as error:

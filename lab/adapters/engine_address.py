@@ -90,7 +90,7 @@ def address() -> Address:
         return Address(given, "DOCKER_HOST")
     if name := os.environ.get("DOCKER_CONTEXT"):
         return Address(DEFAULT_HOST) if name == "default" else Address(_context_host(name), CONTEXT_PREFIX + name)
-    name = _current_context()
+    name = str(_read_docker_config("config.json").get("currentContext") or "default")
     host = _context_host(name)
     if (
         host != DEFAULT_HOST
@@ -104,11 +104,6 @@ def address() -> Address:
 
 def _can_read_and_write(place: Path) -> bool:
     return os.access(place, os.R_OK | os.W_OK)
-
-
-def _current_context() -> str:
-    """Return the context that `docker context use` has saved."""
-    return str(_read_docker_config("config.json").get("currentContext") or "default")
 
 
 def _context_host(name: str) -> str:

@@ -76,6 +76,7 @@ class Broker:
             self._socket = None
 
     def _request(self, request: Any, timeout_s: float) -> Any:
+        tried = f"get an answer from the Kafka broker at {self._address[0]}:{self._address[1]}"
         deadline_s = self._clock.now_s() + timeout_s
         try:
             connection = self._ensure_connection(timeout_s)
@@ -84,10 +85,10 @@ class Broker:
             connection.sendall(self._protocol.send_bytes())
             return self._read_response(correlation_id, connection, deadline_s)
         except TimeoutError as error:
-            raise Unavailable(self._describe_request(), f"timed out after {timeout_s:g} s") from error
+            raise Unavailable(tried, f"timed out after {timeout_s:g} s") from error
         except (OSError, KafkaError) as error:
             self.close()
-            raise Unavailable(self._describe_request(), f"{type(error).__name__}: {error}") from error
+            raise Unavailable(tried, f"{type(error).__name__}: {error}") from error
 
     def _ensure_connection(self, timeout_s: float) -> socket.socket:
         """Return the open connection, or a new one. Late responses to earlier requests can still arrive on an open connection."""
@@ -109,6 +110,3 @@ class Broker:
                 if number == correlation_id:
                     return response
         raise TimeoutError
-
-    def _describe_request(self) -> str:
-        return f"get an answer from the Kafka broker at {self._address[0]}:{self._address[1]}"

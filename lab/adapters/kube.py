@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Any, ClassVar, Final, Protocol
 from urllib.parse import quote, urlencode
 
 import urllib3
@@ -163,7 +163,6 @@ class Transport(Protocol):
 
     def request(self, method: str, target: str, **options: Any) -> urllib3.BaseHTTPResponse:
         """Send a request for a path with its query. The options are those of urllib3's `urlopen`."""
-        ...
 
     def close(self) -> None:
         """Close the connections."""
@@ -208,6 +207,9 @@ class Kube:
         Refused: the kubeconfig is missing or invalid.
     """
 
+    _node_query: ClassVar[dict[str, str]] = {}
+    """This query selects the nodes that the client sees."""
+
     def __init__(self, source: Path | Transport = KUBECONFIG) -> None:
         self._transport = DirectTransport(source) if isinstance(source, Path) else source
 
@@ -227,25 +229,14 @@ class Kube:
 
     def watch(self, path: str, version: str, query: Mapping[str, str] | None = None) -> KubeWatch:
         """Watch `path`, starting at resource version `version`."""
-        parameters = {
-            "watch": "1",
-            "allowWatchBookmarks": "true",
-            "timeoutSeconds": str(_WATCH_DURATION_S),
-            "resourceVersion": version,
-            **(query or {}),
-        }
-        tried = f"watch {path}"
+        options = {"watch": "1", "allowWatchBookmarks": "true", "timeoutSeconds": str(_WATCH_DURATION_S), "resourceVersion": version}
+        tried, timeout = f"watch {path}", urllib3.Timeout(connect=_REQUEST_TIMEOUT_S, read=_WATCH_DURATION_S + 30.0)
         with _as_unavailable(tried):
-            return KubeWatch(
-                self._send_request(
-                    "GET", path, parameters, None, urllib3.Timeout(connect=_REQUEST_TIMEOUT_S, read=_WATCH_DURATION_S + 30.0)
-                ),
-                tried,
-            )
+            return KubeWatch(self._send_request("GET", path, {**options, **(query or {})}, None, timeout), tried)
 
     def nodes(self) -> list[Object]:
-        """Return all nodes."""
-        return list(self.get(NODES)["items"])
+        """Return the nodes: all of a kind cluster, and those reserved for the lab on an existing cluster."""
+        return list(self.get(NODES, self._node_query)["items"])
 
     def pods(self, selector: str = "", *, namespace: str = NAMESPACE) -> list[Object]:
         """Return the pods that match a label selector. An empty `namespace` means all namespaces."""
@@ -295,8 +286,8 @@ class Kube:
         return KubeCollection(self, PODS, {"labelSelector": label_selector("app")})
 
     def nodes_collection(self) -> KubeCollection:
-        """Return the collection of all nodes."""
-        return KubeCollection(self, NODES)
+        """Return the collection of the same nodes as `nodes`."""
+        return KubeCollection(self, NODES, self._node_query)
 
     def lease_collections(self) -> list[KubeCollection]:
         """Return the collections that contain the kubelets' leases."""

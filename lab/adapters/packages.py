@@ -115,9 +115,8 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
     quiet = {"DEBIAN_FRONTEND": "noninteractive"}
     with progress.step(f"Installing {', '.join(wanted)} with apt-get", INSTALL_S_MAX) as step:
         step.say("reading the package lists")
-        shell.attempt(
-            ["apt-get", "update", "--quiet"], timeout_s=INSTALL_S_MAX, env=quiet
-        )  # One broken source may not matter; if it does, the installation fails.
+        # One broken source may not matter; if it does, the installation fails.
+        shell.attempt(["apt-get", "update", "--quiet"], timeout_s=INSTALL_S_MAX, env=quiet)
         step.say(" ".join(wanted))
         shell.run(command.split(), timeout_s=INSTALL_S_MAX, env=quiet)
     return wanted

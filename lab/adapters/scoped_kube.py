@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from kubernetes.utils import parse_quantity
 
-from lab.adapters.kube import LEASES, NAMESPACE, NAMESPACES, NODES, Kube, KubeCollection, NotFound, Object
+from lab.adapters.kube import LEASES, NAMESPACE, NAMESPACES, Kube, KubeCollection, NotFound, Object
 from lab.adapters.kubeconfig import Context
 from lab.adapters.kubectl_proxy import KubectlProxy
 
@@ -38,6 +38,8 @@ class ScopedKube(Kube):
         Refused: kubectl rejects the context, the login fails, or the context now names another server.
     """
 
+    _node_query = LAB_NODES_QUERY
+
     def __init__(self, context: Context) -> None:
         super().__init__(KubectlProxy.shared(context))
         self._closed = False
@@ -47,14 +49,6 @@ class ScopedKube(Kube):
         if not self._closed:
             self._closed = True
             super().close()
-
-    def nodes(self) -> list[Object]:
-        """Return the nodes that are reserved for the lab."""
-        return list(self.get(NODES, LAB_NODES_QUERY)["items"])
-
-    def nodes_collection(self) -> KubeCollection:
-        """Return the collection of the nodes that are reserved for the lab."""
-        return KubeCollection(self, NODES, LAB_NODES_QUERY)
 
     def lease_collections(self) -> list[KubeCollection]:
         """Return one collection per node lease, because leases have no labels and a field selector takes only one name."""

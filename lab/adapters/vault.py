@@ -111,11 +111,6 @@ class Vault:
             raise Unavailable(f"{method} {path} at {self.name}", f"{answer.status} without JSON") from None
 
     def _request(self, method: str, path: str, body: RequestBody | None = None, token: SecretStr | None = None) -> plain_http.HttpResponse:
-        sent = b"" if body is None else json.dumps(body, default=_secret_to_text).encode()
+        sent = b"" if body is None else json.dumps(body, default=SecretStr.get_secret_value).encode()
         headers = {} if token is None else {"X-Vault-Token": token.get_secret_value()}
         return plain_http.request(method, self._port, f"/v1/{path}", timeout_s=self._timeout_s, body=sent, headers=headers)
-
-
-def _secret_to_text(secret: object) -> str:
-    assert isinstance(secret, SecretStr)
-    return secret.get_secret_value()

@@ -244,7 +244,7 @@ class Handlers:
 
     @command()
     def restore_inotify(self, instances: int) -> None:
-        machine.restore_inotify(instances)
+        machine.INOTIFY.write_text(str(instances), encoding="ascii")
 
     @command()
     def blackhole(self, cidr: str, *, there: bool) -> None:

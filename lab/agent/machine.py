@@ -57,11 +57,6 @@ def inotify_instances(at_least: int = 0) -> int:
     return before
 
 
-def restore_inotify(instances: int) -> None:
-    """Set the limit of inotify instances per user back to an earlier value."""
-    INOTIFY.write_text(str(instances), encoding="ascii")
-
-
 def blackhole(cidr: str, *, present: bool) -> None:
     """Add or remove a route that drops packets to these addresses. The call is idempotent.
 

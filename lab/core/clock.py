@@ -9,11 +9,9 @@ class Clock(Protocol):
 
     def now_s(self) -> float:
         """Return monotonic seconds. Only differences are meaningful."""
-        ...
 
     def sleep(self, seconds: float) -> None:
         """Sleep for `seconds`, or return at once if that is zero or less."""
 
     def utc(self) -> datetime:
         """Return the wall time as a timezone-aware UTC datetime."""
-        ...

@@ -25,14 +25,12 @@ class Redeployment(Protocol):
 
     def is_under_way(self) -> bool:
         """Return whether pods are still being replaced."""
-        ...
 
     def stop(self) -> None:
         """Stop the redeployment, if it is running. Replaced pods stay."""
 
     def count_replaced_pods(self) -> int:
         """Return the number of pods replaced so far."""
-        ...
 
 
 class Cluster(Protocol):
@@ -49,22 +47,17 @@ class Cluster(Protocol):
     @property
     def control(self) -> str:
         """Return the name of the control-plane node."""
-        ...
 
     @property
     def core(self) -> str:
         """Return the name of the node that runs Kafka, Consul's servers, Vault and the load balancer."""
-        ...
 
     @property
     def app_nodes(self) -> list[str]:
         """Return the names of the nodes that run the workload."""
-        ...
 
     def broker_answers(self, timeout_s: float) -> bool:
         """Return whether Kafka answers a metadata request within `timeout_s`."""
-        ...
 
     def redeployment(self) -> Redeployment:
         """Return the object that redeploys the cluster's Consul agents."""
-        ...

@@ -72,9 +72,11 @@ class Ledger:
 
     def _append_line(self, line: dict[str, Any]) -> None:
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        text = ("\n" if self._ends_mid_line() else "") + json.dumps(line) + "\n"
-        file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        file = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         try:
+            size = os.fstat(file).st_size
+            ends_mid_line = size > 0 and os.pread(file, 1, size - 1) != b"\n"
+            text = ("\n" if ends_mid_line else "") + json.dumps(line) + "\n"
             written = os.write(file, text.encode())
             if written < len(text):
                 raise OSError(errno.ENOSPC, f"only {written} of {len(text)} bytes reached {self._path}")
@@ -82,13 +84,6 @@ class Ledger:
         finally:
             os.close(file)
         self._sync_folder()
-
-    def _ends_mid_line(self) -> bool:
-        if not self._path.exists() or self._path.stat().st_size == 0:
-            return False
-        with self._path.open("rb") as file:
-            file.seek(-1, os.SEEK_END)
-            return file.read(1) != b"\n"
 
     def _sync_folder(self) -> None:
         folder = os.open(self._path.parent, os.O_RDONLY)

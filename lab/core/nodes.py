@@ -15,20 +15,8 @@ from lab.agent.nodes import KUBELET, PODS, RUNTIME, CpuCounters, CpuSettings
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S, Request, Transport, send
 from lab.core.errors import LabError, NotHealed, Refused, Unavailable
 
-__all__ = [
-    "CAP_PERIOD_S",
-    "KUBELET",
-    "PODS",
-    "RUNTIME",
-    "BackgroundScript",
-    "CpuCounters",
-    "CpuSettings",
-    "Loop",
-    "MachineCpu",
-    "Nodes",
-    "Transport",
-    "in_parallel",
-]
+__all__ = ["KUBELET", "PODS", "RUNTIME", "CpuCounters", "CpuSettings", "MachineCpu", "Transport"]
+"""Other packages import these names of `lab.agent` from here."""
 
 P = ParamSpec("P")
 T = TypeVar("T")

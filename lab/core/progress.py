@@ -19,4 +19,3 @@ class Progress(Protocol):
 
     def step(self, title: str, allowed_s: float | None = None) -> AbstractContextManager[Step]:
         """Show `title` with the elapsed time, and the time limit if there is one."""
-        ...

@@ -52,12 +52,9 @@ class LoadGenerator(Protocol):
 
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` (steady or flood) for `duration_s`, and stop the running one."""
-        ...
 
     def stop(self) -> None:
         """Stop the processes, if they are running, and wait for them."""
-        ...
 
     def problem(self) -> str | None:
         """Return why a process exited early, if one did."""
-        ...

@@ -3,7 +3,7 @@
 from contextlib import suppress
 from datetime import datetime, timedelta
 
-from lab.adapters.kube import Kube, Object
+from lab.adapters.kube import Kube
 from lab.core.errors import Aborted, Unavailable
 from lab.core.progress import Progress
 from lab.platform.cluster import ManagedCluster
@@ -82,7 +82,7 @@ def _describe_orphans(orphans: int) -> str | None:
 def _unready_pods(kube: Kube, now: datetime) -> str | None:
     """Describe how many pods are not ready. New pods do not count, because `lab up` does not wait for all of them."""
     pods = kube.pods()
-    unready = sum(not pod_ready(pod) and now - _created_at(pod) > STARTS_WITHIN for pod in pods)
+    unready = sum(not pod_ready(pod) and now - datetime.fromisoformat(pod["metadata"]["creationTimestamp"]) > STARTS_WITHIN for pod in pods)
     return f"{unready} of {len(pods)} pods not ready" if unready else None
 
 
@@ -90,7 +90,3 @@ def _orphaned_pods(cluster: ManagedCluster, kube: Kube) -> int:
     """Count the deleted pods that are still running. The running pods are read first, so that a new pod is not counted."""
     alive = cluster.nodes.running_pod_uids(cluster.app_nodes)
     return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # includes kube-proxy
-
-
-def _created_at(pod: Object) -> datetime:
-    return datetime.fromisoformat(pod["metadata"]["creationTimestamp"])

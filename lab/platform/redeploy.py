@@ -138,11 +138,7 @@ def rollout_in_progress(deployment: Object) -> bool:
         return False
     wanted = int(spec.get("replicas", 1))
     counts = [int(status.get(name, 0)) for name in ("updatedReplicas", "replicas", "availableReplicas")]
-    return not _observed(deployment) or counts != [wanted] * 3
-
-
-def _observed(deployment: Object) -> bool:
-    return int(deployment.get("status", {}).get("observedGeneration", 0)) >= int(deployment["metadata"]["generation"])
+    return int(status.get("observedGeneration", 0)) < int(deployment["metadata"]["generation"]) or counts != [wanted] * 3
 
 
 def _annotations(item: Object) -> dict[str, str]:

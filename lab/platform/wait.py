@@ -10,9 +10,7 @@ POLL_S = 0.5
 """Each check costs the API server one cheap read, so two a second are harmless."""
 
 
-def wait_until(
-    progress: Progress, clock: Clock, title: str, check: Callable[[], str | None], allowed_s: float, poll_s: float = POLL_S
-) -> None:
+def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[], str | None], allowed_s: float) -> None:
     """Call `check` until it reports that nothing is missing.
 
     Args:
@@ -21,7 +19,6 @@ def wait_until(
         title: what to wait for, such as "25 workload pods".
         check: returns what is still missing, or None. An `Unavailable` service counts as missing; `Refused` is raised at once.
         allowed_s: time limit in seconds.
-        poll_s: time between two checks in seconds.
 
     Raises:
         TimedOut: the time is up; the message has the last state.
@@ -32,7 +29,7 @@ def wait_until(
             step.say(missing)
             if clock.now_s() >= deadline_s:
                 raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, "lab status; to start over: lab down && lab up")
-            clock.sleep(poll_s)
+            clock.sleep(POLL_S)
         step.say("")
 
 

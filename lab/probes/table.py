@@ -34,7 +34,7 @@ from lab.probes.pods import PodWatch, pod_counts
 from lab.probes.shippers import BacklogProbe, ShipperWatch, UsageProbe
 from lab.probes.stolen import StolenProbe
 from lab.probes.tallies import TalliesProbe
-from lab.probes.vault import VaultLogins, VaultProbe
+from lab.probes.vault import vault_health, vault_logins
 
 
 @dataclass
@@ -122,8 +122,8 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
         consul.leader_changes(Consul(endpoints.consul_servers, timeout_s=5.0)),
         health_scores(Consul(endpoints.consul_servers, timeout_s=10.0), agents),
         agent_views(agents, context.running_agents),
-        VaultProbe(vaults),
-        VaultLogins([Vault(number, endpoints, timeout_s=10.0) for number in range(len(vaults))], context.deployer, clock),
+        vault_health(vaults),
+        vault_logins([Vault(number, endpoints, timeout_s=10.0) for number in range(len(vaults))], context.deployer, clock),
         balancer_answers(balancer.Balancer(endpoints, timeout_s=10.0), clock),
         balancer_config(front, catalog, clock),
         DeployProbe(vaults, context.deployer, catalog, front, context.canary, clock),

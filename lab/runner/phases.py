@@ -31,7 +31,6 @@ class World(Protocol):
     @property
     def cluster(self) -> Cluster:
         """Return the cluster into which the faults are injected."""
-        ...
 
     def provide(self) -> Experiment | None:
         """Prepare images and the calibration. Return the experiment if it was corrected for this machine. The lock is held and all
@@ -63,11 +62,9 @@ class World(Protocol):
 
         Called when the history is opened, so that both start their clocks at the same time.
         """
-        ...
 
     def facts(self) -> dict[str, Any]:
         """Return the facts for the start of the history: host, versions, CPU caps and fidelity."""
-        ...
 
     def logs_arrive(self, waited_s: float) -> bool:
         """Return whether each shipper has delivered a line, `waited_s` after the load began.
@@ -75,11 +72,9 @@ class World(Protocol):
         Raises:
             Aborted: a shipper has had enough time; the message has a sample of its records or the end of its log.
         """
-        ...
 
     def accounting(self) -> dict[str, Any]:
         """Count where every log line went; called once, after the run."""
-        ...
 
 
 @dataclass(slots=True)

@@ -33,7 +33,6 @@ class RunView(Protocol):
 
     def opened(self, folder: Path) -> None:
         """Start showing the run, whose folder now contains a history."""
-        ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -76,12 +76,8 @@ class Sampling:
         self._threads = [(_thread(f"watch-{watch.name}", partial(self._follow, watch)), JOIN_TIMEOUT_S) for watch in watches]
         for number, probe in enumerate(probes):
             offset = probe.interval_s * number / len(probes)
-            self._threads.append(
-                (
-                    _thread(f"probe-{probe.name}", partial(self._sample, probe, offset)),
-                    probe.timeout_s + STOP_CHECK_INTERVAL_S + JOIN_TIMEOUT_S,
-                )
-            )
+            thread = _thread(f"probe-{probe.name}", partial(self._sample, probe, offset))
+            self._threads.append((thread, probe.timeout_s + STOP_CHECK_INTERVAL_S + JOIN_TIMEOUT_S))
 
     def start(self) -> None:
         """Start all threads. Probes with the same interval are staggered, so that they do not all run at once."""

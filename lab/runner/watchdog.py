@@ -72,14 +72,10 @@ class Healer:
             try:
                 healed = heal_open(self.ledger, self.open_cluster())
                 log_event(self.state, "healed", faults=healed)
-            except NotHealed as error:
-                why = error.cause
             except Exception as error:  # noqa: BLE001  # The clients can raise any error, which is logged and retried.
-                why = f"{type(error).__name__}: {error}"
-            else:
-                continue
-            log_event(self.state, "not healed yet", why=why[:500])
-            return why
+                why = error.cause if isinstance(error, NotHealed) else f"{type(error).__name__}: {error}"
+                log_event(self.state, "not healed yet", why=why[:500])
+                return why
         return None
 
     def _finish(self, *, runner_finished: bool) -> int:

@@ -78,7 +78,7 @@ def image(newer, tmp_path_factory):
 def test_the_newer_engine_uses_the_containerd_image_store(newer):
     docker, line = newer
     assert "io.containerd.snapshotter.v1" in docker("info", "--format", "{{.DriverStatus}}")
-    assert Docker(line).version().startswith("26.")
+    assert Docker(line).info()["ServerVersion"].startswith("26.")
 
 
 def test_a_privileged_container_runs_is_capped_and_becomes_an_image(newer, image):

@@ -15,7 +15,7 @@ from lab.history.history import HISTORY_FILE, History, HistoryWriter
 from lab.history.recorder import Recorder
 from lab.platform.gossip_key import gossip_file
 from lab.probes.deploys import DeployProbe, IssuedToken
-from lab.probes.vault import VaultLogins, VaultProbe
+from lab.probes.vault import vault_health, vault_logins
 from lab.report.run.page import render_report
 from lab.runner.sampling import ProbeSampler
 from tests import histories
@@ -70,8 +70,8 @@ class Platform:
 def probes(platform: Platform) -> list:
     clock = FakeClock()
     return [
-        VaultProbe([platform]),
-        VaultLogins([platform], DEPLOYER, clock),
+        vault_health([platform]),
+        vault_logins([platform], DEPLOYER, clock),
         DeployProbe([platform], DEPLOYER, platform, platform, ("198.19.192.90", 8090), clock),
     ]
 

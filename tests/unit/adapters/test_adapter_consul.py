@@ -35,13 +35,12 @@ def test_a_write_puts_the_value(server, client):
     assert server.bodies == [b"17"]
 
 
-def test_leader_nodes_and_counters_are_read(server, client):
+def test_leader_and_counters_are_read(server, client):
     server.routes |= {
         "GET /v1/status/leader": (200, "10.0.0.1:8300"),
-        "GET /v1/catalog/nodes": (200, [{"Node": "a"}]),
         "GET /v1/agent/self": (200, {"Stats": {"serf_lan": {"health_score": "0"}}}),
     }
-    assert (client.leader(), client.nodes()) == ("10.0.0.1:8300", ["a"])
+    assert client.leader() == "10.0.0.1:8300"
     assert client.gossip_stats() == {"health_score": "0"}
 
 

@@ -8,7 +8,7 @@ from probe_fakes import answers, over_time, sampled
 from lab.adapters.vault import Health
 from lab.probes import consul, lb
 from lab.probes.kafka import KafkaProbe
-from lab.probes.vault import NO_CREDENTIALS, VaultLogins, VaultProbe
+from lab.probes.vault import NO_CREDENTIALS, vault_health, vault_logins
 from tests.fakes import silent
 
 
@@ -60,14 +60,14 @@ def test_the_configuration_ages_from_the_last_time_that_it_matched_the_catalog(c
 )
 def test_each_vault_has_its_own_state(health, expected):
     vaults = [SimpleNamespace(name="a", health=answers(health)), SimpleNamespace(name="b", health=answers(Health(200, False)))]
-    sample = sampled(VaultProbe(vaults))
+    sample = sampled(vault_health(vaults))
     assert [sample[f"vault_{series} {name}"] for name in "ab" for series in ("health_code", "sealed", "leader")] == [*expected, 200, 0, 1]
 
 
 def test_logins_go_to_the_instances_in_turn_and_give_their_tokens_back(clock):
     revoked = []
     first = SimpleNamespace(name="a", login=answers("token", silent), revoke=revoked.append)
-    probe = VaultLogins([first, SimpleNamespace(name="b", login=lambda _: clock.sleep(0.25), revoke=silent)], "deployer", clock)
+    probe = vault_logins([first, SimpleNamespace(name="b", login=lambda _: clock.sleep(0.25), revoke=silent)], "deployer", clock)
     assert [sampled(probe) for _ in range(3)] == [{"vault_login_ms a": 0}, {"vault_login_ms b": 250}, {"vault_login_ms a": "timed out"}]
     assert revoked == ["token"]
-    assert sampled(VaultLogins([first], None, clock)) == {"vault_login_ms a": NO_CREDENTIALS}
+    assert sampled(vault_logins([first], None, clock)) == {"vault_login_ms a": NO_CREDENTIALS}
