@@ -9,7 +9,7 @@ NET_BIND_SERVICE NET_BROADCAST
 NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME
 SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
 CHECKPOINT_RESTORE""".split()  # noqa: SIM905
-"""Lists the capabilities of Linux 5.9 and later in numerical order, without the prefix CAP_."""
+"""This lists the capabilities of Linux 5.9 and later in numerical order, without the prefix CAP_."""
 _PR_CAPBSET_READ = 23
 """This prctl(2) option returns 1 if a capability is in the bounding set, 0 if it is not, and -1 if it is unknown."""
 

@@ -17,7 +17,7 @@ from lab.core.endpoints import HOST
 from lab.core.errors import Unavailable
 
 MEMBER_STATES: Final[Mapping[int, str]] = {0: "none", 1: "alive", 2: "leaving", 3: "left", 4: "failed"}
-"""Names the values of MemberStatus in serf.go of hashicorp/serf."""
+"""This names the values of MemberStatus in serf.go of hashicorp/serf."""
 
 CANARY_NODE: Final = "canary"
 """Canaries are registered under this catalog node. It has no agent, so it is not a member of the gossip pool."""

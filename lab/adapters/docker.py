@@ -143,7 +143,7 @@ class Docker:
             self._api.update_container(container, cpu_shares=shares)
 
     def ensure_agent(self) -> str:
-        """Start the container of the node agent unless it is running; returns its name.
+        """Start the container of the node agent unless it is running, and return its name.
 
         A container with an outdated image or without the volume is replaced, unless a process has a session with it: that may be a
         run with an active fault. The container has a high CPU weight, so that it answers while the nodes use all cores.
@@ -193,7 +193,7 @@ class Docker:
             return f"{self._api.inspect_volume(AGENT_VOLUME)['Mountpoint']}/tally"
 
     def remove_agent(self) -> None:
-        """Remove the container of the node agent, and its volume. Idempotent."""
+        """Remove the container of the node agent, and its volume. The call is idempotent."""
         with _translate_errors("remove the node agent"):
             for agent in self._agent_containers():
                 self._api.remove_container(agent["Id"], force=True)
@@ -245,7 +245,7 @@ class Docker:
                 return False
 
     def pause(self, container: str) -> None:
-        """Freeze all processes of a container. Idempotent."""
+        """Freeze all processes of a container. The call is idempotent."""
         if self.inspect(container)["State"]["Status"] != "paused":
             with _translate_errors(f"pause {container}"):
                 self._api.pause(container)
@@ -260,7 +260,7 @@ class Docker:
         return sorted({port["PublicPort"] for node in nodes for port in node.get("Ports") or () if "PublicPort" in port})
 
     def ensure_network(self, subnet: str) -> str:
-        """Create the lab's bridge network with masquerading, like kind's own, unless there is one; returns its name.
+        """Create the lab's bridge network with masquerading, like kind's own, unless there is one, and return its name.
 
         Raises:
             Refused: somebody else's network has that name.
@@ -276,7 +276,7 @@ class Docker:
         return NETWORK
 
     def remove_network(self) -> None:
-        """Remove the lab's network. Idempotent."""
+        """Remove the lab's network. The call is idempotent."""
         with _translate_errors("remove the lab's network"):
             for name in self._lab_networks():
                 self._api.remove_network(name)

@@ -33,7 +33,7 @@ CONNECTIONS_MAX = 1024
 _TEMP_PATH_MAX = 70
 """The path of a Unix socket can have 103 bytes on macOS, and the lab appends about 30."""
 _KUBECTL_LOG_PATTERN = re.compile(r"(?:[IWEF]\d{4}|\d{4}/\d\d/\d\d) \d\d:\d\d:\d\d[. ].*", re.DOTALL)
-"""Matches kubectl's own log entries. They repeat the errors of requests, and they can quote a plugin's output."""
+"""This matches kubectl's own log entries. They repeat the errors of requests, and they can quote a plugin's output."""
 _LOGIN_ERROR_PREFIX = "getting credentials: "
 
 

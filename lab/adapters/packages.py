@@ -65,9 +65,9 @@ def distribution(release: Mapping[str, str]) -> Distribution:
     if "ubuntu" in names:
         return DEBIAN_12
     if "debian" in names:
-        major = release.get("VERSION_ID", "").partition(".")[0]  # Debian's testing and unstable have none
+        major = release.get("VERSION_ID", "").partition(".")[0]  # Debian's testing and unstable have none.
         return DEBIAN_12 if major.isdigit() and int(major) < 13 else DEBIAN_13
-    if "fedora" in names and "rhel" not in names:  # Red Hat and its derivatives have no Docker package
+    if "fedora" in names and "rhel" not in names:  # Red Hat and its derivatives have no Docker package.
         return FEDORA
     return ARCH if "arch" in names else UNKNOWN_DISTRIBUTION
 

@@ -23,7 +23,7 @@ PATH_BY_KIND: Mapping[str, str] = {
     "Secret": f"{NAMESPACES}/{NAMESPACE}/secrets",
     "NetworkPolicy": f"/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/networkpolicies",
 }
-"""Maps each kind of object that the lab creates in its namespace to the path of its collection."""
+"""This maps each kind of object that the lab creates in its namespace to the path of its collection."""
 
 
 def quantity_to_float(text: str | float) -> float:

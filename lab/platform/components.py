@@ -25,12 +25,12 @@ RENDER_TIMEOUT_S = 60.0
 """Kustomize needs less than a second on an idle machine, and up to ten on a busy one."""
 ERROR_LENGTH_MAX = 600
 KUSTOMIZE_NOISE = re.compile(r'''^.*accumulateDirectory: |recursed accumulation of path '[^']*': |^error: |\\*"''', re.MULTILINE)
-"""Matches the call chain and the nested quotes that kustomize puts around the cause of an error."""
+"""This matches the call chain and the nested quotes that kustomize puts around the cause of an error."""
 ADVICE = {
     "expected kind 'Component'": "begin its kustomization.yaml with: apiVersion: kustomize.config.k8s.io/v1alpha1, kind: Component",
     "[noNs]": f"add `namespace: {NAMESPACE}` to the metadata of the patch",
 }
-"""Maps a part of an error message of kustomize to the advice for that mistake."""
+"""This maps a part of an error message of kustomize to the advice for that mistake."""
 
 
 def can_render() -> bool:

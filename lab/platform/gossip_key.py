@@ -32,7 +32,7 @@ def gossip_key(number: int) -> SecretStr:
         text = file.read_text(encoding="ascii")
         valid = len(base64.b64decode(text, validate=True)) == KEY_BYTES
     except (OSError, ValueError) as error:
-        raise Refused(f"use the gossip key {file}", type(error).__name__, f"rm {file}") from None  # do not show the file's content
+        raise Refused(f"use the gossip key {file}", type(error).__name__, f"rm {file}") from None  # The cause could show the key.
     if not valid:
         raise Refused(f"use the gossip key {file}", f"it does not have {KEY_BYTES} bytes", f"rm {file}")
     return SecretStr(text)
@@ -51,6 +51,6 @@ def gossip_file(key: SecretStr | None, *, verify: bool) -> SecretStr:
         "encrypt": key.get_secret_value(),
         "encrypt_verify_incoming": verify,
         "encrypt_verify_outgoing": verify,
-        "disable_keyring_file": True,  # otherwise the key of an earlier start would win
+        "disable_keyring_file": True,  # Otherwise the key of an earlier start would win.
     }
     return SecretStr(json.dumps(settings))

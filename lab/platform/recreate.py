@@ -53,7 +53,7 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
 
 def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
     """Pause the app nodes of a cluster that the next run will recreate anyway, to free their CPU."""
-    with suppress(Unavailable):  # an API server that does not answer may still recover
+    with suppress(Unavailable):  # An API server that does not answer may still recover.
         if _unrecoverable(cluster, kube):
             cluster.freeze(cluster.app_nodes)
 
@@ -89,4 +89,4 @@ def _unready_pods(kube: Kube, now: datetime) -> str | None:
 def _orphaned_pods(cluster: ManagedCluster, kube: Kube) -> int:
     """Count the deleted pods that are still running. The running pods are read first, so that a new pod is not counted."""
     alive = cluster.nodes.running_pod_uids(cluster.app_nodes)
-    return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # includes kube-proxy
+    return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # All namespaces count, because of kube-proxy.

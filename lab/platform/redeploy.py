@@ -68,7 +68,7 @@ class RollingRedeployment:
             return rollout_in_progress(kube.get(APP))
 
     def stop(self) -> None:
-        """Pause the rollout. Replaced pods stay. Idempotent."""
+        """Pause the rollout. Replaced pods stay. The call is idempotent."""
         with contextlib.closing(self._open_kube()) as kube:
             if rollout_in_progress(kube.get(APP)):
                 kube.merge(APP, {"spec": {"paused": True}})
@@ -126,7 +126,7 @@ def _mark_changed(kube: Kube, mark: str) -> str:
 
 
 def restore_deployment(kube: Kube) -> None:
-    """Undo a redeployment's changes to the deployment. Call it after the pods are gone. Idempotent."""
+    """Undo a redeployment's changes to the deployment. Call it after the pods are gone. The call is idempotent."""
     usual = {"type": "Recreate", "rollingUpdate": None}
     kube.merge(APP, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: None}}}}})
 

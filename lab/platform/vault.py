@@ -28,7 +28,7 @@ def instances(storage: Storage, endpoints: Endpoints) -> list[Vault]:
 
 
 def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file: Path) -> None:
-    """Initialise and unseal Vault, wait until one instance is active, and create the deployer's role. Idempotent.
+    """Initialise and unseal Vault, wait until one instance is active, and create the deployer's role. The call is idempotent.
 
     Args:
         progress: shows what is missing.

@@ -60,7 +60,7 @@ class World(Protocol):
     def load(self, folder: Path) -> LoadGenerator:
         """Return the load generator, which writes its log into the run's `folder`.
 
-        Called when the history is opened, so that both start their clocks at the same time.
+        The runner calls this when it opens the history, so that both start their clocks at the same time.
         """
 
     def facts(self) -> dict[str, Any]:
@@ -74,7 +74,7 @@ class World(Protocol):
         """
 
     def accounting(self) -> dict[str, Any]:
-        """Count where every log line went; called once, after the run."""
+        """Count where every log line went. The runner calls this once, after the run."""
 
 
 @dataclass(slots=True)
@@ -113,7 +113,7 @@ class Phases:
         self._end_phase()
 
     def heal(self) -> list[Failure]:
-        """Heal every fault and stop the load; returns the faults that are not confirmed as healed."""
+        """Heal every fault, stop the load, and return the faults that are not confirmed as healed."""
         self.note("phase", sync=True, phase="heal", state="begin")
         failed = self.injector.heal_all()
         self._stop_load()
@@ -121,7 +121,7 @@ class Phases:
         return failed
 
     def end(self, *, completed: bool) -> list[str]:
-        """Stop sampling and count the samples and the log lines; returns the problems met."""
+        """Stop sampling, count the samples and the log lines, and return any problems."""
         problems: list[str] = []
         if self._sampling is not None:
             problems += [f"{name} did not end" for name in self._sampling.stop()]
@@ -130,7 +130,7 @@ class Phases:
             with self.progress.step("Counting log lines") as step:
                 try:
                     self.note("accounting", **self.world.accounting())
-                except Exception as error:  # noqa: BLE001  # the run is over and healed: a missing count is not fatal
+                except Exception as error:  # noqa: BLE001  # The run is over and healed, so a missing count is not fatal.
                     problems.append(f"log lines were not counted: {error}")
                     step.say(str(error))
         return problems
@@ -225,7 +225,7 @@ class Phases:
     def _stop_load(self) -> None:
         try:
             self.load.stop()
-        except Exception as error:  # noqa: BLE001  # healing continues; Locust ends on its own, after its time or when the lab exits
+        except Exception as error:  # noqa: BLE001  # Healing continues. Locust ends after its time or when the lab exits.
             self.note("locust", change="stop", profile="", reason=f"{type(error).__name__}: {error}"[:300])
             return
         self._note_load_stopped(None)

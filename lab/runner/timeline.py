@@ -26,7 +26,7 @@ class TimelineStep:
 
 
 _PRIORITY: dict[Action, int] = {"heal": 0, "begin-phase": 1, "inject": 2, "flood": 3, "steady-load": 4}
-"""Sorts simultaneous steps, so that Kafka is back before the flood phase begins, and a phase begins before its faults."""
+"""This sorts simultaneous steps, so that Kafka is back before the flood phase begins, and a phase begins before its faults."""
 
 
 def timeline(experiment: Experiment) -> list[TimelineStep]:

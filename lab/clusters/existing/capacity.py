@@ -12,7 +12,7 @@ from lab.platform.components import pod_template
 
 Resources = Counter[str]
 UNITS = {"cpu": ("cores", 1000), "memory": ("GiB", 1000 * 2**30), "pods": ("pods", 1000)}
-"""Maps each resource to the unit in which it is shown, and to the size of that unit."""
+"""This maps each resource to the unit in which it is shown, and to the size of that unit."""
 
 
 def pod_requests(pod: Object) -> Resources:

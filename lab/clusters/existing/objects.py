@@ -19,9 +19,9 @@ RUN_LABEL = "cascade-lab/run"
 PULL_SECRET = "pull"  # noqa: S105  # This is the name of the Secret, not its content.
 NO_SIDECARS = {"sidecar.istio.io/inject": "false", "linkerd.io/inject": "disabled"}
 CONSUL_ADDRESS = re.compile(r"198[.]19[.]192[.]2(?=[012]:|[$][(]NUMBER)")
-"""Matches the fixed address of a Consul server (manifests/core/consul-address-*.yaml) up to its last digit, the server's number."""
+"""This matches the fixed address of a Consul server (manifests/core/consul-address-*.yaml) up to its last digit, the server's number."""
 SERVERS_JOIN = re.compile(r"(retry_join +=).*?]")
-"""Matches the servers' join list. A server would resolve its own name first and stop looking, so all of them join the first server."""
+"""This matches the servers' join list. A server would resolve its own name first and stop looking, so all of them join the first server."""
 
 
 @dataclass(frozen=True, slots=True)
