@@ -163,3 +163,11 @@ def test_simulated_cascades_fire_the_labs_links_in_order_and_mostly_all_of_them(
         assert {0, 1, 2, 5, 6} <= {link.link for link in verdict.links if link.status == "fired"}
         assert verdict.evidence.out_of_order == []
     assert sum(verdict.as_expected for verdict in verdicts) >= 2
+
+
+@pytest.mark.parametrize("evict", [True, False])
+def test_a_frozen_kubelet_loses_its_node_whatever_the_cap_and_its_pods_leave_only_if_they_are_evicted(evict: bool) -> None:
+    settings = ["shape.cap_multiple=20", "outage_s=40", f"kubernetes.evict_pods={evict}"]
+    outcome = simulate(load_experiment("domino", settings), COSTS)
+    verdict = judge(History(outcome.events), parse_requests(outcome.requests))
+    assert (verdict.verdict, verdict.link(4).evidence["evicted"]) == ("held", 5 if evict else 0)

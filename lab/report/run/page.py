@@ -19,6 +19,7 @@ from lab.report.run import chain, kube_log, machine, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import status_board_context
 from lab.report.run.control import ControlRun
+from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.sentence import extra_sentences, summarize_run
 from lab.report.run.state import RunState, RunTracker
 from lab.report.template import render_template
@@ -59,6 +60,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         },
         shippers=shippers.shipper_rows(verdict.shippers, time),
         control=control,
+        moves=pod_moves_context(history, time),
         timeline=timeline,
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
@@ -128,7 +130,7 @@ def render_live_report(run: PartialRun, version: str) -> str:
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
-        **dict.fromkeys(("result", "tiles", "shippers", "control", "log", "event_marks")),
+        **dict.fromkeys(("result", "tiles", "shippers", "control", "moves", "log", "event_marks")),
         **run.template_variables,
     )
 

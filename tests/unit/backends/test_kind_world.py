@@ -53,7 +53,8 @@ class Machine(FakeDocker):
     def _run(self, argv, **_):
         if "--housekeeping-interval=" in (script := argv[-1].split("KUBELET_EXTRA_ARGS")[-1]):
             self.housekeeping_s = float(script.split("interval=")[1].split("s")[0])
-        return [0, ""]
+        flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]
+        return [0, "\0".join(["kube-controller-manager", *flags]) if "cmdline" in script else ""]
 
     def _settings(self, node):
         cap_cores, period_s = self.limits.get(node[3:], (0, 0.1))
@@ -187,6 +188,10 @@ def test_the_undo_of_the_fill_is_registered_before_it_starts(start):
     start(machine)
     sent = [command for command, _ in machine.node_agent.asked if command.endswith(("_undo", "_loop"))]
     assert sent[:4] == ["register_undo", "start_loop", "end_loop", "clear_undo"]
+
+
+def test_the_eviction_flags_are_stored_with_the_run(start):
+    assert start(Machine(speed=1), name="domino").settings["controller_manager"]["node-eviction-rate"] == 5
 
 
 def test_a_damaged_cache_is_measured_again(start, tmp_path):

@@ -117,6 +117,18 @@ def test_the_node_agent_can_undo_the_fault_alone(cluster: Any, agent: Shell, nam
     assert not chosen.is_active(cluster)
 
 
+@pytest.mark.parametrize(("freeze", "frozen"), [(False, set()), (True, {"kubelet"})])
+def test_stress_freezes_the_kubelet_only_on_request_and_the_agent_can_thaw_it(freeze: bool, frozen: set[str]) -> None:
+    cluster: Any = FakeCluster()
+    chosen = fault("stress-node", freeze_kubelet=freeze)
+    cluster.nodes.register_undo("run/0", undo_commands(chosen, cluster), 60.0)
+    chosen.inject(cluster)
+    cluster.agent.loops.clear()
+    assert (cluster.agent.frozen, chosen.is_active(cluster)) == (frozen, freeze)
+    cluster.agent.undo("run/0")
+    assert not cluster.agent.frozen
+
+
 @every
 def test_a_fault_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_path: Path, name: str) -> None:
     """The ledger entry has settings that this version does not know, and lacks the times."""

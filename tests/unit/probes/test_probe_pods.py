@@ -6,12 +6,19 @@ from probe_fakes import Events, listed, pod, sampled
 from lab.probes.pods import PodWatch, pod_counts
 
 TAINTED = pod("old", disruption="Taint")
+UNSCHEDULABLE = pod("new", "") | {"status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]}}
 
 
 @pytest.mark.parametrize(
     ("states", "last", "lines", "evictions"),
     [
-        ([pod("new", "", "Pending"), pod("new", ready=False), pod("new")], "MODIFIED", ["new  created", "new n1 running"], 0),
+        (
+            [pod("new", "", "Pending"), pod("new", ready=False), pod("new")],
+            "MODIFIED",
+            ["new  created", "new n1 scheduled", "new n1 running"],
+            0,
+        ),
+        ([pod("new", "", "Pending"), UNSCHEDULABLE, UNSCHEDULABLE], "MODIFIED", ["new  created", "new  unschedulable"], 0),
         ([pod("old", ready=False), pod("old")], "MODIFIED", ["old n1 running"], 0),
         ([TAINTED] * 3, "DELETED", ["old n1 evicting Taint", "old n1 deleted Taint"], 1),
         ([TAINTED], "DELETED", ["old n1 evicting Taint", "old n1 deleted Taint"], 1),
@@ -33,7 +40,7 @@ def test_the_first_list_is_the_start_of_the_run_and_a_later_one_has_what_was_mis
     watch.replace([TAINTED, pod("b", phase="Pending")], first)
     assert first == ["pod old n1 running at start", "pod b n1 created at start"]
     watch.replace([TAINTED, pod("c", ready=False, disruption="Taint")], later)
-    assert (later, watch.evictions) == (["pod b n1 deleted", "pod c n1 created", "pod c n1 evicting Taint"], 1)
+    assert (later, watch.evictions) == (["pod b n1 deleted", "pod c n1 created", "pod c n1 scheduled", "pod c n1 evicting Taint"], 1)
 
 
 def test_pods_are_counted_by_state():

@@ -1,0 +1,142 @@
+"""Tests how a run sets the controller manager's eviction flags and the pods' CPU requests."""
+
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+from ruamel.yaml import YAML
+
+from lab.backends.dispatch import refuse_unsupported
+from lab.clusters.kind.config import main_config
+from lab.core.errors import Aborted, Refused, TimedOut
+from lab.experiments.kubernetes import Kubernetes
+from lab.experiments.load import load_experiment
+from lab.experiments.traits import calibration_key
+from lab.platform import components, evictions, fidelity
+from lab.platform.overlays import Overlay
+from tests.fake_engine import FakeAgent, FakeDocker, clusters
+from tests.fakes import FakeClock, FakeProgress, eventually
+
+BRAKES = Kubernetes(node_eviction_rate=0.1, unhealthy_zone_threshold=0.55, large_cluster_size_threshold=50)
+HONEST, NO_EVICTION = "kubernetes.cpu_requests=honest", "kubernetes.evict_pods=false"
+RESTART_S = 7
+
+
+class ControlPlane:
+    """Fakes a kubelet that replaces the controller manager `RESTART_S` after its manifest changed. It starts as kind-config.yaml says."""
+
+    def __init__(self):
+        flags = YAML(typ="safe").load(main_config().document["kubeadmConfigPatches"][0])["controllerManager"]["extraArgs"]
+        self.running = ["kube-controller-manager", *(f"--{name}={value}" for name, value in flags.items())]
+        self.manifest = "spec:\n  containers:\n  - command:\n" + "".join(f"    - {word}\n" for word in self.running)
+        self.clock, self.restart_at_s, self.writes = FakeClock(), float("inf"), 0
+        agent = FakeAgent(read=lambda **_: self.manifest, write=self._write, run=self._list_processes)
+        self.cluster = clusters(FakeDocker("cascade-lab"), agent, self.clock)[0]
+
+    def _write(self, text, **_):
+        self.manifest, self.restart_at_s, self.writes = text, self.clock.now_s() + RESTART_S, self.writes + 1
+
+    def _list_processes(self, argv, **_):
+        if self.clock.now_s() >= self.restart_at_s:
+            self.running = YAML(typ="safe").load(self.manifest)["spec"]["containers"][0]["command"]
+        return [2, "".join("\0".join(command) + "\0\n" for command in (argv, self.running))]
+
+    def set(self, wanted):
+        evictions.set_eviction_flags(FakeProgress(), self.cluster, wanted)
+        return evictions.read_kubernetes_settings(self.cluster, wanted)["controller_manager"]
+
+
+def test_the_default_flags_are_those_of_a_new_cluster():
+    control = ControlPlane()
+    assert control.set(Kubernetes())["node-eviction-rate"] == 5
+    assert (control.writes, control.clock.slept) == (0, [])
+
+
+def test_other_flags_restart_the_controller_manager_and_the_next_run_gets_its_own():
+    control = ControlPlane()
+    assert control.set(BRAKES) == evictions.KUBERNETES_DEFAULT_FLAGS
+    assert {"--large-cluster-size-threshold=50", "--node-monitor-grace-period=12s"} <= set(control.running)
+    assert sum("--node-eviction-rate" in word for word in control.running) == 1
+    assert control.set(Kubernetes())["unhealthy-zone-threshold"] == 1
+    assert control.writes == 2
+
+
+@pytest.mark.parametrize("wanted", [BRAKES, Kubernetes()])
+def test_a_run_that_was_killed_during_the_restart_does_not_decide_the_next_ones_flags(wanted, monkeypatch):
+    control = ControlPlane()
+    with monkeypatch.context() as patch:
+        patch.setattr(evictions, "RESTART_TIMEOUT_S", 1)
+        with pytest.raises(TimedOut, match="--node-eviction-rate=5"):
+            control.set(BRAKES)
+    control.set(wanted)
+    control.clock.sleep(RESTART_S)
+    assert evictions.read_kubernetes_settings(control.cluster, wanted)["controller_manager"] == wanted.eviction_flags
+
+
+def test_flags_that_changed_afterwards_abort_the_run():
+    with pytest.raises(Aborted, match="it runs with --node-eviction-rate=5"):
+        evictions.read_kubernetes_settings(ControlPlane().cluster, BRAKES)
+
+
+def test_the_flags_are_read_from_a_real_process():
+    def run_here(argv, **_):
+        return [0, subprocess.run(argv, capture_output=True, check=False).stdout.decode(errors="replace")]
+
+    cluster = clusters(FakeDocker("cascade-lab"), FakeAgent(run=run_here))[0]
+    argv = ["/bin/kube-controller-manager", "-c", "read -r line", "--node-eviction-rate=0.123"]
+    with subprocess.Popen(argv, executable="/bin/bash", stdin=subprocess.PIPE):
+        assert eventually(lambda: [flags for flags in evictions._running_eviction_flags(cluster) if flags["node-eviction-rate"] == 0.123])
+
+
+def honest_overlay(allocatable, *settings):
+    experiment, names = load_experiment("domino", [HONEST, *settings]), list("abcde")
+    kube = SimpleNamespace(nodes=lambda: [{"metadata": {"name": name}, "status": {"allocatable": {"cpu": allocatable}}} for name in names])
+    return evictions.with_cpu_request(Overlay.of(experiment), kube, names, experiment.workload.pods)
+
+
+@pytest.mark.parametrize(("allocatable", "multiple", "millicores"), [("2", 1.25, 320), ("16", 2, 1600), ("3500m", 1.4, 500)])
+def test_honest_requests_fill_a_node_as_much_as_its_steady_use_fills_its_cap(allocatable, multiple, millicores):
+    assert honest_overlay(allocatable, f"shape.cap_multiple={multiple}").cpu_request_millicores == millicores
+
+
+def test_honest_requests_that_leave_steady_pods_pending_are_refused():
+    with pytest.raises(Refused, match="only 20 of 23 pods"):
+        honest_overlay("2", "workload.pods=23", "shape.cap_multiple=1.05")
+
+
+@pytest.mark.skipif(not components.can_render(), reason="no kubectl here: lab images ensure builds one")
+def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
+    def pod_spec(overlay):
+        return next(item for item in components.render(overlay) if item["metadata"]["name"] == "app" and item["kind"] == "Deployment")[
+            "spec"
+        ]["template"]["spec"]
+
+    usual = pod_spec(Overlay.of(load_experiment("domino")))
+    unlimited = [{key: value for key, value in toleration.items() if key != "tolerationSeconds"} for toleration in usual["tolerations"]]
+    assert unlimited != usual["tolerations"]
+    assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {"tolerations": unlimited, "resources": {"requests": {"cpu": "320m"}}}
+
+
+@pytest.mark.parametrize(
+    ("setting", "note"), [(NO_EVICTION, "never evicted"), (HONEST, "request 80%"), ("kubernetes.node_eviction_rate=0.1", "rate=0.1 ")]
+)
+def test_each_setting_shares_the_calibration_of_cascade_and_is_stated(setting, note):
+    experiment = load_experiment("domino", [setting])
+    assert calibration_key(experiment) == calibration_key(load_experiment("cascade"))
+    assert Overlay.of_workload(experiment.workload) == Overlay.of(load_experiment("cascade"))
+    assert [note in " ".join(fidelity.on_kind(one)) for one in (experiment, load_experiment("domino"))] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "said"),
+    [
+        ("domino", [], "freeze_kubelet stops a service"),
+        ("cascade", [HONEST], "depends on the nodes' CPU caps"),
+        ("cascade", ["kubernetes.unhealthy_zone_threshold=0.55"], "restarts the controller manager"),
+        ("cascade", ["kubernetes.node_eviction_rate=1"], "exactly 1 can stop all evictions"),
+        ("log-loss", [HONEST], "needs shape.capped"),
+    ],
+)
+def test_what_cannot_work_is_refused_with_its_reason(name, settings, said):
+    with pytest.raises(Refused, match=said):
+        refuse_unsupported(load_experiment(name, settings), "kind", existing_cluster=True)
