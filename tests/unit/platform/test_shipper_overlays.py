@@ -61,7 +61,7 @@ def test_edited_config_is_another_overlay(tmp_path):
         experiment = load_experiment("log-loss", ["workload.shipper=fluent-bit", f"workload.shipper_config={tmp_path}/mine.yaml"])
         fingerprints.add(overlays.fingerprint(Overlay.of(experiment), paths.project() / "manifests"))
     assert len(fingerprints) == 2
-    assert [shipper.name for shipper in experiment.workload.shippers[:3]] == ["own", "rsyslog", "fluent-bit"]
+    assert [shipper.name for shipper in experiment.workload.shippers[:3]] == ["own", "rsyslog", "filebeat"]
 
 
 def test_nodes_are_sized_for_the_shipper_under_test():
