@@ -186,7 +186,7 @@ def test_every_pod_tolerates_a_taint_that_the_user_has_allowed(api, console):
 @pytest.mark.parametrize(("architecture", "source"), [("amd64", "will be pushed"), ("arm64", "must be there already")])
 def test_the_plan_pushes_local_images_only_if_the_nodes_can_run_them(api, console, monkeypatch, architecture, source):
     monkeypatch.setattr(plan.engine, "find", SimpleNamespace)
-    monkeypatch.setattr(plan.target, "architecture", lambda: architecture)
+    monkeypatch.setattr(plan.target, "engine_architecture", lambda: architecture)
     monkeypatch.setattr(push.containers, "image_id", lambda _: "sha256:local")
     remote.print_plan(TARGET, [CASCADE], console)
     assert f"registry.example/team/cascade-lab/workload:1: {source}" in console.text
