@@ -23,6 +23,7 @@ workload:
   shipper: rsyslog
   compared_shippers:
     - rsyslog
+    - rsyslog-daemonset
     - filebeat
     - filebeat-lossless
     - fluent-bit
