@@ -230,13 +230,13 @@ class FakeWorld:
         """Return whether the broker is frozen."""
         return "java" in self.agent.frozen
 
-    def provide(self) -> None:
+    def prepare_machine(self) -> None:
         self.provided += 1
 
     def reset(self, pods: int) -> None:
         self.pods = pods
 
-    def verify(self) -> None:
+    def verify_setup(self) -> None:
         if self.changed_setup:
             raise Aborted("keep the nodes' CPU limits", self.changed_setup)
 
@@ -248,7 +248,7 @@ class FakeWorld:
     def watches(self) -> list[Any]:
         return []
 
-    def load(self, folder: Path) -> FakeLoad:
+    def load_generator(self, folder: Path) -> FakeLoad:
         return self.generator
 
     def facts(self) -> dict[str, Any]:
@@ -257,7 +257,7 @@ class FakeWorld:
     def logs_arrive(self, waited_s: float) -> bool:
         return True
 
-    def accounting(self) -> dict[str, Any]:
+    def count_log_lines(self) -> dict[str, Any]:
         return {"written": 3, "delivered": 3, "backlog": 0, "gone_with_pod": 0, "unaccounted": 0, "duplicates": 0}
 
 
@@ -265,6 +265,6 @@ class FakeWatchdog:
     """Fakes a watchdog that does nothing."""
 
     def start(self) -> None: ...
-    def ensure(self) -> None: ...
+    def ensure_ready(self) -> None: ...
     def ledger_changed(self) -> None: ...
     def end(self) -> None: ...

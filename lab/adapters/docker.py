@@ -29,9 +29,9 @@ AGENT_VOLUME: Final = "cascade-lab-node-agent"
 """The agent stores its undo records in this volume, which only users of the engine can write to. The app nodes mount a folder of it for
 their pods' counters."""
 UNDO_MOUNT_PATH: Final = "/var/lib/lab-agent"
-"""The volume is mounted here; the path equals `lab.agent.undo.FOLDER`."""
+"""The volume is mounted here; the path equals `lab.agent.undo.UNDO_DIR`."""
 CONTAINERS_MOUNT_PATH: Final = "/var/lib/lab-engine/containers"
-"""The engine's container metadata is mounted here; the path equals `lab.agent.nodes.CONTAINERS`."""
+"""The engine's container metadata is mounted here; the path equals `lab.agent.nodes.DOCKER_CONTAINERS_DIR`."""
 CGROUPS_MOUNT: Final = "/sys/fs/cgroup:/sys/fs/cgroup"
 _KIND_CLUSTER_LABEL: Final = "io.x-k8s.kind.cluster"
 """kind marks a cluster's containers with this label (kind pkg/cluster/internal/providers/docker/constants.go)."""
@@ -188,7 +188,7 @@ class Docker:
             return bool(self._agent_containers() or self._lab_volumes())
 
     def counters_folder(self) -> str:
-        """Return the folder on the engine's machine that app nodes mount, and that the node agent reads (`lab.agent.commands.COUNTERS`)."""
+        """Return the folder on the engine's machine that app nodes mount and the agent reads (`lab.agent.commands.COUNTERS_DIR`)."""
         with _translate_errors(f"look for the volume {AGENT_VOLUME}"):
             return f"{self._api.inspect_volume(AGENT_VOLUME)['Mountpoint']}/tally"
 

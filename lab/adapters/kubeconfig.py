@@ -91,7 +91,7 @@ def login_plugin(context: Context) -> str | None:
 
 
 def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
-    result = shell.attempt([kubectl(), "config", "view", "--output=json"], timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
+    result = shell.run_unchecked([kubectl(), "config", "view", "--output=json"], timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
     if result.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
         raise Refused(f"read the kubeconfig {files}", result.err.strip()[-300:] or "there is no such file", "--kubeconfig FILE")
     config = json.loads(result.out)

@@ -16,7 +16,7 @@ _INACCESSIBLE_PROCESS_ERRORS = (psutil.Error, OSError)
 def process_tree(pid: int) -> dict[int, tuple[str, float]]:
     """Return the command line and CPU seconds of a process and all its descendants, by pid."""
     if sys.platform == "linux":  # psutil would read every process of the machine, including those of all nodes.
-        return {member: (argv, processes.used_s(member)) for member, argv in processes.process_tree(pid).items() if argv}
+        return {member: (argv, processes.cpu_used_s(member)) for member, argv in processes.process_tree(pid).items() if argv}
     members: dict[int, tuple[str, float]] = {}
     for process in _process_and_descendants(pid):
         with contextlib.suppress(*_INACCESSIBLE_PROCESS_ERRORS):

@@ -116,7 +116,7 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
     with progress.step(f"Installing {', '.join(wanted)} with apt-get", INSTALL_S_MAX) as step:
         step.say("reading the package lists")
         # One broken source may not matter; if it does, the installation fails.
-        shell.attempt(["apt-get", "update", "--quiet"], timeout_s=INSTALL_S_MAX, env=quiet)
+        shell.run_unchecked(["apt-get", "update", "--quiet"], timeout_s=INSTALL_S_MAX, env=quiet)
         step.say(" ".join(wanted))
         shell.run(command.split(), timeout_s=INSTALL_S_MAX, env=quiet)
     return wanted

@@ -64,7 +64,7 @@ def run(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions])
         LabError: the exit code is not 0; the message has the end of the output.
         Unavailable: the program is not installed, or did not end in time.
     """
-    result = attempt(argv, timeout_s=timeout_s, **options)
+    result = run_unchecked(argv, timeout_s=timeout_s, **options)
     if result.code != 0:
         shown = (result.err.strip() or result.out.strip())[-LOG_TAIL_BYTES:]
         hint = f"read {log}" if (log := options.get("log")) else f"run it by hand: {shlex.join(argv)}"
@@ -72,7 +72,7 @@ def run(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions])
     return result.out
 
 
-def attempt(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions]) -> ExitResult:
+def run_unchecked(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions]) -> ExitResult:
     """Run a program like `run`, but return a non-zero exit code instead of raising an error."""
     log = options.get("log")
     with _output_files(log) as (out, err), (options.get("stdin") or Path(os.devnull)).open("rb") as stdin:

@@ -10,7 +10,7 @@ from .session import Session
 
 def main() -> None:
     """Execute commands until the input ends, then undo all open faults. The first argument identifies the client process."""
-    session = Session(Handlers(*sys.argv[1:2]), _reply)
+    session = Session(Handlers(*sys.argv[1:2]), _print_reply)
     try:
         for line in sys.stdin:
             session.submit(json.loads(line))
@@ -18,7 +18,7 @@ def main() -> None:
         session.end()
 
 
-def _reply(reply: dict[str, Any]) -> None:
+def _print_reply(reply: dict[str, Any]) -> None:
     sys.stdout.write(json.dumps(reply) + "\n")
     sys.stdout.flush()
 

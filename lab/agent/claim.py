@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import IO
 
-from .undo import FOLDER
+from .undo import UNDO_DIR
 
 
 class ClientLock:
@@ -17,7 +17,7 @@ class ClientLock:
         folder: contains the lock file.
     """
 
-    def __init__(self, owner: str, folder: Path = FOLDER) -> None:
+    def __init__(self, owner: str, folder: Path = UNDO_DIR) -> None:
         self._owner = owner
         self._folder = folder
         self._file: IO[str] | None = None

@@ -20,20 +20,20 @@ from .loops import Loops
 from .machine import MachineCpu
 from .nodes import CpuCounters, CpuSettings
 from .protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request, command
-from .undo import FOLDER, RETRY_FOR_S, Undo
+from .undo import RETRY_FOR_S, UNDO_DIR, Undo
 from .usage import CgroupUsage
 
-COUNTERS = FOLDER / "tally"
+COUNTERS_DIR = UNDO_DIR / "tally"
 """The app nodes mount this folder, and the workload's pods write their counters into it."""
-COUNTERS_BYTES = 128
+COUNTER_FILE_BYTES_MAX = 128
 """A pod's tally has 64 bytes, so a longer reply shows that a file is something else."""
 
 
-def _concatenate(replies: list[list[Any]]) -> list[Any]:
+def _concatenate_replies(replies: list[list[Any]]) -> list[Any]:
     return [item for reply in replies for item in reply]
 
 
-def _union(replies: list[dict[str, Any]]) -> dict[str, Any]:
+def _merge_dict_replies(replies: list[dict[str, Any]]) -> dict[str, Any]:
     return {key: value for reply in replies for key, value in reply.items()}
 
 
@@ -47,7 +47,7 @@ def _sum_by_key(replies: list[dict[str, float]]) -> dict[str, float]:
 class Handlers:
     """Executes the commands of one session. A node is identified by the full id of its container."""
 
-    counters_folder = COUNTERS
+    counters_folder = COUNTERS_DIR
 
     def __init__(self, owner: str = "") -> None:
         self._nodes: dict[str, nodes.Node] = {}
@@ -56,7 +56,7 @@ class Handlers:
         self._usage = CgroupUsage()
         self._agents = processes.ConsulAgents()
         self.undo = Undo(self.dispatch, owner)
-        self.claimed = ClientLock(owner)
+        self.client_lock = ClientLock(owner)
 
     def dispatch(self, request: Request) -> object:
         """Execute one command and return its reply as a JSON value.
@@ -82,7 +82,7 @@ class Handlers:
         return self._node(node).cpu()
 
     @command(on_existing=True)
-    def cpu_below(self, node: str, group: str) -> float:
+    def cgroup_cpu_s(self, node: str, group: str) -> float:
         return self._node(node).cgroup_used_s(group)
 
     @command(on_existing=True)
@@ -91,7 +91,7 @@ class Handlers:
 
     @command(on_existing=True)
     def cpu_weights(self, node: str, groups: Sequence[str]) -> dict[str, float]:
-        return {group: self._node(node).weight(group) for group in groups}
+        return {group: self._node(node).cpu_weight(group) for group in groups}
 
     @command(on_existing=True)
     def cpu_left(self, node: str) -> dict[str, float]:
@@ -121,35 +121,37 @@ class Handlers:
     # These commands observe what runs in the nodes.
 
     @command(on_existing=True, wait_s=1.0, skip_on_exit=True)
-    def runtime(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
+    def runtime_latency_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
         return runtimes.time_runtime_call(self._node(node).root / socket, timeout_s, container)
 
     @command(on_existing=True)
     def dropped_messages(self, node: str) -> int:
         return self._logs.dropped(self._node(node).root)
 
-    @command(on_existing=True, merge=_concatenate)
+    @command(on_existing=True, merge=_concatenate_replies)
     def consul_agents(self) -> list[str]:
         return list(self._agents.running())
 
-    @command(on_existing=True, merge=_concatenate)
+    @command(on_existing=True, merge=_concatenate_replies)
     def pods(self, nodes: Sequence[str]) -> list[str]:
-        return list(processes.pods(self._cgroup_markers(nodes)))
+        return list(processes.running_pod_uids(self._cgroup_markers(nodes)))
 
     @command(on_existing=True, core_only=True)
-    def family(self) -> dict[str, tuple[str, float]]:
+    def process_tree(self) -> dict[str, tuple[str, float]]:
         """Return the command line and CPU seconds of the agent and each of its descendants, by pid."""
-        return {str(pid): (argv, processes.used_s(pid)) for pid, argv in processes.process_tree(os.getpid()).items()}
+        return {str(pid): (argv, processes.cpu_used_s(pid)) for pid, argv in processes.process_tree(os.getpid()).items()}
 
-    @command(on_existing=True, merge=_concatenate)
+    @command(on_existing=True, merge=_concatenate_replies)
     def states(self, nodes: Sequence[str], program: str) -> list[str]:
         """Return the state, as in proc(5), of every process of a program in these nodes."""
         return [process.state for process in processes.find_by_program(self._cgroup_markers(nodes), program)]
 
-    @command(on_existing=True, merge=_union)
+    @command(on_existing=True, merge=_merge_dict_replies)
     def counters(self) -> dict[str, str]:
         """Return the end of each file in the workload's counter folder, in base64."""
-        return {file.name: b64encode(machine.tail(file, COUNTERS_BYTES)).decode() for file in self.counters_folder.glob("*")}
+        return {
+            file.name: b64encode(machine.read_file_end(file, COUNTER_FILE_BYTES_MAX)).decode() for file in self.counters_folder.glob("*")
+        }
 
     @command(on_existing=True)
     def delete_counters(self) -> None:
@@ -204,7 +206,7 @@ class Handlers:
     def loop(self, name: str) -> dict[str, float]:
         """Return the number of processes of a background script, and the CPU seconds that they have used."""
         pids = self._loops.pids(name)
-        return {"running": len(pids), "used_s": sum(map(processes.used_s, pids))}
+        return {"running": len(pids), "used_s": sum(map(processes.cpu_used_s, pids))}
 
     @command(on_existing=True)
     def register_undo(self, name: str, commands: Sequence[Request], after_s: float) -> None:
@@ -214,7 +216,7 @@ class Handlers:
     def clear_undo(self, name: str) -> None:
         self.undo.clear(name)
 
-    @command(on_existing=True, merge=_concatenate, wait_s=RETRY_FOR_S + 10)
+    @command(on_existing=True, merge=_concatenate_replies, wait_s=RETRY_FOR_S + 10)
     def undo_all(self) -> list[str]:
         """Undo the faults of this session and of dead ones, and return the names of those that could not be undone."""
         self.undo.adopt(any_owner=True)
@@ -222,7 +224,7 @@ class Handlers:
 
     @command(on_existing=True, core_only=True)
     def claim(self, who: str) -> str | None:
-        return self.claimed.acquire(who)
+        return self.client_lock.acquire(who)
 
     # These commands concern the machine that the nodes run on.
 
@@ -232,7 +234,7 @@ class Handlers:
 
     @command()
     def thaw(self, node: str) -> int:
-        return nodes.thaw(node)
+        return nodes.thaw_frozen_cgroups(node)
 
     @command()
     def set_niceness(self, pid: int, started_s: float, niceness: int) -> None:
@@ -240,15 +242,15 @@ class Handlers:
 
     @command()
     def raise_inotify(self, at_least: int) -> int:
-        return machine.inotify_instances(at_least)
+        return machine.raise_inotify_limit(at_least)
 
     @command()
     def restore_inotify(self, instances: int) -> None:
-        machine.INOTIFY.write_text(str(instances), encoding="ascii")
+        machine.INOTIFY_LIMIT_FILE.write_text(str(instances), encoding="ascii")
 
     @command()
     def blackhole(self, cidr: str, *, there: bool) -> None:
-        machine.blackhole(cidr, present=there)
+        machine.set_blackhole_route(cidr, present=there)
 
     @command()
     def has_blackhole(self, cidr: str) -> bool:
@@ -257,12 +259,12 @@ class Handlers:
     @command()
     def save_text(self, name: str, text: str) -> None:
         """Store a text on this machine, where later sessions can read it."""
-        machine.write_atomically(FOLDER / f"{name}.kept", text)
+        machine.write_atomically(UNDO_DIR / f"{name}.kept", text)
 
     @command()
     def load_text(self, name: str) -> str:
         """Return the text that is stored under this name, which is empty if there is none."""
-        file = FOLDER / f"{name}.kept"
+        file = UNDO_DIR / f"{name}.kept"
         return file.read_text(encoding="utf-8") if file.exists() else ""
 
     def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # Subclasses use `name` to deny commands.

@@ -17,8 +17,8 @@ from uuid import uuid4
 
 from .protocol import COMMAND_KEY
 
-PORT = int(os.environ.get("PORT", "7000"))
-SOCKET = os.environ.get("SOCKET", "/tmp/commands")
+AGENT_PORT = int(os.environ.get("PORT", "7000"))
+COMMAND_SOCKET_PATH = os.environ.get("SOCKET", "/tmp/commands")
 LINE_BYTES_MAX = 32 * 1024 * 1024
 """The largest reply holds the counters of a node's pods, at 22 kB each."""
 HEARTBEAT_INTERVAL_S = 2.0
@@ -54,42 +54,42 @@ class Coordinator:
         self._sessions[name] = writer
         with contextlib.closing(writer), contextlib.suppress(OSError, ValueError):
             async for line in reader:
-                self._route(name, json.loads(line))
+                self._route_request(name, json.loads(line))
         del self._sessions[name]
         self.broadcast({"session": name, "over": True})
 
     def broadcast(self, message: dict[str, Any]) -> None:
         for writer in self._agents.values():
-            _send(writer, message)
+            _send_message(writer, message)
 
-    def _route(self, name: str, request: dict[str, Any]) -> None:
+    def _route_request(self, name: str, request: dict[str, Any]) -> None:
         node = request.pop("to", "")
         if COMMAND_KEY not in request:
             self.broadcast({"session": name})
-            _send(self._sessions[name], {"id": -1})
+            _send_message(self._sessions[name], {"id": -1})
         elif node in self._agents:
-            _send(self._agents[node], {"session": name, **request})
+            _send_message(self._agents[node], {"session": name, **request})
         else:
-            _send(self._sessions[name], {"id": request["id"], "failed": [f"reach the agent on {node}", "it is not connected"]})
+            _send_message(self._sessions[name], {"id": request["id"], "failed": [f"reach the agent on {node}", "it is not connected"]})
 
 
-def _send(writer: asyncio.StreamWriter, message: dict[str, Any]) -> None:
+def _send_message(writer: asyncio.StreamWriter, message: dict[str, Any]) -> None:
     writer.write(json.dumps(message).encode() + b"\n")  # This never blocks, so a starved node cannot delay the others.
 
 
-async def _serve() -> None:
+async def _run_coordinator() -> None:
     coordinator = Coordinator(os.environ["TOKEN"])
-    await asyncio.start_unix_server(coordinator.serve_session, SOCKET, limit=LINE_BYTES_MAX)
-    await asyncio.start_server(coordinator.serve_agent, os.environ["POD_IP"], PORT, limit=LINE_BYTES_MAX, backlog=4096)
+    await asyncio.start_unix_server(coordinator.serve_session, COMMAND_SOCKET_PATH, limit=LINE_BYTES_MAX)
+    await asyncio.start_server(coordinator.serve_agent, os.environ["POD_IP"], AGENT_PORT, limit=LINE_BYTES_MAX, backlog=4096)
     while True:
         await asyncio.sleep(HEARTBEAT_INTERVAL_S)
         coordinator.broadcast({})
 
 
-def _relay() -> None:
+def _relay_stdio() -> None:
     """Connect standard input and output to the coordinator's socket until either side closes."""
     connection = socket.socket(socket.AF_UNIX)
-    connection.connect(SOCKET)
+    connection.connect(COMMAND_SOCKET_PATH)
 
     def copy_input() -> None:
         while chunk := os.read(0, 65_536):
@@ -103,4 +103,4 @@ def _relay() -> None:
 
 
 if __name__ == "__main__":
-    _relay() if sys.argv[1:] == ["relay"] else asyncio.run(_serve())
+    _relay_stdio() if sys.argv[1:] == ["relay"] else asyncio.run(_run_coordinator())

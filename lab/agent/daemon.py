@@ -26,7 +26,7 @@ SILENCE_TIMEOUT_S = 10.0
 """A session or connection ends after this long without traffic, which is five missed heartbeats."""
 POLL_INTERVAL_S = 1.0
 CONNECT_TIMEOUT_S = 3.0
-_UNDO_THREAD = "end-session"
+_UNDO_THREAD_NAME = "end-session"
 
 
 class Sessions:
@@ -42,7 +42,7 @@ class Sessions:
         self._connection = connection
         self._new_handlers = new_handlers
         self._silence_s = silence_s
-        self._open: dict[str, Session] = {}
+        self._sessions: dict[str, Session] = {}
         self._last_seen_s: dict[str, float] = {}
         self._write_lock = threading.Lock()
 
@@ -58,31 +58,31 @@ class Sessions:
                     *lines, rest = (rest + received).split(b"\n")
                     last_seen_s = time.monotonic()
                     for line in lines:
-                        self._handle(json.loads(line))
+                        self._handle_message(json.loads(line))
                 for name in [name for name, at_s in self._last_seen_s.items() if time.monotonic() - at_s >= self._silence_s]:
-                    self._end(name)
+                    self._end_session(name)
         finally:
             self._disconnect()  # This also wakes threads that are blocked in a write.
-            for name in list(self._open):
-                self._end(name)
+            for name in list(self._sessions):
+                self._end_session(name)
 
-    def _handle(self, message: dict[str, Any]) -> None:
+    def _handle_message(self, message: dict[str, Any]) -> None:
         name = message.pop("session", "")
         if message.get("over"):
-            self._end(name)
+            self._end_session(name)
         elif COMMAND_KEY in message:
-            if name not in self._open:
-                self._open[name] = Session(self._new_handlers(name), partial(self._reply, name))
-            self._open[name].submit(message)
-        if name in self._open:
+            if name not in self._sessions:
+                self._sessions[name] = Session(self._new_handlers(name), partial(self._send_reply, name))
+            self._sessions[name].submit(message)
+        if name in self._sessions:
             self._last_seen_s[name] = time.monotonic()
 
-    def _end(self, name: str) -> None:
+    def _end_session(self, name: str) -> None:
         self._last_seen_s.pop(name, None)
-        if session := self._open.pop(name, None):
-            threading.Thread(target=session.end, name=_UNDO_THREAD).start()
+        if session := self._sessions.pop(name, None):
+            threading.Thread(target=session.end, name=_UNDO_THREAD_NAME).start()
 
-    def _reply(self, name: str, reply: dict[str, Any]) -> None:
+    def _send_reply(self, name: str, reply: dict[str, Any]) -> None:
         """Write one complete line, however slow the link is. If the write fails, disconnect, so that nothing follows a partial line."""
         unsent = memoryview(json.dumps({"session": name, **reply}).encode() + b"\n")
         with self._write_lock:
@@ -105,7 +105,7 @@ def main() -> None:
         _serve_forever()
     finally:
         for thread in threading.enumerate():  # Once Python has begun to exit, its thread pools accept no more undo commands.
-            if thread.name == _UNDO_THREAD:
+            if thread.name == _UNDO_THREAD_NAME:
                 thread.join()
 
 

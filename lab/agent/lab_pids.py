@@ -4,12 +4,12 @@ import signal
 import sys
 
 from . import processes
-from .own_node import lab_pods
+from .own_node import lab_pod_uids
 
 
 def main(command: str, *args: str) -> int:
     """Return the exit code, which is 1 if no process matches."""
-    found = processes.find_by_program(lab_pods(), args[-1])
+    found = processes.find_by_program(lab_pod_uids(), args[-1])
     if command == "pkill":
         processes.send_signal(found, signal.Signals[f"SIG{args[0][1:]}"] if args[0][1:].isupper() else signal.SIGTERM)
     else:

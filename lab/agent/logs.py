@@ -13,11 +13,11 @@ from typing import Final
 
 from .failure import CommandFailed
 
-LOGS: Final = "var/log/pods"
-_AGENT_LOGS: Final = "lab_*/consul*/*.log*"
+POD_LOGS_DIR: Final = "var/log/pods"
+_AGENT_LOGS_GLOB: Final = "lab_*/consul*/*.log*"
 """The kubelet rotates a log at 10 MiB from 0.log to 0.log.TIME, and compresses all rotated logs but the latest."""
-_COMPRESSED: Final = (".gz", ".tmp")
-_DROPPED: Final = b"handler queue full, dropping message"
+_COMPRESSED_SUFFIXES: Final = (".gz", ".tmp")
+_DROPPED_LOG_TEXT: Final = b"handler queue full, dropping message"
 """This message is from hashicorp/memberlist net.go. The queue that replaced the old one in August 2018 logs the same text."""
 
 
@@ -38,16 +38,16 @@ class AgentLogs:
         Raises:
             CommandFailed: the node has no logs.
         """
-        logs = root / LOGS
+        logs = root / POD_LOGS_DIR
         if not logs.is_dir():
             raise CommandFailed("read the logs of a node", f"no {logs}")
         with self._lock:
-            for file in glob.iglob(f"{glob.escape(str(logs))}/{_AGENT_LOGS}"):  # noqa: PTH207  # `Path.glob` costs several times as much.
-                if not file.endswith(_COMPRESSED):
-                    self._dropped[root] += self._new_lines(file, root).count(_DROPPED)
+            for file in glob.iglob(f"{glob.escape(str(logs))}/{_AGENT_LOGS_GLOB}"):  # noqa: PTH207  # `Path.glob` costs several times as much.
+                if not file.endswith(_COMPRESSED_SUFFIXES):
+                    self._dropped[root] += self._read_new_lines(file, root).count(_DROPPED_LOG_TEXT)
             return self._dropped[root]
 
-    def _new_lines(self, file: str, root: Path) -> bytes:
+    def _read_new_lines(self, file: str, root: Path) -> bytes:
         """Return the complete lines that were added to a log since the last read, or nothing if the log is gone.
 
         A log is identified by its folder and inode, which survive a rotation. If it is shorter than what was read, it is a new file that

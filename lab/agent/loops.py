@@ -11,7 +11,7 @@ from .failure import CommandFailed
 from .nodes import Node
 from .processes import POLL_INTERVAL_S, Process, find_by_session, kill_all, loop_shells
 
-TIMEOUT_S = 8.0
+START_STOP_TIMEOUT_S = 8.0
 """A killed process outside its node's cap exits within milliseconds, and healing a fault may take 10 s in all."""
 
 
@@ -26,13 +26,13 @@ class Loops:
         if self.pids(name):
             return
         for node in nodes:
-            argv = node.command(["sh", "-c", f"read -r _; {script}", name])
+            argv = node.command_in_node(["sh", "-c", f"read -r _; {script}", name])
             started = subprocess.Popen(
                 argv, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True
             )
             self._started.append(started)
             if group:
-                _charge(name, started.pid, node, group)
+                _move_loop_to_cgroup(name, started.pid, node, group)
             if started.stdin:
                 started.stdin.close()  # This lets the shell continue after `read`.
 
@@ -42,25 +42,25 @@ class Loops:
         return [process.pid for process in find_by_session(loop_shells(name).values())]
 
     def end(self, name: str) -> list[int]:
-        """End a loop on all nodes, and return the pids that are left after `TIMEOUT_S`."""
+        """End a loop on all nodes, and return the pids that are left after `START_STOP_TIMEOUT_S`."""
         sessions: set[int] = set()
 
         def find() -> list[Process]:
             sessions.update(loop_shells(name).values())
             return find_by_session(sessions)
 
-        return [process.pid for process in kill_all(find, TIMEOUT_S)]
+        return [process.pid for process in kill_all(find, START_STOP_TIMEOUT_S)]
 
 
-def _charge(name: str, pid: int, node: Node, group: str) -> None:
+def _move_loop_to_cgroup(name: str, pid: int, node: Node, group: str) -> None:
     """Move a loop into its cgroup while it waits for input, so that its children inherit the cgroup.
 
     The loop must not wait by SIGSTOP, because `nsenter` would then stop for good and never reap the shell.
     """
-    until_s = time.monotonic() + TIMEOUT_S
+    until_s = time.monotonic() + START_STOP_TIMEOUT_S
     while not (waiting := [shell for shell, session in loop_shells(name).items() if session == pid]):
         if time.monotonic() >= until_s:
             raise CommandFailed(f"start {name}", "its shell does not start")
         time.sleep(POLL_INTERVAL_S)
     for process in waiting:
-        node.charge(process, group)
+        node.move_to_cgroup(process, group)

@@ -13,17 +13,17 @@ from pathlib import Path
 from . import processes
 from .processes import PROC, TICKS_PER_S
 
-INOTIFY = PROC / "sys/fs/inotify/max_user_instances"
+INOTIFY_LIMIT_FILE = PROC / "sys/fs/inotify/max_user_instances"
 START_TOLERANCE_S = 2.0
 """The kernel recomputes its boot time when the clock is corrected, so start times can shift a little."""
-RANGE = ipaddress.IPv4Network("198.18.0.0/15")
+LAB_NETWORK = ipaddress.IPv4Network("198.18.0.0/15")
 """All addresses of the lab are in RFC 2544's benchmarking range."""
-METRIC = 4096
+ROUTE_METRIC = 4096
 """The blackhole route has this metric, so that the route of any existing bridge wins."""
-_NEW, _DELETE = 24, 25
-_REQUEST, _ACKNOWLEDGE, _CREATE = 0x1, 0x4, 0x600  # 0x600 is NLM_F_CREATE | NLM_F_EXCL.
-_MAIN_TABLE, _PROTO_STATIC, _SCOPE_UNIVERSE, _BLACKHOLE = 254, 4, 0, 6
-_DESTINATION, _PRIORITY = 1, 6
+_RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
+_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_CREATE_EXCL = 0x1, 0x4, 0x600  # 0x600 is NLM_F_CREATE | NLM_F_EXCL.
+_MAIN_TABLE, _PROTO_STATIC, _SCOPE_UNIVERSE, _RTN_BLACKHOLE = 254, 4, 0, 6
+_RTA_DST, _RTA_PRIORITY = 1, 6
 """These numbers are from Linux's rtnetlink.h and netlink.h."""
 
 
@@ -49,15 +49,15 @@ def idle_and_total_cpu_seconds() -> dict[str, tuple[float, float]]:
     return {row[0]: (sum(map(int, row[4:6])) / TICKS_PER_S, sum(map(int, row[1:9])) / TICKS_PER_S) for row in rows}
 
 
-def inotify_instances(at_least: int = 0) -> int:
+def raise_inotify_limit(at_least: int = 0) -> int:
     """Raise the limit of inotify instances per user to `at_least` if it is lower, and return the previous limit."""
-    before = int(INOTIFY.read_text(encoding="ascii"))
+    before = int(INOTIFY_LIMIT_FILE.read_text(encoding="ascii"))
     if before < at_least:
-        INOTIFY.write_text(str(at_least), encoding="ascii")
+        INOTIFY_LIMIT_FILE.write_text(str(at_least), encoding="ascii")
     return before
 
 
-def blackhole(cidr: str, *, present: bool) -> None:
+def set_blackhole_route(cidr: str, *, present: bool) -> None:
     """Add or remove a route that drops packets to these addresses. The call is idempotent.
 
     Raises:
@@ -67,14 +67,14 @@ def blackhole(cidr: str, *, present: bool) -> None:
     if sys.platform != "linux":  # The agent always runs on Linux, but the lab imports this module on macOS too.
         raise OSError(errno.ENOSYS, "only Linux has such routes")
     network = ipaddress.IPv4Network(cidr)
-    if not network.subnet_of(RANGE):
-        raise ValueError(f"{cidr} is not in the lab's range {RANGE}")
+    if not network.subnet_of(LAB_NETWORK):
+        raise ValueError(f"{cidr} is not in the lab's range {LAB_NETWORK}")
     protocol = _PROTO_STATIC if present else 0  # When deleting, 0 matches a route of any protocol.
-    route = struct.pack("=BBBBBBBBI", socket.AF_INET, network.prefixlen, 0, 0, _MAIN_TABLE, protocol, _SCOPE_UNIVERSE, _BLACKHOLE, 0)
-    body = route + struct.pack("=HH4s", 8, _DESTINATION, network.network_address.packed) + struct.pack("=HHI", 8, _PRIORITY, METRIC)
-    flags = _REQUEST | _ACKNOWLEDGE | (_CREATE if present else 0)
+    route = struct.pack("=BBBBBBBBI", socket.AF_INET, network.prefixlen, 0, 0, _MAIN_TABLE, protocol, _SCOPE_UNIVERSE, _RTN_BLACKHOLE, 0)
+    body = route + struct.pack("=HH4s", 8, _RTA_DST, network.network_address.packed) + struct.pack("=HHI", 8, _RTA_PRIORITY, ROUTE_METRIC)
+    flags = _NLM_F_REQUEST | _NLM_F_ACK | (_NLM_F_CREATE_EXCL if present else 0)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        kernel.sendall(struct.pack("=IHHII", 16 + len(body), _NEW if present else _DELETE, flags, 1, 0) + body)
+        kernel.sendall(struct.pack("=IHHII", 16 + len(body), _RTM_NEWROUTE if present else _RTM_DELROUTE, flags, 1, 0) + body)
         code = -struct.unpack_from("=i", kernel.recv(4096), 16)[0]
     if code not in (0, errno.EEXIST if present else errno.ESRCH):
         raise OSError(code, os.strerror(code))
@@ -91,13 +91,13 @@ def set_niceness(pid: int, started_s: float, niceness: int) -> None:
     """Set the priority of all threads of a process. Do nothing if the start time differs: the process has exited, or runs on another
     machine.
     """
-    if abs(started_s - processes.started_s(pid)) < START_TOLERANCE_S:
+    if abs(started_s - processes.start_time_s(pid)) < START_TOLERANCE_S:
         with contextlib.suppress(ProcessLookupError, FileNotFoundError):
             for thread in (PROC / str(pid) / "task").iterdir():
                 os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
 
 
-def tail(file: Path, size: int) -> bytes:
+def read_file_end(file: Path, size: int) -> bytes:
     """Return the last `size` bytes of a file, or nothing if the file was deleted in the meantime."""
     try:
         with file.open("rb") as opened:

@@ -12,17 +12,17 @@ from functools import cache
 from pathlib import Path
 
 from .failure import CommandFailed, NodeGone
-from .processes import CGROUPS, PROC, all_pids, used_s
+from .processes import CGROUPS, PROC, all_pids, cpu_used_s
 
 PODS = "kubelet.slice/kubelet-kubepods.slice"
 KUBELET = "kubelet.slice/kubelet.service"
 RUNTIME = "system.slice"
 """These are the cgroups of all pods, of the kubelet and of the container runtime, relative to a kind node's cgroup."""
-KILLED = 137
+SIGKILL_EXIT_CODE = 137
 """A program has this exit code after SIGKILL, which `timeout` sends when the time is up."""
-CONTAINERS = Path("/var/lib/lab-engine/containers")
+DOCKER_CONTAINERS_DIR = Path("/var/lib/lab-engine/containers")
 """The Docker daemon's state of each container is mounted here, read-only (moby daemon/container/container.go, `config.v2.json`)."""
-FULL_ID = re.compile(r"[0-9a-f]{64}")
+CONTAINER_ID_PATTERN = re.compile(r"[0-9a-f]{64}")
 CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 CLUSTER_PREFIX = "cascade-lab"
 
@@ -35,7 +35,7 @@ class CpuCounters:
         used_s: counts the CPU seconds of the whole node.
         periods: counts the scheduling periods in which the node was runnable.
         throttled_periods: counts the periods in which its cap throttled it.
-        pods_used_s: counts the part of `used_s` that its pods used. It is None until the kubelet has created the pods' cgroup.
+        pods_used_s: counts the part of `cpu_used_s` that its pods used. It is None until the kubelet has created the pods' cgroup.
         services_used_s: counts the CPU seconds of kubelet and runtime. It is None on kind, where a node runs nothing else but pods.
     """
 
@@ -68,13 +68,13 @@ class CpuSettings:
 
 
 @cache
-def require_lab_node(container: str, containers: Path = CONTAINERS) -> None:
+def require_lab_node(container: str, containers: Path = DOCKER_CONTAINERS_DIR) -> None:
     """Check kind's label to make sure that a container is a node of the lab. An unknown container passes, as it has no processes.
 
     Raises:
         CommandFailed: the container is not a node of the lab, or the id is not a full container id.
     """
-    if not FULL_ID.fullmatch(container):
+    if not CONTAINER_ID_PATTERN.fullmatch(container):
         raise CommandFailed(f"reach the container {container!r}", "this is not a full id")
     try:
         settings = json.loads((containers / container / "config.v2.json").read_text(encoding="utf-8"))
@@ -99,7 +99,7 @@ class Node:
         self._cgroup_file = proc / str(self.pid) / "cgroup"
         self.root = proc / str(self.pid) / "root"
         self.files = self.root
-        """Programs that `command` starts see this folder as their root."""
+        """Programs that `command_in_node` starts see this folder as their root."""
         own = dict(line.split(":", 2)[1:] for line in self._cgroup_file.read_text(encoding="utf-8").splitlines())
         v1_path = next((path for names, path in own.items() if "cpu" in names.split(",")), None)
         self._v1 = v1_path is not None
@@ -118,14 +118,14 @@ class Node:
     def cpu(self) -> CpuCounters:
         pods_used_s = None
         with contextlib.suppress(CommandFailed):
-            pods_used_s = self._accounted_s(self._pods)  # Reading this first keeps it below the node's total.
-        stat = dict(line.split() for line in _read(self._folder / "cpu.stat").splitlines())
-        used_s = self._accounted_s() if self._v1 else int(stat["usage_usec"]) / 1e6
+            pods_used_s = self._accounted_cpu_s(self._pods)  # Reading this first keeps it below the node's total.
+        stat = dict(line.split() for line in _read_cgroup_file(self._folder / "cpu.stat").splitlines())
+        used_s = self._accounted_cpu_s() if self._v1 else int(stat["usage_usec"]) / 1e6
         periods, throttled = (int(stat.get(name, 0)) for name in ("nr_periods", "nr_throttled"))
         return CpuCounters(used_s, periods, throttled, pods_used_s)
 
     def cpu_settings(self) -> CpuSettings:
-        return CpuSettings(*self._cap(), self._effective_cpus(self._cpuset), self._effective_cpus(self._cpuset.parent))
+        return CpuSettings(*self._read_cpu_cap(), self._effective_cpus(self._cpuset), self._effective_cpus(self._cpuset.parent))
 
     def write_cap(self, cap_cores: float, period_s: float) -> None:
         """Write the CPU quota and period to the node's cgroup. A cap of 0 removes the quota.
@@ -146,24 +146,24 @@ class Node:
             for file, value in zip((quota, period, quota), (-1, *values), strict=True):
                 file.write_text(str(value), encoding="ascii")
 
-        before = _read(period), _read(quota)
+        before = _read_cgroup_file(period), _read_cgroup_file(quota)
         try:
             write(period_us, quota_us or -1)
         except OSError:
             write(*before)
             raise
 
-    def _cap(self) -> tuple[float, float]:
+    def _read_cpu_cap(self) -> tuple[float, float]:
         """Return the cap in cores, or 0 without one, and its period in seconds."""
         names = ("cpu.cfs_quota_us", "cpu.cfs_period_us") if self._v1 else ("cpu.max",)
-        quota, period = (value for name in names for value in _read(self._folder / name).split())
+        quota, period = (value for name in names for value in _read_cgroup_file(self._folder / name).split())
         return 0.0 if quota in ("max", "-1") else int(quota) / int(period), int(period) / 1e6
 
     def _effective_cpus(self, cgroup: Path) -> tuple[int, ...]:
         """Return the cores that a cgroup may use. Without the cpuset controller, a cgroup inherits them from an ancestor."""
         name = "cpuset.effective_cpus" if self._v1 else "cpuset.cpus.effective"
         folder = next((folder for folder in (cgroup, *cgroup.parents) if (folder / name).exists()), cgroup)
-        spans = [span.split("-") for span in _read(folder / name).strip().split(",")]
+        spans = [span.split("-") for span in _read_cgroup_file(folder / name).strip().split(",")]
         return tuple(core for span in spans for core in range(int(span[0]), int(span[-1]) + 1))
 
     def find_cgroups(self, names: Sequence[str]) -> dict[str, str]:
@@ -175,30 +175,34 @@ class Node:
         """Return the anonymous memory of a cgroup within the node, or None if the kernel does not count it."""
         folder = Path(*("memory" if self._v1 and part == "cpu" else part for part in self._folder.parts), group)
         with contextlib.suppress(CommandFailed):
-            return int(dict(line.split() for line in _read(folder / "memory.stat").splitlines())["total_rss" if self._v1 else "anon"])
+            return int(
+                dict(line.split() for line in _read_cgroup_file(folder / "memory.stat").splitlines())["total_rss" if self._v1 else "anon"]
+            )
         return None
 
     def cgroup_pids(self, group: str) -> list[int]:
         """Return the processes of a cgroup within the node. Raise `CommandFailed` if the cgroup is gone."""
         folder = self._folder / group
-        return [int(pid) for file in (folder / "cgroup.procs", *folder.glob("*/**/cgroup.procs")) for pid in _read(file).split()]
+        return [
+            int(pid) for file in (folder / "cgroup.procs", *folder.glob("*/**/cgroup.procs")) for pid in _read_cgroup_file(file).split()
+        ]
 
     def cgroup_used_s(self, group: str) -> float:
         """Return the CPU seconds that a cgroup within the node has used."""
         if self._v1 and not (self._usage.parent / group).is_dir():  # systemd skips a separately mounted cpuacct.
-            pids = [pid for file in (self._folder / group).rglob("cgroup.procs") for pid in _read(file).split()]
-            return sum(used_s(int(pid)) for pid in pids)
-        return self._accounted_s(group)
+            pids = [pid for file in (self._folder / group).rglob("cgroup.procs") for pid in _read_cgroup_file(file).split()]
+            return sum(cpu_used_s(int(pid)) for pid in pids)
+        return self._accounted_cpu_s(group)
 
-    def _accounted_s(self, group: str = "") -> float:
+    def _accounted_cpu_s(self, group: str = "") -> float:
         """Return the CPU seconds that the kernel has counted for a cgroup within the node, or for the whole node."""
         if self._v1:
-            return int(_read(self._usage.parent / group / "cpuacct.usage")) / 1e9
-        return int(dict(line.split() for line in _read(self._folder / group / "cpu.stat").splitlines())["usage_usec"]) / 1e6
+            return int(_read_cgroup_file(self._usage.parent / group / "cpuacct.usage")) / 1e9
+        return int(dict(line.split() for line in _read_cgroup_file(self._folder / group / "cpu.stat").splitlines())["usage_usec"]) / 1e6
 
-    def weight(self, group: str) -> float:
+    def cpu_weight(self, group: str) -> float:
         """Return the CPU weight of a cgroup within the node, in systemd's CPUWeight units (default 100) on both cgroup versions."""
-        weight = int(_read(self._folder / group / ("cpu.shares" if self._v1 else "cpu.weight")))
+        weight = int(_read_cgroup_file(self._folder / group / ("cpu.shares" if self._v1 else "cpu.weight")))
         return weight * 100 / 1024 if self._v1 else float(weight)
 
     def pin(self, number: int | None) -> None:
@@ -211,14 +215,14 @@ class Node:
                 Path(folder, "cpuset.cpus").write_text(wanted, encoding="ascii")
         (self._cpuset / "cpuset.cpus").write_text(wanted, encoding="ascii")
 
-    def charge(self, pid: int, group: str) -> None:
+    def move_to_cgroup(self, pid: int, group: str) -> None:
         """Move a process into a cgroup within the node, so that it uses that cgroup's CPU share and the node's cores."""
         folder = self._folder / group / "lab-load"  # On cgroup v2, only a leaf cgroup can have processes.
         folder.mkdir(exist_ok=True)
         for cgroup in (folder, self._cpuset) if self._v1 else (folder,):
             (cgroup / "cgroup.procs").write_text(str(pid), encoding="ascii")
 
-    def command(self, argv: Sequence[str]) -> list[str]:
+    def command_in_node(self, argv: Sequence[str]) -> list[str]:
         """Return the command line that runs `argv` in the node's namespaces."""
         return ["nsenter", f"--target={self.pid}", "--mount", "--uts", "--ipc", "--net", "--pid", "--", *argv]
 
@@ -230,14 +234,14 @@ class Node:
         """
         bounded = ["timeout", "-s", "KILL", f"{timeout_s:g}", *argv]
         result = subprocess.run(
-            self.command(bounded), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
+            self.command_in_node(bounded), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
         )
-        if result.returncode in (KILLED, -9):
+        if result.returncode in (SIGKILL_EXIT_CODE, -9):
             raise CommandFailed(f"run {' '.join(argv)[:300]}", f"timed out after {timeout_s:g} s")
         return result.returncode, result.stdout.decode(errors="replace")
 
 
-def thaw(container: str, freezer: Path = CGROUPS / "freezer") -> int:
+def thaw_frozen_cgroups(container: str, freezer: Path = CGROUPS / "freezer") -> int:
     """Thaw every frozen cgroup below a container on cgroup v1, and return how many there were.
 
     runc freezes a group while it changes its devices. If runc is killed at that moment, the group stays frozen, and neither its processes
@@ -277,7 +281,7 @@ def _container_cgroup(path: str, container: str) -> str:
     return "/".join(parts[: last + 1])
 
 
-def _read(file: Path) -> str:
+def _read_cgroup_file(file: Path) -> str:
     try:
         return file.read_text(encoding="ascii")
     except OSError as error:

@@ -21,12 +21,12 @@ TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 POLL_INTERVAL_S = 0.05
 RECHECK_FOR_S = 10.0
 """A new process is rechecked for this long, because on a starved node a container runs `runc` for seconds before it becomes Consul."""
-POD_CGROUP = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
+POD_CGROUP_PATTERN = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
 """This matches the uid in a pod's cgroup, where systemd replaces `-` by `_`."""
 LOOP_PREFIX = "lab-"
 ENDED_STATES = ("Z", "X")
 """A process in one of these states (proc(5)) has exited. A zombie stays until its parent reaps it."""
-_PARENT, _SESSION, _USER, _SYSTEM, _STARTED = 1, 3, 11, 12, 19
+_STAT_PPID, _STAT_SID, _STAT_UTIME, _STAT_STIME, _STAT_STARTTIME = 1, 3, 11, 12, 19
 """These are indexes into /proc/PID/stat, counted from the state."""
 
 
@@ -41,18 +41,18 @@ class Process:
 
 def find_by_program(containers: Collection[str], program: str, proc: Path = PROC) -> list[Process]:
     """Return the running processes of `program` whose cgroup contains one of these ids."""
-    return list(_in_containers(pids_named(program, proc), containers, proc))
+    return list(_filter_by_container(pids_named(program, proc), containers, proc))
 
 
 def find_by_variable(containers: Collection[str], variable: str, proc: Path = PROC) -> list[Process]:
     """Return the running processes in these containers that have this environment variable."""
-    inside = _in_containers(all_pids(proc), containers, proc)
-    return [process for process in inside if f"\0{variable}=" in "\0" + _read(proc, process.pid, "environ")]
+    inside = _filter_by_container(all_pids(proc), containers, proc)
+    return [process for process in inside if f"\0{variable}=" in "\0" + _read_proc_file(proc, process.pid, "environ")]
 
 
 def pids_named(program: str, proc: Path = PROC) -> list[int]:
     """Return the pids of all processes of `program`, lowest first."""
-    return sorted(pid for pid in all_pids(proc) if _read(proc, pid, "comm") == program)
+    return sorted(pid for pid in all_pids(proc) if _read_proc_file(proc, pid, "comm") == program)
 
 
 def all_pids(proc: Path = PROC) -> list[int]:
@@ -62,7 +62,7 @@ def all_pids(proc: Path = PROC) -> list[int]:
 
 def cmdline(pid: int, proc: Path = PROC) -> list[str]:
     """Return the arguments of a process, or one empty string if it has exited."""
-    return _read(proc, pid, "cmdline").rstrip("\0").split("\0")
+    return _read_proc_file(proc, pid, "cmdline").rstrip("\0").split("\0")
 
 
 def agent_name(pid: int, proc: Path = PROC) -> str | None:
@@ -79,20 +79,20 @@ def loop_shells(name: str, proc: Path = PROC) -> dict[int, int]:
     if not name.startswith(LOOP_PREFIX):
         raise CommandFailed(f"look for the loop {name!r}", f"names of loops begin with {LOOP_PREFIX}")
     pids = (pid for pid in all_pids(proc) if (argv := cmdline(pid, proc))[3:] == [name] and argv[1] == "-c")
-    return {pid: int(fields[_SESSION]) for pid in pids if (fields := _stat(pid, proc))}
+    return {pid: int(fields[_STAT_SID]) for pid in pids if (fields := _read_stat(pid, proc))}
 
 
 def find_by_session(sessions: Collection[int], proc: Path = PROC) -> list[Process]:
     """Return the running processes in these sessions, including orphans."""
-    stats = ((pid, _stat(pid, proc)) for pid in all_pids(proc)) if sessions else ()
+    stats = ((pid, _read_stat(pid, proc)) for pid in all_pids(proc)) if sessions else ()
     return [
-        Process(pid, fields[0]) for pid, fields in stats if fields and int(fields[_SESSION]) in sessions and fields[0] not in ENDED_STATES
+        Process(pid, fields[0]) for pid, fields in stats if fields and int(fields[_STAT_SID]) in sessions and fields[0] not in ENDED_STATES
     ]
 
 
-def pods(containers: Collection[str], proc: Path = PROC) -> set[str]:
+def running_pod_uids(containers: Collection[str], proc: Path = PROC) -> set[str]:
     """Return the uids of the pods with a running process in these containers, including pods that Kubernetes has deleted."""
-    return {process.pod for process in _in_containers(all_pids(proc), containers, proc)} - {""}
+    return {process.pod for process in _filter_by_container(all_pids(proc), containers, proc)} - {""}
 
 
 def send_signal(processes: Iterable[Process], number: int) -> None:
@@ -123,29 +123,29 @@ def process_tree(root: int, proc: Path = PROC) -> dict[int, str]:
     has_child_lists = (proc / f"{root}/task/{root}/children").exists()  # Without CONFIG_PROC_CHILDREN, all processes must be read.
     children: dict[int, list[int]] = {}
     for pid in () if has_child_lists else all_pids(proc):
-        if fields := _stat(pid, proc):
-            children.setdefault(int(fields[_PARENT]), []).append(pid)
+        if fields := _read_stat(pid, proc):
+            children.setdefault(int(fields[_STAT_PPID]), []).append(pid)
     tree: dict[int, str] = {}
     pending = [root]
     while pending:
         parent = pending.pop()
         tree[parent] = " ".join(cmdline(parent, proc))
-        pending += _children(parent, proc) if has_child_lists else children.get(parent, [])
+        pending += _child_pids(parent, proc) if has_child_lists else children.get(parent, [])
     return tree
 
 
-def used_s(pid: int, proc: Path = PROC) -> float:
+def cpu_used_s(pid: int, proc: Path = PROC) -> float:
     """Return the CPU seconds that a process has used, without its children, or 0 if it has exited."""
-    fields = _stat(pid, proc)
-    return (int(fields[_USER]) + int(fields[_SYSTEM])) / TICKS_PER_S if fields else 0.0
+    fields = _read_stat(pid, proc)
+    return (int(fields[_STAT_UTIME]) + int(fields[_STAT_STIME])) / TICKS_PER_S if fields else 0.0
 
 
-def started_s(pid: int, proc: Path = PROC) -> float:
+def start_time_s(pid: int, proc: Path = PROC) -> float:
     """Return the Unix time at which a process started, or 0 if it has exited."""
-    fields = _stat(pid, proc)
+    fields = _read_stat(pid, proc)
     lines = (proc / "stat").read_text(encoding="ascii").splitlines()
     booted_s = next(int(line.split()[1]) for line in lines if line.startswith("btime"))
-    return booted_s + int(fields[_STARTED]) / TICKS_PER_S if fields else 0.0
+    return booted_s + int(fields[_STAT_STARTTIME]) / TICKS_PER_S if fields else 0.0
 
 
 class ConsulAgents:
@@ -167,12 +167,14 @@ class ConsulAgents:
             pids = set(all_pids(self._proc))
             self._others_since_s = {pid: since_s for pid, since_s in self._others_since_s.items() if pid in pids}
             old_s = self._now_s() - RECHECK_FOR_S
-            names = {pid: self._name(pid) for pid in pids - {pid for pid, since_s in self._others_since_s.items() if since_s < old_s}}
+            names = {
+                pid: self._agent_name_of(pid) for pid in pids - {pid for pid, since_s in self._others_since_s.items() if since_s < old_s}
+            }
             self._agents = {pid for pid, name in names.items() if name}
             return {name for name in names.values() if name}
 
-    def _name(self, pid: int) -> str | None:
-        if pid not in self._agents and _read(self._proc, pid, "comm") != "consul":
+    def _agent_name_of(self, pid: int) -> str | None:
+        if pid not in self._agents and _read_proc_file(self._proc, pid, "comm") != "consul":
             self._others_since_s.setdefault(pid, self._now_s())
             return None
         self._others_since_s.pop(pid, None)
@@ -185,28 +187,28 @@ def _move_to_root_cgroup(pid: int, groups: Path = CGROUPS) -> None:
         (root / "cgroup.procs").write_text(str(pid), encoding="ascii")
 
 
-def _in_containers(pids: Iterable[int], containers: Collection[str], proc: Path) -> Iterator[Process]:
+def _filter_by_container(pids: Iterable[int], containers: Collection[str], proc: Path) -> Iterator[Process]:
     for pid in pids:
-        cgroups = _read(proc, pid, "cgroup")
-        if any(container in cgroups for container in containers) and (fields := _stat(pid, proc)) and fields[0] not in ENDED_STATES:
-            pod = POD_CGROUP.search(cgroups)
+        cgroups = _read_proc_file(proc, pid, "cgroup")
+        if any(container in cgroups for container in containers) and (fields := _read_stat(pid, proc)) and fields[0] not in ENDED_STATES:
+            pod = POD_CGROUP_PATTERN.search(cgroups)
             yield Process(pid, fields[0], pod[1].replace("_", "-") if pod else "")
 
 
-def _children(pid: int, proc: Path) -> list[int]:
+def _child_pids(pid: int, proc: Path) -> list[int]:
     try:
         threads = all_pids(proc / f"{pid}/task")
     except OSError:  # The process has exited.
         return []
-    return [int(child) for thread in threads for child in _read(proc, pid, f"task/{thread}/children").split()]
+    return [int(child) for thread in threads for child in _read_proc_file(proc, pid, f"task/{thread}/children").split()]
 
 
-def _stat(pid: int, proc: Path) -> list[str]:
+def _read_stat(pid: int, proc: Path) -> list[str]:
     """Return the fields of `stat` from the state on, or nothing if the process has exited. The name before them may contain spaces."""
-    return _read(proc, pid, "stat").rpartition(")")[2].split()
+    return _read_proc_file(proc, pid, "stat").rpartition(")")[2].split()
 
 
-def _read(proc: Path, pid: int, name: str) -> str:
+def _read_proc_file(proc: Path, pid: int, name: str) -> str:
     """Return the text of a file of a process, which is empty if the process has exited.
 
     A scan reads a thousand files, and `Path` and file objects would cost several times as much CPU as these system calls.

@@ -14,14 +14,14 @@ from typing import Final
 
 from .failure import CommandFailed
 
-_VERSION: Final = b"/runtime.v1.RuntimeService/Version"
-_STATUS: Final = b"/runtime.v1.RuntimeService/ContainerStatus"
+_VERSION_METHOD: Final = b"/runtime.v1.RuntimeService/Version"
+_STATUS_METHOD: Final = b"/runtime.v1.RuntimeService/ContainerStatus"
 """containerd 1.6 and later and cri-dockerd support these methods of Kubernetes' CRI."""
 
-_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-_DATA, _HEADERS, _SETTINGS, _GOAWAY = 0, 1, 4, 7
+_HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+_DATA_FRAME, _HEADERS_FRAME, _SETTINGS_FRAME, _GOAWAY_FRAME = 0, 1, 4, 7
 _END_STREAM, _END_HEADERS = 1, 4
-_PREFIX_BYTES: Final = 5
+_GRPC_PREFIX_BYTES: Final = 5
 """gRPC prefixes each message with a compression flag and the length."""
 
 
@@ -60,7 +60,7 @@ def _await_reply(connection: socket.socket, until_s: float) -> None:
 
 def encode_request(container: str = "") -> bytes:
     """Encode the complete call: preface, settings, headers, and a message that is empty or holds the container's id."""
-    method, body = (_STATUS, b"\x0a" + _length_prefixed(container.encode())) if container else (_VERSION, b"")
+    method, body = (_STATUS_METHOD, b"\x0a" + _length_prefixed(container.encode())) if container else (_VERSION_METHOD, b"")
     headers = b"".join(
         (
             b"\x83",  # :method POST, entry 3 of HPACK's table
@@ -71,8 +71,8 @@ def encode_request(container: str = "") -> bytes:
             b"\x00" + _length_prefixed(b"te") + _length_prefixed(b"trailers"),
         )
     )
-    message = _frame(_DATA, _END_STREAM, 1, b"\0" + len(body).to_bytes(_PREFIX_BYTES - 1, "big") + body)
-    return _PREFACE + _frame(_SETTINGS, 0, 0, b"") + _frame(_HEADERS, _END_HEADERS, 1, headers) + message
+    message = _encode_frame(_DATA_FRAME, _END_STREAM, 1, b"\0" + len(body).to_bytes(_GRPC_PREFIX_BYTES - 1, "big") + body)
+    return _HTTP2_PREFACE + _encode_frame(_SETTINGS_FRAME, 0, 0, b"") + _encode_frame(_HEADERS_FRAME, _END_HEADERS, 1, headers) + message
 
 
 def has_complete_reply(received: bytes) -> bool:
@@ -87,15 +87,15 @@ def has_complete_reply(received: bytes) -> bool:
         kind, flags = received[at + 3], received[at + 4]
         if len(received) < at + 9 + length:
             return False
-        if kind == _DATA and length > _PREFIX_BYTES:
+        if kind == _DATA_FRAME and length > _GRPC_PREFIX_BYTES:
             return True
-        if kind == _GOAWAY or (kind in (_HEADERS, _DATA) and flags & _END_STREAM):
+        if kind == _GOAWAY_FRAME or (kind in (_HEADERS_FRAME, _DATA_FRAME) and flags & _END_STREAM):
             raise ConnectionError("the runtime rejected the call")
         at += 9 + length
     return False
 
 
-def _frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
+def _encode_frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
 
 

@@ -9,7 +9,7 @@ from .commands import Handlers
 from .failure import CommandFailed
 from .protocol import COMMAND_KEY, COMMANDS
 
-WORKERS = 64
+COMMAND_THREADS = 64
 """Each probe waits for one reply at a time, but a hanging runtime takes 10 s to time out."""
 DEADLINE_CHECK_INTERVAL_S = 1.0
 
@@ -27,7 +27,7 @@ class Session:
         self._reply = reply
         self._write_lock = threading.Lock()
         self._ended = threading.Event()
-        self._pool = ThreadPoolExecutor(WORKERS)
+        self._pool = ThreadPoolExecutor(COMMAND_THREADS)
         self._in_flight: list[threading.Event] = []
         handlers.undo.adopt(any_owner=False)
         threading.Thread(target=self._undo_overdue, daemon=True).start()
@@ -35,7 +35,7 @@ class Session:
     def submit(self, request: dict[str, Any]) -> None:
         """Start to execute a command in the background."""
         declared, executed = COMMANDS.get(request[COMMAND_KEY]), threading.Event()
-        self._pool.submit(self._execute, request.pop("id"), request, executed)
+        self._pool.submit(self._execute_and_reply, request.pop("id"), request, executed)
         if not (declared and declared.skip_on_exit):
             self._in_flight = [*(event for event in self._in_flight if not event.is_set()), executed]
 
@@ -44,11 +44,11 @@ class Session:
         for executed in self._in_flight:  # A fault can only be undone after its injection has finished.
             executed.wait()
         self._ended.set()
-        self._handlers.claimed.release()  # The next client may start now, because it also heals before it runs.
+        self._handlers.client_lock.release()  # The next client may start now, because it also heals before it runs.
         self._handlers.undo.run_all()
         self._pool.shutdown()
 
-    def _execute(self, request_id: int, request: dict[str, Any], executed: threading.Event) -> None:
+    def _execute_and_reply(self, request_id: int, request: dict[str, Any], executed: threading.Event) -> None:
         reply: dict[str, Any] = {"id": request_id}
         try:
             reply["answer"] = self._handlers.dispatch(request)

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 
-HEADER = struct.Struct("!IHI")
+FRAME_HEADER = struct.Struct("!IHI")
 """A header holds the connection's number, a port and the payload length. A port opens the connection; an empty header closes it."""
 CHUNK_BYTES = 65_536
 LOOPBACK = "127.0.0.1"
@@ -33,32 +33,32 @@ class Tunnel:
         """Forward a client's connection to this port at the other end."""
         number = next(self._numbers)
         self._inboxes[number] = asyncio.Queue()
-        self._send(HEADER.pack(number, port, 0))
-        await self._pump(number, reader, writer)
-        self._close(number)
+        self._send(FRAME_HEADER.pack(number, port, 0))
+        await self._copy_both_ways(number, reader, writer)
+        self._close_connection(number)
 
     async def receive(self, stream: asyncio.StreamReader) -> None:
         """Handle frames from the other end until it disconnects."""
         connections: set[asyncio.Task[None]] = set()
         with contextlib.suppress(asyncio.IncompleteReadError):
             while True:
-                number, port, length = HEADER.unpack(await stream.readexactly(HEADER.size))
+                number, port, length = FRAME_HEADER.unpack(await stream.readexactly(FRAME_HEADER.size))
                 chunk = await stream.readexactly(length)
                 if port:
                     self._inboxes[number] = asyncio.Queue()
-                    connections.add(connection := asyncio.create_task(self._connect(number, port)))
+                    connections.add(connection := asyncio.create_task(self._connect_to_target(number, port)))
                     connection.add_done_callback(connections.discard)
                 elif number in self._inboxes:
                     self._inboxes[number].put_nowait(chunk)
 
-    async def _connect(self, number: int, port: int) -> None:
+    async def _connect_to_target(self, number: int, port: int) -> None:
         if port in self._ports:
             host, target_port = self._ports[port]
             with contextlib.suppress(OSError):
-                await self._pump(number, *await asyncio.open_connection(_address(host), target_port))
-        self._close(number)
+                await self._copy_both_ways(number, *await asyncio.open_connection(_resolve_host(host), target_port))
+        self._close_connection(number)
 
-    async def _pump(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _copy_both_ways(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         async def deliver(inbox: asyncio.Queue[bytes]) -> None:
             while chunk := await inbox.get():
                 writer.write(chunk)  # This never blocks, so a frozen Kafka cannot delay other connections.
@@ -67,21 +67,21 @@ class Tunnel:
         delivering = asyncio.create_task(deliver(self._inboxes[number]))
         with contextlib.suppress(OSError), contextlib.closing(writer):
             while chunk := await reader.read(CHUNK_BYTES):
-                self._send(HEADER.pack(number, 0, len(chunk)) + chunk)
+                self._send(FRAME_HEADER.pack(number, 0, len(chunk)) + chunk)
         delivering.cancel()
 
-    def _close(self, number: int) -> None:
+    def _close_connection(self, number: int) -> None:
         del self._inboxes[number]
-        self._send(HEADER.pack(number, 0, 0))
+        self._send(FRAME_HEADER.pack(number, 0, 0))
 
 
 @cache
-def _address(host: str) -> str:
+def _resolve_host(host: str) -> str:
     """Resolve a host name once, so that no measured latency includes a DNS lookup."""
     return socket.gethostbyname(host)
 
 
-async def _serve(args: Sequence[str]) -> None:
+async def _serve_remote_end(args: Sequence[str]) -> None:
     """Serve the tunnel. Each argument is a port on 127.0.0.1, or PORT:HOST:PORT for one that leads elsewhere."""
     routes = (word.split(":") if ":" in word else (word, LOOPBACK, word) for word in args)
     ports = {int(port): (host, int(target_port)) for port, host, target_port in routes}
@@ -92,4 +92,4 @@ async def _serve(args: Sequence[str]) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(_serve(sys.argv[1:]))
+    asyncio.run(_serve_remote_end(sys.argv[1:]))

@@ -20,16 +20,16 @@ from urllib.parse import quote
 from .failure import CommandFailed, NodeGone
 from .protocol import COMMAND_KEY, Request
 
-FOLDER = Path(os.environ.get("LAB_AGENT_FOLDER", "/var/lib/lab-agent"))
+UNDO_DIR = Path(os.environ.get("LAB_AGENT_FOLDER", "/var/lib/lab-agent"))
 RETRY_FOR_S = 120.0
 """A starved node answers within seconds. After this time, `lab heal` has to try again."""
 RETRY_INTERVAL_S = 0.5
-WORKERS = 64
+UNDO_THREADS = 64
 """No experiment has this many faults."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Registered:
+class _UndoRecord:
     file: IO[str]
     """The file stays open and locked, so that other sessions leave it alone."""
     commands: Sequence[Request]
@@ -45,14 +45,14 @@ class Undo:
         folder: contains the undo files.
     """
 
-    def __init__(self, dispatch: Callable[[Request], object], owner: str = "", folder: Path = FOLDER) -> None:
+    def __init__(self, dispatch: Callable[[Request], object], owner: str = "", folder: Path = UNDO_DIR) -> None:
         self._dispatch = dispatch
         self._owner = owner
         self._folder = folder
-        self._registered: dict[str, _Registered] = {}
+        self._registered: dict[str, _UndoRecord] = {}
         self._undoing: dict[str, Future[bool]] = {}
         self._lock = threading.Lock()
-        self._pool = ThreadPoolExecutor(WORKERS)
+        self._pool = ThreadPoolExecutor(UNDO_THREADS)
 
     def register(self, name: str, commands: Sequence[Request], after_s: float) -> None:
         """Store the commands that undo the fault `name`, and schedule them to run after `after_s` seconds.
@@ -62,7 +62,7 @@ class Undo:
         """
         deadline_s = time.monotonic() + after_s
         self._folder.mkdir(parents=True, exist_ok=True)
-        path = self._path(name)
+        path = self._undo_file(name)
         temporary = path.with_suffix(".draft")
         file = temporary.open("w+", encoding="utf-8")
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -74,12 +74,12 @@ class Undo:
         os.fsync(folder)
         os.close(folder)
         with self._lock:
-            self._registered[name] = _Registered(file, commands, deadline_s)
+            self._registered[name] = _UndoRecord(file, commands, deadline_s)
 
     def clear(self, name: str) -> None:
         """Delete the undo commands of a healed fault, if there are any."""
         with self._lock:
-            self._path(name).unlink(missing_ok=True)
+            self._undo_file(name).unlink(missing_ok=True)
             if registered := self._registered.pop(name, None):
                 registered.file.close()
 
@@ -92,28 +92,28 @@ class Undo:
                 record = json.load(file)
                 is_cleared = os.fstat(file.fileno()).st_nlink == 0  # Its session has just deleted the file.
                 if not is_cleared and (any_owner or record["owner"] == self._owner):
-                    self._registered[record["name"]] = _Registered(file, record["orders"], record["by_s"])
+                    self._registered[record["name"]] = _UndoRecord(file, record["orders"], record["by_s"])
                     cleanup.pop_all()
 
     def run_all(self) -> list[str]:
         """Undo every fault of this session, and return the names of those that could not be undone."""
-        undoing = {name: self._start(name) for name in list(self._registered)}
+        undoing = {name: self._start_undo(name) for name in list(self._registered)}
         return [name for name, undone in undoing.items() if not undone.result()]
 
     def start_overdue(self) -> None:
         """Start to undo the faults whose deadline has passed."""
         for name, registered in list(self._registered.items()):
             if registered.deadline_s <= time.monotonic():
-                self._start(name)
+                self._start_undo(name)
 
-    def _start(self, name: str) -> Future[bool]:
+    def _start_undo(self, name: str) -> Future[bool]:
         with self._lock:
             undoing = self._undoing.get(name)
             if undoing is None or undoing.done():
-                undoing = self._undoing[name] = self._pool.submit(self._undo, name)
+                undoing = self._undoing[name] = self._pool.submit(self._run_undo_commands, name)
             return undoing
 
-    def _undo(self, name: str) -> bool:
+    def _run_undo_commands(self, name: str) -> bool:
         until_s = time.monotonic() + RETRY_FOR_S
         registered = self._registered.get(name)
         pending = list(registered.commands) if registered else []
@@ -130,7 +130,7 @@ class Undo:
         self.clear(name)
         return True
 
-    def _path(self, name: str) -> Path:
+    def _undo_file(self, name: str) -> Path:
         return self._folder / f"{quote(name, safe='')}.json"
 
 

@@ -13,7 +13,7 @@ from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
 from lab.platform.shipped import Arrivals, TopicFollower
 from lab.platform.shipper_pods import nothing_shipped_error
-from lab.platform.tally import tallies
+from lab.platform.tally import parse_tallies
 from lab.probes.neighbour import by_pool
 from lab.probes.table import ProbeContext
 from lab.shippers.table import DEFAULT_SHIPPER
@@ -56,7 +56,7 @@ def topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicF
         return None
     has_limit = any(split_statistic(limit.series)[0] in {*SHIPPER_SERIES, *SHIPPER_TOTALS_HELP} for limit in experiment.limits)
     if [shipper.name for shipper in workload.shippers] == [DEFAULT_SHIPPER] and not has_limit:
-        counted = tallies(cluster.nodes.read_counter_files()).values() if experiment.components else None
+        counted = parse_tallies(cluster.nodes.read_counter_files()).values() if experiment.components else None
         if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
             return None
     return _topic_follower(experiment, cluster)
@@ -77,9 +77,9 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
 
 
 def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None) -> dict[str, Any]:
-    """Implement `World.accounting`. `topics` is the follower that the probes have used, if any."""
+    """Implement `World.count_log_lines`. `topics` is the follower that the probes have used, if any."""
     running = {pod["metadata"]["name"] for pod in kube.pods(label_selector("app"))}
-    counted = tallies(cluster.nodes.read_counter_files())
+    counted = parse_tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
         return asdict(account(counted, Arrivals(), running, acks=True, settled=False))
     follower = topics or _topic_follower(experiment, cluster)

@@ -21,7 +21,7 @@ from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.faults.table import FAULTS, REMEDIES
 from lab.live.console import terminal
-from lab.runner.timeline import end_s
+from lab.runner.timeline import timeline_end_s
 
 ExperimentArgument = Annotated[
     str,
@@ -209,7 +209,7 @@ def schema_command() -> None:
 
 
 def _duration_s(experiment: Experiment) -> float:
-    return experiment.steady_s + end_s(experiment)
+    return experiment.steady_s + timeline_end_s(experiment)
 
 
 def _format_expected_links(experiment: Experiment) -> str:

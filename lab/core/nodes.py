@@ -143,7 +143,7 @@ class Nodes:
 
     def cgroup_cpu_s(self, node: str, group: str) -> float:
         """Return the CPU seconds that a cgroup in a node has used."""
-        return self.send_to(node, Handlers.cpu_below, group)
+        return self.send_to(node, Handlers.cgroup_cpu_s, group)
 
     def cpu_weights(self, node: str, groups: Iterable[str]) -> dict[str, float]:
         """Return the CPU weights of cgroups in a node, in systemd's CPUWeight units (default 100)."""
@@ -166,7 +166,7 @@ class Nodes:
 
     def runtime_latency_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
         """Return how long a node's container runtime took to report its version, or the status of a container."""
-        return self.send_to(node, Handlers.runtime, socket, timeout_s, container)
+        return self.send_to(node, Handlers.runtime_latency_s, socket, timeout_s, container)
 
     def cgroup_usage(self, node: str, names: Sequence[str]) -> dict[str, tuple[float, int | None, int | None]]:
         """Return the CPU seconds, memory bytes and disk bytes of the running containers or services with these ids or names."""
@@ -194,7 +194,7 @@ class Nodes:
 
     def agent_process_tree(self) -> dict[int, tuple[str, float]]:
         """Return the command line and CPU seconds of the node agent and its descendants. Pids are negated, to differ from local ones."""
-        return {-int(pid): (argv, used_s) for pid, (argv, used_s) in self.send(Handlers.family).items()}
+        return {-int(pid): (argv, used_s) for pid, (argv, used_s) in self.send(Handlers.process_tree).items()}
 
     def read_counter_files(self) -> dict[str, bytes]:
         """Return the counter files of the workload's pods and log collectors, by name."""

@@ -26,7 +26,7 @@ class ChurnPods(Fault):
     half_period_s: Period = Field(15, description="seconds between scaling up and down; pods start within 10 s")
 
     @model_validator(mode="after")
-    def _goes_down(self) -> "ChurnPods":
+    def _require_low_below_high(self) -> "ChurnPods":
         if self.pods_low >= self.pods_high:
             raise ValueError(f"pods_low ({self.pods_low}) must be less than pods_high ({self.pods_high})")
         return self
@@ -36,23 +36,23 @@ class ChurnPods(Fault):
         return f"{self.pods_high - self.pods_low} of {self.pods_high} workload pods at a time"
 
     def inject(self, cluster: Cluster) -> None:
-        halves = [f"{_scale(pods)}; sleep {self.half_period_s:g}" for pods in (self.pods_low, self.pods_high)]
+        halves = [f"{_scale_command(pods)}; sleep {self.half_period_s:g}" for pods in (self.pods_low, self.pods_high)]
         cluster.nodes.start(BackgroundScript(CHURN_LOOP, [cluster.control], f"while :; do {'; '.join(halves)}; done"))
 
     def heal(self, cluster: Cluster) -> None:
         cluster.nodes.end(CHURN_LOOP)
-        cluster.nodes.shell(cluster.control, _scale(self.pods_high))
+        cluster.nodes.shell(cluster.control, _scale_command(self.pods_high))
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(CHURN_LOOP) or _replicas(cluster) != self.pods_high
+        return cluster.nodes.runs(CHURN_LOOP) or _read_replicas(cluster) != self.pods_high
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return _replicas(cluster) < self.pods_high
+        return _read_replicas(cluster) < self.pods_high
 
 
-def _scale(pods: int) -> str:
+def _scale_command(pods: int) -> str:
     return f"{KUBECTL} scale deployment/app --replicas={pods}"
 
 
-def _replicas(cluster: Cluster) -> int:
+def _read_replicas(cluster: Cluster) -> int:
     return int(cluster.nodes.shell(cluster.control, f"{KUBECTL} get deployment/app --output=jsonpath='{{.spec.replicas}}'"))

@@ -32,7 +32,7 @@ class Action(Strict, ABC):
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s, and for a fault within the outage phase")
 
     @model_validator(mode="after")
-    def _heals_after_it_injects(self) -> "Action":
+    def _require_heal_after_inject(self) -> "Action":
         if self.heal_at_s <= self.inject_at_s:
             raise ValueError(f"heal_at_s ({self.heal_at_s:g}) must be greater than inject_at_s ({self.inject_at_s:g})")
         return self

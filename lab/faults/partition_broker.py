@@ -9,7 +9,7 @@ from lab.faults.fault import Fault
 
 IPTABLES_CHAIN = "LAB-CUT"
 """This iptables chain in the core node drops packets to the broker."""
-PORTS = (9092, 19092)
+BROKER_PORTS = (9092, 19092)
 """The broker listens on these ports for the loggers and for the host (manifests/core/kafka-config.yaml). Both are cut, so that the lab's
 probe sees what the loggers see."""
 HEAL_SCRIPT = f"""
@@ -35,7 +35,7 @@ class PartitionBroker(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         chance = f"-m statistic --mode random --probability {self.loss_ratio:.4f} " if self.loss_ratio < 1 else ""
-        rules = [f"iptables -w -A {IPTABLES_CHAIN} -p tcp --dport {port} {chance}-j DROP" for port in PORTS]
+        rules = [f"iptables -w -A {IPTABLES_CHAIN} -p tcp --dport {port} {chance}-j DROP" for port in BROKER_PORTS]
         begin = [f"iptables -w -S {IPTABLES_CHAIN} >/dev/null 2>&1 && exit 0", f"iptables -w -N {IPTABLES_CHAIN}"]
         cluster.nodes.shell(cluster.core, "\n".join([*begin, *rules, f"iptables -w -I FORWARD -j {IPTABLES_CHAIN}"]))
 

@@ -35,15 +35,15 @@ class PauseAgents(Fault):
         return f"{self.share:.0%} of the workload's Consul agents at a time, and what the gossip pool believes about them"
 
     def inject(self, cluster: Cluster) -> None:
-        between = f"sleep {self.away_s:g}; pkill -CONT -x {waves.AGENT}; sleep {self.back_s:g}"
+        between = f"sleep {self.away_s:g}; pkill -CONT -x {waves.AGENT_PROGRAM}; sleep {self.back_s:g}"
         waves.start(cluster, PAUSE_LOOP, self.share, "STOP", between)
 
     def heal(self, cluster: Cluster) -> None:
         cluster.nodes.end(PAUSE_LOOP)
-        cluster.nodes.signal(cluster.app_nodes, waves.AGENT, SIGCONT)
+        cluster.nodes.signal(cluster.app_nodes, waves.AGENT_PROGRAM, SIGCONT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(PAUSE_LOOP) or cluster.nodes.stopped(cluster.app_nodes, waves.AGENT)
+        return cluster.nodes.runs(PAUSE_LOOP) or cluster.nodes.stopped(cluster.app_nodes, waves.AGENT_PROGRAM)
 
     def has_effect(self, cluster: Cluster) -> bool:
         return waves.signals_sent(cluster, PAUSE_LOOP) > 0

@@ -7,7 +7,7 @@ from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 from lab.faults.pause_broker import BROKER, WITNESS_TIMEOUT_S
 
-RESTARTER = "kafka-restarter"
+RESTARTER_PROGRAM = "kafka-restarter"
 """This shell restarts the broker unless it is frozen (manifests/factors/stoppable-kafka)."""
 
 
@@ -23,14 +23,14 @@ class StopBroker(Fault):
         return "the one broker, and all its clients"
 
     def inject(self, cluster: Cluster) -> None:
-        if cluster.nodes.signal([cluster.core], RESTARTER, SIGSTOP):
+        if cluster.nodes.signal([cluster.core], RESTARTER_PROGRAM, SIGSTOP):
             cluster.nodes.signal([cluster.core], BROKER, SIGTERM)
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.signal([cluster.core], RESTARTER, SIGCONT)
+        cluster.nodes.signal([cluster.core], RESTARTER_PROGRAM, SIGCONT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.stopped([cluster.core], RESTARTER)
+        return cluster.nodes.stopped([cluster.core], RESTARTER_PROGRAM)
 
     def has_effect(self, cluster: Cluster) -> bool:
         return not cluster.broker_answers(WITNESS_TIMEOUT_S)

@@ -18,10 +18,10 @@ AnyFault = PauseBroker | FlapBroker | PartitionBroker | KillAgents | PauseAgents
 AnyRemedy = RedeployAgents
 
 
-def _by_name(union: Any, field: str) -> dict[str, Any]:
+def _classes_by_name(union: Any, field: str) -> dict[str, Any]:
     return {get_args(kind.model_fields[field].annotation)[0]: kind for kind in get_args(union) or [union]}
 
 
-FAULTS: dict[str, type[Fault]] = _by_name(AnyFault, "fault")
-REMEDIES: dict[str, type[Remedy]] = _by_name(AnyRemedy, "remedy")
+FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
+REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
 ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}

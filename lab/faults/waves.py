@@ -3,7 +3,7 @@
 from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
 
-AGENT = "consul"
+AGENT_PROGRAM = "consul"
 
 
 def start(cluster: Cluster, name: str, share: float, signal: str, between: str) -> None:
@@ -19,7 +19,7 @@ def start(cluster: Cluster, name: str, share: float, signal: str, between: str) 
     if not cluster.nodes.runs(name):
         for node in cluster.app_nodes:
             cluster.nodes.write(node, _count_file(name), "0\n")
-    script = f"total=0; while :; do {wave(share, signal, _count_file(name))}; {between}; done"
+    script = f"total=0; while :; do {wave_script(share, signal, _count_file(name))}; {between}; done"
     cluster.nodes.start(BackgroundScript(name, cluster.app_nodes, script))
 
 
@@ -28,12 +28,12 @@ def signals_sent(cluster: Cluster, name: str) -> int:
     return sum(int(cluster.nodes.read(node, _count_file(name))) for node in cluster.app_nodes)
 
 
-def wave(share: float, signal: str, count: str) -> str:
+def wave_script(share: float, signal: str, count: str) -> str:
     """Return a shell script that signals a random share of a node's agents, and adds their number to `total` and the file `count`.
 
     The file is replaced atomically, so that readers never see it empty.
     """
-    some = f"all=$(pgrep -c -x {AGENT}); some=$(pgrep -x {AGENT} | shuf -n $(( (all * {round(share * 100)} + 99) / 100 )))"
+    some = f"all=$(pgrep -c -x {AGENT_PROGRAM}); some=$(pgrep -x {AGENT_PROGRAM} | shuf -n $(( (all * {round(share * 100)} + 99) / 100 )))"
     counted = f"total=$((total + $(echo $some | wc -w))); echo $total > {count}.new; mv {count}.new {count}"
     return f'{some}; [ -z "$some" ] || {{ kill -{signal} $some; {counted}; }}'
 

@@ -203,8 +203,8 @@ def remove_built_images(progress: Progress) -> None:
             made = last_build_result(stamp.stem)
             if "tag" in made and containers.image_id(made["tag"]) == made["image"]:
                 step.say(made["tag"])
-                shell.attempt(["docker", "image", "rm", "--force", made["tag"]], timeout_s=120)
-        shell.attempt(["docker", "image", "prune", "--force", "--filter", f"label={containers.BUILD_STAGE_LABEL}"], timeout_s=600)
+                shell.run_unchecked(["docker", "image", "rm", "--force", made["tag"]], timeout_s=120)
+        shell.run_unchecked(["docker", "image", "prune", "--force", "--filter", f"label={containers.BUILD_STAGE_LABEL}"], timeout_s=600)
         for name in ("stamps", "bin", "jars", "maven", "go"):
             step.say(name)
             _empty_folder(cache() / name)

@@ -38,7 +38,7 @@ PROXY_VARIABLES = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS
 
 def image_id(tag: str) -> str | None:
     """Return the id of an image in the engine, by tag or id, or None if it does not exist."""
-    ran = shell.attempt(["docker", "image", "inspect", "--format", "{{.Id}}", tag], timeout_s=60)
+    ran = shell.run_unchecked(["docker", "image", "inspect", "--format", "{{.Id}}", tag], timeout_s=60)
     if ran.code == 0:
         return ran.out.strip()
     if "no such image" in ran.err.lower():
@@ -105,9 +105,9 @@ def removing_old_image(stamp: str, make: BuildFunction) -> BuildFunction:
 
 def remove_unused_image(image: str) -> None:
     """Remove an image of the lab, unless it has a tag or a container uses it."""
-    named = shell.attempt(["docker", "image", "inspect", "--format", "{{len .RepoTags}}", image], timeout_s=60)
+    named = shell.run_unchecked(["docker", "image", "inspect", "--format", "{{len .RepoTags}}", image], timeout_s=60)
     if named.out.strip() == "0":
-        shell.attempt(["docker", "image", "rm", image], timeout_s=120)
+        shell.run_unchecked(["docker", "image", "rm", image], timeout_s=120)
 
 
 @contextlib.contextmanager
@@ -172,7 +172,7 @@ def remove_container(name: str) -> None:
     Raises:
         LabError: it still exists after `REMOVE_TRIES`; the message has the engine's answer.
     """
-    inspected = shell.attempt(["docker", "container", "inspect", "--format", "{{.Id}}", name], timeout_s=60)
+    inspected = shell.run_unchecked(["docker", "container", "inspect", "--format", "{{.Id}}", name], timeout_s=60)
     if inspected.code != 0 and "no such container" in inspected.err.lower():
         return
     shell.run(["docker", "rm", "--force", "--volumes", name], timeout_s=120)

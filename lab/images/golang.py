@@ -164,7 +164,7 @@ def _find_go_in_venv(venv: Path) -> Path:
 
 
 def _go_minor_version(program: Path) -> int:
-    output = shell.attempt([str(program), "env", "GOVERSION"], timeout_s=60, env={"GOTOOLCHAIN": "local"}).out
+    output = shell.run_unchecked([str(program), "env", "GOVERSION"], timeout_s=60, env={"GOTOOLCHAIN": "local"}).out
     version = re.match(r"go1\.(\d+)", output)
     return int(version[1]) if version else 0
 

@@ -101,7 +101,7 @@ def build_kindest_node(context: BuildContext) -> dict[str, Any]:
         containers.exec_in_container(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
         import_images(context, container, list(ours.values()), names=dict(zip(ours.values(), wanted.values(), strict=True)))
         made = commit_node_image(container, image_of_part("kindest-node").tag)
-    shell.attempt(["docker", "image", "rm", *ours.values()], timeout_s=120)  # The node image has copies.
+    shell.run_unchecked(["docker", "image", "rm", *ours.values()], timeout_s=120)  # The node image has copies.
     return made
 
 
@@ -246,7 +246,7 @@ def _wait_for_containerd(container: str) -> None:
     clock = SystemClock()
     end_s = clock.now_s() + CONTAINERD_S_MAX
     while clock.now_s() < end_s:
-        ran = shell.attempt(["docker", "exec", container, "ctr", "version"], timeout_s=20)
+        ran = shell.run_unchecked(["docker", "exec", container, "ctr", "version"], timeout_s=20)
         if ran.code == 0:
             return
         clock.sleep(0.3)

@@ -69,9 +69,9 @@ def push_tags(progress: Progress, registry: str, tags: Sequence[str]) -> None:
 def _docker_push(tag: str, name: str) -> shell.ExitResult:
     shell.run(["docker", "tag", tag, name], timeout_s=60)
     try:
-        return shell.attempt(["docker", "push", name], timeout_s=PUSH_TIMEOUT_S)
+        return shell.run_unchecked(["docker", "push", name], timeout_s=PUSH_TIMEOUT_S)
     finally:
-        shell.attempt(["docker", "image", "rm", name], timeout_s=60)
+        shell.run_unchecked(["docker", "image", "rm", name], timeout_s=60)
 
 
 def _push_error(cause: str, remaining: Sequence[str]) -> LabError:

@@ -12,7 +12,7 @@ HOST_ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), plat
 def engine_architecture() -> str:
     """Return the engine's architecture, as Go and registries name it; this machine's if no engine answers."""
     ask = ["docker", "version", "--format", "{{.Server.Arch}}"]
-    return (shell.which("docker") and shell.attempt(ask, timeout_s=60).out.strip()) or HOST_ARCH
+    return (shell.which("docker") and shell.run_unchecked(ask, timeout_s=60).out.strip()) or HOST_ARCH
 
 
 def is_native_platform() -> bool:

@@ -76,18 +76,18 @@ def read_cpu(cluster: PlatformCluster, nodes: Sequence[str]) -> dict[str, CpuRea
     return {node: read(node) for node in nodes}
 
 
-def use_between(before: Mapping[str, CpuReading], after: Mapping[str, CpuReading]) -> dict[str, float]:
+def cpu_use_between(before: Mapping[str, CpuReading], after: Mapping[str, CpuReading]) -> dict[str, float]:
     """Return the mean use of each node between two readings, in cores."""
     return {node: after[node].cores_since(before[node])[0] for node in before}
 
 
-def measure(cluster: PlatformCluster) -> Calibration:
+def measure_steady_cpu(cluster: PlatformCluster) -> Calibration:
     """Measure the use of the nodes over the first two periods in which that of the app nodes no longer falls. The caller provides the
     load.
     """
     nodes = [*cluster.app_nodes, cluster.core]
     readings = [read_cpu(cluster, nodes)]
-    while len(readings) <= WINDOWS_MAX and not _settled(readings, cluster.app_nodes):
+    while len(readings) <= WINDOWS_MAX and not _has_cpu_settled(readings, cluster.app_nodes):
         cluster.clock.sleep(WINDOW_S)
         readings.append(read_cpu(cluster, nodes))
     first, last = readings[-1 - 2 * PERIOD_WINDOWS], readings[-1]
@@ -97,16 +97,16 @@ def measure(cluster: PlatformCluster) -> Calibration:
         use_cores_max=round(max(uses), 4),
         window_s=2 * PERIOD_WINDOWS * WINDOW_S,
         measured_utc=cluster.clock.utc().isoformat(timespec="seconds"),
-        core_use_cores=round(use_between(first, last)[cluster.core], 4),
+        core_use_cores=round(cpu_use_between(first, last)[cluster.core], 4),
         system_cores=round(fmean(system), 4),
     )
 
 
-def _settled(readings: Sequence[Mapping[str, CpuReading]], nodes: Sequence[str]) -> bool:
+def _has_cpu_settled(readings: Sequence[Mapping[str, CpuReading]], nodes: Sequence[str]) -> bool:
     if len(readings) <= WINDOWS_MIN:
         return False
     first, middle, last = readings[-1 - 2 * PERIOD_WINDOWS :: PERIOD_WINDOWS]
-    earlier, later = use_between(first, middle), use_between(middle, last)
+    earlier, later = cpu_use_between(first, middle), cpu_use_between(middle, last)
     return sum(later[node] for node in nodes) >= SETTLED_SHARE * sum(earlier[node] for node in nodes)
 
 
@@ -127,7 +127,7 @@ def await_idle(cluster: PlatformCluster, progress: Progress, plan: CpuCaps | Non
     def busy() -> str | None:
         before = read_cpu(cluster, cluster.app_nodes)
         cluster.clock.sleep(WINDOW_S)
-        uses = use_between(before, read_cpu(cluster, cluster.app_nodes))
+        uses = cpu_use_between(before, read_cpu(cluster, cluster.app_nodes))
         means.append(fmean(uses.values()))
         if plan is not None and (full := {name: use for name, use in uses.items() if use > IDLE_SHARE_OF_CAP * plan.app_cap_cores}):
             return ", ".join(f"{name} uses {use:.3f} of {plan.app_cap_cores:.3f} cores" for name, use in full.items())

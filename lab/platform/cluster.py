@@ -164,7 +164,7 @@ class PlatformCluster(Cluster):
 
     def open_vault(self, progress: Progress, storage: Storage) -> None:
         """Initialise Vault and unseal all instances of this storage. Idempotent."""
-        vault.ensure(progress, self.clock, vault.instances(storage, self.endpoints), self.state / VAULT_KEYS.name)
+        vault.ensure_unsealed(progress, self.clock, vault.instance_clients(storage, self.endpoints), self.state / VAULT_KEYS.name)
 
     def pristine_pods(self) -> int | None:
         """Return the number of pods if no run has used the cluster, and otherwise None."""

@@ -26,7 +26,7 @@ RENDER_TIMEOUT_S = 60.0
 ERROR_LENGTH_MAX = 600
 KUSTOMIZE_NOISE = re.compile(r'''^.*accumulateDirectory: |recursed accumulation of path '[^']*': |^error: |\\*"''', re.MULTILINE)
 """This matches the call chain and the nested quotes that kustomize puts around the cause of an error."""
-ADVICE = {
+ADVICE_BY_ERROR = {
     "expected kind 'Component'": "begin its kustomization.yaml with: apiVersion: kustomize.config.k8s.io/v1alpha1, kind: Component",
     "[noNs]": f"add `namespace: {NAMESPACE}` to the metadata of the patch",
 }
@@ -156,17 +156,19 @@ def _require_images(item: Object) -> None:
 def _render_cached(overlay: Overlay, _fingerprint: str) -> list[Object]:
     """Run kustomize. The fingerprint is part of the cache key, so that an edited component is rendered again."""
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        result = shell.attempt([kubectl(), "kustomize", str(overlays.write(overlay, 0, Path(folder)))], timeout_s=RENDER_TIMEOUT_S)
+        result = shell.run_unchecked([kubectl(), "kustomize", str(overlays.write(overlay, 0, Path(folder)))], timeout_s=RENDER_TIMEOUT_S)
     if result.code:
         cause = KUSTOMIZE_NOISE.sub("", result.err).strip()
-        advice = next((text for part, text in ADVICE.items() if part in cause), "compare it with manifests/mitigations/sidecar-limit")
+        advice = next(
+            (text for part, text in ADVICE_BY_ERROR.items() if part in cause), "compare it with manifests/mitigations/sidecar-limit"
+        )
         tried = f"use the component {overlay.components[-1]}" if overlay.components else "render the lab's manifests"
         raise Refused(tried, f"kustomize: {cause[-ERROR_LENGTH_MAX:]}", advice)
-    objects = map(_parse, result.out.split("\n---\n"))
+    objects = map(_parse_yaml_document, result.out.split("\n---\n"))
     return [item for item in objects if (item["kind"], item["metadata"]["name"]) != ("Namespace", NAMESPACE)]
 
 
 @functools.lru_cache(maxsize=256)
-def _parse(document: str) -> Object:
+def _parse_yaml_document(document: str) -> Object:
     """Parse one YAML document. Parsing takes longer than kustomize, and most documents are the same in all overlays."""
     return dict(YAML(typ="safe").load(document.removesuffix("\n") + "\n"))

@@ -18,7 +18,7 @@ from lab.core.progress import Progress
 from lab.experiments.kubernetes import Kubernetes
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
-from lab.platform.redeploy import APP
+from lab.platform.redeploy import APP_PATH
 from lab.platform.wait import wait_until
 
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -83,7 +83,7 @@ def read_kubernetes_settings(cluster: PlatformCluster, wanted: Kubernetes) -> di
     if wanted.cpu_requests != "honest":
         return {"controller_manager": running[0]}
     with contextlib.closing(cluster.kube()) as kube:
-        request = kube.get(APP)["spec"]["template"]["spec"].get("resources", {}).get("requests", {}).get("cpu")
+        request = kube.get(APP_PATH)["spec"]["template"]["spec"].get("resources", {}).get("requests", {}).get("cpu")
     if request is None:
         raise Aborted("give the pods honest CPU requests", "the API server has dropped their pod-level resources", advice)
     return {"controller_manager": running[0], "pod_cpu_request": request}

@@ -13,7 +13,7 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 
-FOLDER = paths.STATE / "secrets"
+KEYS_DIR = paths.STATE / "secrets"
 KEY_BYTES = 16
 """This is AES-128, as from `consul keygen` 1.2.2. Every version accepts it."""
 
@@ -24,10 +24,10 @@ def gossip_key(number: int) -> SecretStr:
     Raises:
         Refused: it cannot be stored, or the file does not have a key.
     """
-    file = FOLDER / f"gossip-{number}.key"
+    file = KEYS_DIR / f"gossip-{number}.key"
     try:
         if not file.exists():
-            FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
+            KEYS_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
             write_atomically(file, base64.b64encode(secrets.token_bytes(KEY_BYTES)), mode=0o600)
         text = file.read_text(encoding="ascii")
         valid = len(base64.b64decode(text, validate=True)) == KEY_BYTES

@@ -23,12 +23,12 @@ FILL_S = 6
 FILL_S_MAX = 10
 
 
-def read_settings(cluster: PlatformCluster) -> dict[str, CpuSettings]:
+def read_cpu_settings(cluster: PlatformCluster) -> dict[str, CpuSettings]:
     """Read the cap, period and cores of the core node and the app nodes from their cgroups."""
     return {node: cluster.nodes.cpu_settings(node) for node in cluster.with_role("core", "app")}
 
 
-def differences(found: Mapping[str, CpuSettings], plan: CpuCaps, shape: Shape, core_node: str) -> Iterator[str]:
+def describe_mismatches(found: Mapping[str, CpuSettings], plan: CpuCaps, shape: Shape, core_node: str) -> Iterator[str]:
     """Yield a sentence for each CPU setting of a node that is not as planned."""
     for node, real in found.items():
         is_app = node != core_node
@@ -42,12 +42,12 @@ def differences(found: Mapping[str, CpuSettings], plan: CpuCaps, shape: Shape, c
             yield f"{node} is not pinned: it may use {len(real.cpus)} cores instead of one"
 
 
-def as_facts(found: Mapping[str, CpuSettings]) -> dict[str, dict[str, Any]]:
+def settings_for_history(found: Mapping[str, CpuSettings]) -> dict[str, dict[str, Any]]:
     """Return the settings in the form that the history stores."""
     return {node: {"cap_cores": round(real.cap_cores, 4), "period_s": real.period_s, "cpus": real.cpus} for node, real in found.items()}
 
 
-def system_share(progress: Progress, cluster: PlatformCluster, normal_cores: float) -> float:
+def measure_system_cpu_share(progress: Progress, cluster: PlatformCluster, normal_cores: float) -> float:
     """Fill the pods' cgroup of one capped app node, and return the share of `normal_cores` that its system services still get.
 
     The result is the median of several seconds, because the scheduler sometimes lets the kubelet catch up for one of them.

@@ -10,17 +10,17 @@ from lab.platform.cluster import ManagedCluster
 from lab.platform.reset import delete_workload_pods, pod_ready, uid_of, unready_nodes
 from lab.platform.wait import wait_until
 
-STARTS_WITHIN = timedelta(seconds=60)
+POD_START_GRACE = timedelta(seconds=60)
 """A younger pod may still be starting. Kafka, Consul and Vault are ready within 30 s."""
 
-RECOVERS_WITHIN_S = 40.0
+RECOVERY_TIMEOUT_S = 40.0
 """Pods recover within 38 s after a run, and a new cluster takes 65 s."""
 
-ENDS_WITHIN_S = 12.0
+POD_END_TIMEOUT_S = 12.0
 """Deleted pods end within their grace period of 5 s, unless their nodes are overloaded."""
 
 ORPHANS_MAX = 12
-"""Waiting for more deleted, still running pods than this takes longer than `RECOVERS_WITHIN_S`."""
+"""Waiting for more deleted, still running pods than this takes longer than `RECOVERY_TIMEOUT_S`."""
 
 
 def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool) -> str | None:
@@ -32,7 +32,7 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
     """
     cluster.uncap()
     try:
-        if why := _unrecoverable(cluster, kube):
+        if why := _why_unrecoverable(cluster, kube):
             return why
         if not keep and _unready_pods(kube, cluster.clock.utc()):
             delete_workload_pods(cluster, kube)
@@ -40,10 +40,12 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
                 progress,
                 cluster.clock,
                 "most of the old pods to end",
-                lambda: _too_many_orphans(_orphaned_pods(cluster, kube)),
-                ENDS_WITHIN_S,
+                lambda: _too_many_orphans(_count_orphans(cluster, kube)),
+                POD_END_TIMEOUT_S,
             )
-        wait_until(progress, cluster.clock, "pods of the previous run to settle", lambda: _not_recovered(cluster, kube), RECOVERS_WITHIN_S)
+        wait_until(
+            progress, cluster.clock, "pods of the previous run to settle", lambda: _why_not_recovered(cluster, kube), RECOVERY_TIMEOUT_S
+        )
     except Unavailable:
         return "its API server does not answer"
     except Aborted as late:
@@ -54,13 +56,13 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
 def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
     """Pause the app nodes of a cluster that the next run will recreate anyway, to free their CPU."""
     with suppress(Unavailable):  # An API server that does not answer may still recover.
-        if _unrecoverable(cluster, kube):
+        if _why_unrecoverable(cluster, kube):
             cluster.freeze(cluster.app_nodes)
 
 
-def _unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
+def _why_unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
     """Return why the cluster cannot recover quickly, or None if it can."""
-    lost, orphans = unready_nodes(kube), _orphaned_pods(cluster, kube)
+    lost, orphans = unready_nodes(kube), _count_orphans(cluster, kube)
     if lost and orphans:
         return f"not Ready: {lost}"
     return _too_many_orphans(orphans)
@@ -70,9 +72,9 @@ def _too_many_orphans(orphans: int) -> str | None:
     return _describe_orphans(orphans) if orphans > ORPHANS_MAX else None
 
 
-def _not_recovered(cluster: ManagedCluster, kube: Kube) -> str | None:
+def _why_not_recovered(cluster: ManagedCluster, kube: Kube) -> str | None:
     lost = unready_nodes(kube)
-    return f"not Ready: {lost}" if lost else _unready_pods(kube, cluster.clock.utc()) or _describe_orphans(_orphaned_pods(cluster, kube))
+    return f"not Ready: {lost}" if lost else _unready_pods(kube, cluster.clock.utc()) or _describe_orphans(_count_orphans(cluster, kube))
 
 
 def _describe_orphans(orphans: int) -> str | None:
@@ -82,11 +84,13 @@ def _describe_orphans(orphans: int) -> str | None:
 def _unready_pods(kube: Kube, now: datetime) -> str | None:
     """Describe how many pods are not ready. New pods do not count, because `lab up` does not wait for all of them."""
     pods = kube.pods()
-    unready = sum(not pod_ready(pod) and now - datetime.fromisoformat(pod["metadata"]["creationTimestamp"]) > STARTS_WITHIN for pod in pods)
+    unready = sum(
+        not pod_ready(pod) and now - datetime.fromisoformat(pod["metadata"]["creationTimestamp"]) > POD_START_GRACE for pod in pods
+    )
     return f"{unready} of {len(pods)} pods not ready" if unready else None
 
 
-def _orphaned_pods(cluster: ManagedCluster, kube: Kube) -> int:
+def _count_orphans(cluster: ManagedCluster, kube: Kube) -> int:
     """Count the deleted pods that are still running. The running pods are read first, so that a new pod is not counted."""
     alive = cluster.nodes.running_pod_uids(cluster.app_nodes)
     return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # All namespaces count, because of kube-proxy.

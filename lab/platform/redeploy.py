@@ -20,10 +20,10 @@ from lab.platform.gossip_key import gossip_file, gossip_key
 
 REDEPLOYED_ANNOTATION = "cascade-lab/redeployed"
 """This annotation marks the replaced pods, and the servers that must read their files again."""
-APP = f"{DEPLOYMENTS}/app"
-SERVER = "consul"
+APP_PATH = f"{DEPLOYMENTS}/app"
+SERVER_PROGRAM = "consul"
 """This process name identifies the Consul servers, because no agent runs on their node."""
-FILE_ALLOWED_S = 30.0
+KEY_FILE_TIMEOUT_S = 30.0
 """A kubelet updates a pod's files within 2 s of a change to the pod, and otherwise once a minute."""
 ANNOTATE_EVERY_S = 5.0
 """The pods are annotated repeatedly, because a kubelet that sees the pod's change before the Secret's writes the old file. The interval
@@ -31,7 +31,7 @@ is longer than one update takes.
 """
 POLL_S = 0.3
 
-Key = Literal["new", "unchanged"]
+KeyChoice = Literal["new", "unchanged"]
 
 
 class RollingRedeployment:
@@ -46,32 +46,32 @@ class RollingRedeployment:
         self._cluster = cluster
         self._open_kube = open_kube
 
-    def begin(self, mark: str, key: Key, share: float, *, verify: bool) -> None:
+    def begin(self, mark: str, key: KeyChoice, share: float, *, verify: bool) -> None:
         """Give the servers the key and restart them, then let Kubernetes replace the pods."""
         cluster = self._cluster
         with contextlib.closing(self._open_kube()) as kube:
-            deployment = kube.get(APP)
+            deployment = kube.get(APP_PATH)
             if _annotations(deployment["spec"]["template"]).get(REDEPLOYED_ANNOTATION) == mark:
                 return
             encryption = _mark_changed(kube, mark)
             if key == "new":
                 self._distribute_key(kube, encryption, mark, verify=verify and encryption != "on-without-verify")
-            if not cluster.nodes.signal([cluster.core], SERVER, signal.SIGTERM):
+            if not cluster.nodes.signal([cluster.core], SERVER_PROGRAM, signal.SIGTERM):
                 raise LabError("restart the Consul servers", "no server process found", "lab status")
             rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": f"{round(share * 100)}%", "maxSurge": 0}}
             marked = {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: mark}}}
-            kube.merge(APP, {"spec": {"paused": False, "strategy": rolling, "template": marked}})
+            kube.merge(APP_PATH, {"spec": {"paused": False, "strategy": rolling, "template": marked}})
 
     def is_under_way(self) -> bool:
         """Return whether Kubernetes is still replacing pods."""
         with contextlib.closing(self._open_kube()) as kube:
-            return rollout_in_progress(kube.get(APP))
+            return rollout_in_progress(kube.get(APP_PATH))
 
     def stop(self) -> None:
         """Pause the rollout. Replaced pods stay. The call is idempotent."""
         with contextlib.closing(self._open_kube()) as kube:
-            if rollout_in_progress(kube.get(APP)):
-                kube.merge(APP, {"spec": {"paused": True}})
+            if rollout_in_progress(kube.get(APP_PATH)):
+                kube.merge(APP_PATH, {"spec": {"paused": True}})
 
     def count_replaced_pods(self) -> int:
         """Return the number of pods replaced so far.
@@ -79,7 +79,7 @@ class RollingRedeployment:
         The pods are counted, because the deployment's status lags by seconds on a busy cluster.
         """
         with contextlib.closing(self._open_kube()) as kube:
-            mark = _annotations(kube.get(APP)["spec"]["template"]).get(REDEPLOYED_ANNOTATION)
+            mark = _annotations(kube.get(APP_PATH)["spec"]["template"]).get(REDEPLOYED_ANNOTATION)
             pods = kube.pods(label_selector("app")) if mark else []
         return sum(_annotations(pod).get(REDEPLOYED_ANNOTATION) == mark and "deletionTimestamp" not in pod["metadata"] for pod in pods)
 
@@ -94,11 +94,11 @@ class RollingRedeployment:
             for pod in servers
         ]
         began_s, attempts = self._cluster.clock.now_s(), 0
-        while (new := self._count_updated(files, wanted)) < len(files):
+        while (new := self._count_updated_files(files, wanted)) < len(files):
             waited_s = self._cluster.clock.now_s() - began_s
-            if waited_s >= FILE_ALLOWED_S:
+            if waited_s >= KEY_FILE_TIMEOUT_S:
                 raise Aborted(
-                    "give the Consul servers their new key", f"{new} of {len(files)} have it after {FILE_ALLOWED_S:g} s", "lab status"
+                    "give the Consul servers their new key", f"{new} of {len(files)} have it after {KEY_FILE_TIMEOUT_S:g} s", "lab status"
                 )
             if waited_s >= attempts * ANNOTATE_EVERY_S:
                 attempts += 1
@@ -108,7 +108,7 @@ class RollingRedeployment:
                     )
             self._cluster.clock.sleep(POLL_S)
 
-    def _count_updated(self, files: Sequence[str], digest: str) -> int:
+    def _count_updated_files(self, files: Sequence[str], digest: str) -> int:
         """Count the files in the core node that have this SHA-256. The count is 0 while the node is too busy to answer."""
         try:
             seen = self._cluster.nodes.run(self._cluster.core, ["sha256sum", *files]).output
@@ -128,7 +128,9 @@ def _mark_changed(kube: Kube, mark: str) -> str:
 def restore_deployment(kube: Kube) -> None:
     """Undo a redeployment's changes to the deployment. Call it after the pods are gone. The call is idempotent."""
     usual = {"type": "Recreate", "rollingUpdate": None}
-    kube.merge(APP, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: None}}}}})
+    kube.merge(
+        APP_PATH, {"spec": {"paused": None, "strategy": usual, "template": {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: None}}}}}
+    )
 
 
 def rollout_in_progress(deployment: Object) -> bool:

@@ -19,7 +19,7 @@ from lab.experiments.traits import calibration_key
 from lab.platform.calibrate import Calibration
 
 CACHE_FILE = "sizing.json"
-VALID_FOR = timedelta(minutes=15)
+CACHE_LIFETIME = timedelta(minutes=15)
 """The speed of a virtual machine changes within the hour, and a new measurement takes half a minute."""
 
 
@@ -71,21 +71,21 @@ def may_correct(experiment: Experiment) -> bool:
     return experiment.shape.pinned or "shape.pinned" in experiment.user_set
 
 
-def cached(experiment: Experiment, now: datetime) -> Sizing | None:
-    """Return the sizing that was measured for this workload within `VALID_FOR`, if there is one."""
-    sizing = _read_cache().get(_key(experiment))
-    return sizing if sizing and now - datetime.fromisoformat(sizing.calibration.measured_utc) <= VALID_FOR else None
+def load_cached(experiment: Experiment, now: datetime) -> Sizing | None:
+    """Return the sizing that was measured for this workload within `CACHE_LIFETIME`, if there is one."""
+    sizing = _read_cache().get(_cache_key(experiment))
+    return sizing if sizing and now - datetime.fromisoformat(sizing.calibration.measured_utc) <= CACHE_LIFETIME else None
 
 
-def cache(experiment: Experiment, sizing: Sizing | None) -> None:
+def save_to_cache(experiment: Experiment, sizing: Sizing | None) -> None:
     """Store the sizing for later runs of the same workload. None deletes it."""
-    sizings = {**_read_cache(), _key(experiment): sizing}
+    sizings = {**_read_cache(), _cache_key(experiment): sizing}
     file = paths.cache() / CACHE_FILE
     file.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(file, json.dumps({key: value.model_dump(mode="json") for key, value in sizings.items() if value}, indent=1))
 
 
-def _key(experiment: Experiment) -> str:
+def _cache_key(experiment: Experiment) -> str:
     """Return the cache key, made of the fields that decide the CPU use and those that the user has set."""
     fixed = sorted(experiment.user_set & {"workload.pods", "shape.kubelet_housekeeping_s"})
     return f"{calibration_key(experiment)} adapts={may_correct(experiment)} fixed={fixed}"

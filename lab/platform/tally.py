@@ -7,8 +7,8 @@ import struct
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-_LAYOUT = struct.Struct("<8Q")
-SIZE_BYTES = _LAYOUT.size
+_FILE_LAYOUT = struct.Struct("<8Q")
+SIZE_BYTES = _FILE_LAYOUT.size
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +39,9 @@ class Tally:
 
 def parse(raw: bytes) -> Tally:
     """Parse the first `SIZE_BYTES` of `raw`, which must have that many."""
-    return Tally(*_LAYOUT.unpack_from(raw)[:6])
+    return Tally(*_FILE_LAYOUT.unpack_from(raw)[:6])
 
 
-def tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
+def parse_tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
     """Return the tally of each pod from the files of `Nodes.read_counter_files`. Files of another size are not, or not yet, a tally."""
     return {pod: parse(raw) for pod, raw in files.items() if len(raw) == SIZE_BYTES}

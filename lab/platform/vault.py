@@ -16,18 +16,18 @@ from lab.core.progress import Progress
 from lab.experiments.vault import ACTIVE_STATUS, INSTANCE_COUNTS, Storage
 from lab.platform.wait import wait_until
 
-ALLOWED_S = 300.0
+SETUP_TIMEOUT_S = 300.0
 """After a restart, a new instance waits 15 to 45 s for the lock of the old one."""
 REQUEST_TIMEOUT_S = 30.0
 """The time-out is long because an initialisation cannot be repeated if its answer is lost."""
 
 
-def instances(storage: Storage, endpoints: Endpoints) -> list[Vault]:
+def instance_clients(storage: Storage, endpoints: Endpoints) -> list[Vault]:
     """Return a client for each Vault instance of this storage, with time-outs that suit an operator's requests."""
     return [Vault(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in range(INSTANCE_COUNTS[storage])]
 
 
-def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file: Path) -> None:
+def ensure_unsealed(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file: Path) -> None:
     """Initialise and unseal Vault, wait until one instance is active, and create the deployer's role. The call is idempotent.
 
     Args:
@@ -40,12 +40,12 @@ def ensure(progress: Progress, clock: Clock, vaults: Sequence[Vault], keys_file:
         Refused: Vault has keys that are not in the file.
         Aborted: the time is up; the message has the last state.
     """
-    wait_until(progress, clock, "Vault", lambda: _next_setup_step(vaults, keys_file), ALLOWED_S)
+    wait_until(progress, clock, "Vault", lambda: _next_setup_step(vaults, keys_file), SETUP_TIMEOUT_S)
 
 
 def _next_setup_step(vaults: Sequence[Vault], keys_file: Path) -> str | None:
     """Take the next step of Vault's setup, and return what is still missing, if anything."""
-    keys = _keys(vaults, keys_file)
+    keys = _load_or_create_keys(vaults, keys_file)
     sealed: list[str] = []
     active: Vault | None = None
     for vault in vaults:
@@ -64,7 +64,7 @@ def _next_setup_step(vaults: Sequence[Vault], keys_file: Path) -> str | None:
     return None
 
 
-def _keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:
+def _load_or_create_keys(vaults: Sequence[Vault], keys_file: Path) -> VaultKeys:
     """Return the keys of this Vault. A new Vault is initialised, which overwrites the keys of an earlier one.
 
     All instances are asked: one that lost its own storage is not initialised, but must join the others instead of becoming a new Vault.

@@ -25,7 +25,7 @@ def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[],
     """
     with progress.step(f"Waiting for {title}", allowed_s) as step:
         deadline_s = clock.now_s() + allowed_s
-        while missing := _missing(check):
+        while missing := _run_check(check):
             step.say(missing)
             if clock.now_s() >= deadline_s:
                 raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, "lab status; to start over: lab down && lab up")
@@ -33,7 +33,7 @@ def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[],
         step.say("")
 
 
-def _missing(check: Callable[[], str | None]) -> str | None:
+def _run_check(check: Callable[[], str | None]) -> str | None:
     try:
         return check()
     except Refused:

@@ -6,7 +6,7 @@ from lab.core.errors import Unavailable
 from lab.core.protocols import Probe
 from lab.probes.polling import latency, measured, polling_probe
 
-KEY = "lab/probe"
+PROBE_KV_KEY = "lab/probe"
 
 
 def server_reads(client: Consul, clock: Clock) -> Probe:
@@ -15,12 +15,12 @@ def server_reads(client: Consul, clock: Clock) -> Probe:
     One read per second is enough for a p90 over a minute. The time-out is 10 s because Consul without a leader answers only after 7 s
     (`rpc_hold_timeout`).
     """
-    return latency("consul_read_ms", "servers", lambda: client.read(KEY, consistent=True), clock, interval_s=1.0, timeout_s=10.0)
+    return latency("consul_read_ms", "servers", lambda: client.read(PROBE_KV_KEY, consistent=True), clock, interval_s=1.0, timeout_s=10.0)
 
 
 def server_writes(client: Consul, clock: Clock) -> Probe:
     """Time writes of one small key through the leader, as often as `server_reads`."""
-    return latency("consul_write_ms", "servers", lambda: client.write(KEY, "1"), clock, interval_s=1.0, timeout_s=10.0)
+    return latency("consul_write_ms", "servers", lambda: client.write(PROBE_KV_KEY, "1"), clock, interval_s=1.0, timeout_s=10.0)
 
 
 def agent_reads(client: Consul, clock: Clock) -> Probe:
@@ -28,7 +28,7 @@ def agent_reads(client: Consul, clock: Clock) -> Probe:
 
     Two reads per second are enough for a p99 over a minute.
     """
-    return latency("agent_read_ms", "agents", lambda: client.read(KEY), clock, interval_s=0.5, timeout_s=10.0)
+    return latency("agent_read_ms", "agents", lambda: client.read(PROBE_KV_KEY), clock, interval_s=0.5, timeout_s=10.0)
 
 
 def leader_changes(client: Consul) -> Probe:

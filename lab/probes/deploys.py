@@ -22,8 +22,8 @@ from lab.probes.vault import NO_CREDENTIALS
 
 STEPS = ("token", "register", "serve", "deregister", "revoke")
 """A deploy gets a Vault token, registers an instance in Consul, waits for its first response through the balancer, and undoes both."""
-SERVICE = "canary"
-FAILED = "failed at"
+CANARY_SERVICE = "canary"
+FAILURE_PREFIX = "failed at"
 """The reason of a failed deploy begins with this text, followed by the step."""
 POLL_S = 0.25
 """The balancer's template waits for at least 1 s of quiet, and each check costs the balancer 0.1 ms."""
@@ -68,23 +68,23 @@ class DeployProbe:
         self._poller = Poller(4, self.interval_s * 0.8)
         # The time makes the name unique, also among earlier runs.
         started = self.clock.utc().strftime("%H%M%S%f")
-        self._names = (f"{SERVICE}-{started}-{number}" for number in itertools.count(1))
+        self._names = (f"{CANARY_SERVICE}-{started}-{number}" for number in itertools.count(1))
 
     def sample(self) -> Sequence[Reading]:
         """Return `deploy_ms` up to the first response (missing if a step failed), and the total `deploys_failed` for each step."""
         deployer, instance = self.deployer, next(self._names)
         if deployer is None:
-            return [Reading("deploy_ms", SERVICE, None, NO_CREDENTIALS)]
-        return self._poller.poll(lambda: self._deploy(instance, deployer), self.name)
+            return [Reading("deploy_ms", CANARY_SERVICE, None, NO_CREDENTIALS)]
+        return self._poller.poll(lambda: self._run_deploy(instance, deployer), self.name)
 
-    def _deploy(self, instance: str, deployer: AppRoleCredentials) -> Sequence[Reading]:
+    def _run_deploy(self, instance: str, deployer: AppRoleCredentials) -> Sequence[Reading]:
         start_s = self.clock.now_s()
         step = "token"
         issued: IssuedToken | None = None
         try:
-            issued = self._token(deployer)
+            issued = self._issue_token(deployer)
             step = "register"
-            self.catalog.register(instance, SERVICE, self.address)
+            self.catalog.register(instance, CANARY_SERVICE, self.address)
             step = "serve"
             self._await_served(instance, start_s + self.timeout_s)
             took_ms = round((self.clock.now_s() - start_s) * 1000, 1)
@@ -93,18 +93,18 @@ class DeployProbe:
             step = "revoke"
             issued.vault.revoke(issued.token)
         except LabError as error:
-            failed = self._counts(step)
+            failed = self._count_failures(step)
             self._clean_up(step, instance, issued)
-            return [Reading("deploy_ms", SERVICE, None, f"{FAILED} {step}: {reason(error)}"), *failed]
-        return [Reading("deploy_ms", SERVICE, took_ms), *self._counts(None)]
+            return [Reading("deploy_ms", CANARY_SERVICE, None, f"{FAILURE_PREFIX} {step}: {reason(error)}"), *failed]
+        return [Reading("deploy_ms", CANARY_SERVICE, took_ms), *self._count_failures(None)]
 
-    def _counts(self, failed_step: str | None) -> list[Reading]:
+    def _count_failures(self, failed_step: str | None) -> list[Reading]:
         with self._lock:
             if failed_step is not None:
                 self._failed[failed_step] += 1
             return [Reading("deploys_failed", step, float(self._failed[step])) for step in STEPS]
 
-    def _token(self, deployer: AppRoleCredentials) -> IssuedToken:
+    def _issue_token(self, deployer: AppRoleCredentials) -> IssuedToken:
         *others, last = self.vaults
         for vault in others:
             with contextlib.suppress(Unavailable):

@@ -9,7 +9,7 @@ from lab.core.errors import Unavailable
 from lab.core.protocols import Emit, Probe, Reading
 from lab.probes.polling import FIRST_READING, Poller, Rate, SimpleProbe, missing, reason
 
-_SERIES = (
+_POOL_SERIES = (
     "members_alive",
     "members_failed",
     "members_left",
@@ -19,7 +19,7 @@ _SERIES = (
     "members_returned",
     "gossip_phantoms",
 )
-_STATES = {"alive": "alive", "failed": "failed", "left": "left", "leaving": "left"}
+_RECORDED_STATES = {"alive": "alive", "failed": "failed", "left": "left", "leaving": "left"}
 POLL_INTERVAL_S = 1.0
 """Members change within seconds, and listing 300 of them costs 2 ms of CPU."""
 
@@ -53,19 +53,19 @@ class MemberWatch:
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
         """Poll until `stop` is set, and return in time even if a request hangs."""
-        worker = threading.Thread(target=self._poll, args=(emit, stop), name="watch-members", daemon=True)
+        worker = threading.Thread(target=self._poll_members, args=(emit, stop), name="watch-members", daemon=True)
         worker.start()
         stop.wait()
         worker.join(1.5)
 
-    def _poll(self, emit: Emit, stop: threading.Event) -> None:
+    def _poll_members(self, emit: Emit, stop: threading.Event) -> None:
         while not stop.wait(POLL_INTERVAL_S):
             self.refresh(emit, stop)
 
     def refresh(self, emit: Emit, stop: threading.Event) -> None:
         """Fetch the members once, and emit the changes."""
         try:
-            states = {name: _STATES[state] for name, state in self._client.members().items() if state in _STATES}
+            states = {name: _RECORDED_STATES[state] for name, state in self._client.members().items() if state in _RECORDED_STATES}
         except Unavailable as error:
             self.problem = reason(error)
             return
@@ -94,7 +94,7 @@ def member_counts(watch: MemberWatch, clock: Clock) -> Probe:
 
     def sample() -> list[Reading]:
         if watch.problem:
-            return missing(_SERIES, "pool", watch.problem)
+            return missing(_POOL_SERIES, "pool", watch.problem)
         states = watch.states or {}
         alive, failed, left = ({name for name in states if states[name] == state} for state in ("alive", "failed", "left"))
         rate, running = joined.of(watch.joins), watch.running_agents()
@@ -123,13 +123,15 @@ def health_scores(server: Consul, agent: Consul) -> Probe:
     score = {"memberlist_health_score": "health_score"}
 
     def sample() -> list[Reading]:
-        of_server = servers.poll(lambda: _stats(server, "server", {"serf_queue_intent": "intent_queue", **score}), "server-stats")
-        return of_server + agents.poll(lambda: _stats(agent, "agent", score), "agent-stats")
+        of_server = servers.poll(
+            lambda: _read_gossip_stats(server, "server", {"serf_queue_intent": "intent_queue", **score}), "server-stats"
+        )
+        return of_server + agents.poll(lambda: _read_gossip_stats(agent, "agent", score), "agent-stats")
 
     return SimpleProbe("gossip_stats", interval_s=5.0, timeout_s=10.0, sample=sample)
 
 
-def _stats(client: Consul, target: str, keys: Mapping[str, str]) -> list[Reading]:
+def _read_gossip_stats(client: Consul, target: str, keys: Mapping[str, str]) -> list[Reading]:
     """Read an agent's counters. `keys` maps each series to Consul's name for it."""
     try:
         stats = client.gossip_stats()

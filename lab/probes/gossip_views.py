@@ -15,7 +15,7 @@ from lab.probes.polling import missing, polling_probe, reason
 
 HEALTHY_SCORE = 0
 """A member has this score if all its probes are answered in time (hashicorp/memberlist awareness.go)."""
-TARGET = "agents"
+SERIES_TARGET = "agents"
 
 
 def agent_views(agents: Consul, running_agents: Callable[[], set[str]]) -> Probe:
@@ -28,12 +28,15 @@ def agent_views(agents: Consul, running_agents: Callable[[], set[str]]) -> Probe
         try:
             view = agents.gossip_pool_view()
         except Unavailable as error:
-            return missing(("gossip_fp", "gossip_fp_minus"), TARGET, reason(error))
+            return missing(("gossip_fp", "gossip_fp_minus"), SERIES_TARGET, reason(error))
         failed = {name for name, state in view.members.items() if state == "failed"}
         false_positives = len(failed & running_agents()) if failed else 0
         why = (
             None if view.health_score == HEALTHY_SCORE else f"not asked of a healthy member: {view.name} has the score {view.health_score}"
         )
-        return [Reading("gossip_fp", TARGET, false_positives), Reading("gossip_fp_minus", TARGET, None if why else false_positives, why)]
+        return [
+            Reading("gossip_fp", SERIES_TARGET, false_positives),
+            Reading("gossip_fp_minus", SERIES_TARGET, None if why else false_positives, why),
+        ]
 
     return polling_probe("gossip_views", measure, interval_s=5.0, timeout_s=10.0, max_in_flight=2, wait_share=0.4)

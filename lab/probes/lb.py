@@ -7,8 +7,8 @@ from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
 from lab.probes.polling import latency, measured, missing, polling_probe, reason
 
-SERVICE = "app"
-TARGET = "balancer"
+APP_SERVICE = "app"
+SERIES_TARGET = "balancer"
 
 
 def balancer_answers(balancer: Balancer, clock: Clock) -> Probe:
@@ -16,7 +16,7 @@ def balancer_answers(balancer: Balancer, clock: Clock) -> Probe:
 
     The interval is 1 s because link 8 is judged over 20 requests. The time-out is that of the users' requests.
     """
-    return latency("lb_answer_ms", TARGET, balancer.request_page, clock, interval_s=1.0, timeout_s=10.0)
+    return latency("lb_answer_ms", SERIES_TARGET, balancer.request_page, clock, interval_s=1.0, timeout_s=10.0)
 
 
 def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
@@ -30,21 +30,21 @@ def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
     def measure() -> list[Reading]:
         nonlocal matched_s
         start_s = clock.now_s()
-        differs, *others = _backends(balancer, catalog)
+        differs, *others = _backend_readings(balancer, catalog)
         if differs.value == 0:
             matched_s = max(start_s, matched_s or start_s)
         if matched_s is None:
-            return [Reading("lb_config_age_s", TARGET, None, "has not matched the catalog yet"), differs, *others]
-        return [Reading("lb_config_age_s", TARGET, round(max(0.0, clock.now_s() - matched_s), 3)), differs, *others]
+            return [Reading("lb_config_age_s", SERIES_TARGET, None, "has not matched the catalog yet"), differs, *others]
+        return [Reading("lb_config_age_s", SERIES_TARGET, round(max(0.0, clock.now_s() - matched_s), 3)), differs, *others]
 
     return polling_probe("lb", measure, interval_s=2.0, timeout_s=5.0, max_in_flight=3)
 
 
-def _backends(balancer: Balancer, catalog: Consul) -> list[Reading]:
+def _backend_readings(balancer: Balancer, catalog: Consul) -> list[Reading]:
     """Count the backends that only one side has, the healthy backends, and the config renderings since the balancer's pod started."""
     try:
         backends, renders = balancer.backends(), balancer.render_count()
     except Unavailable as error:
-        return missing(("lb_config_differs", "lb_backends_live", "lb_rerenders"), TARGET, reason(error))
-    differs = measured("lb_config_differs", TARGET, lambda: len(backends.keys() ^ catalog.healthy_instances(SERVICE)))
-    return [differs, Reading("lb_backends_live", TARGET, sum(backends.values())), Reading("lb_rerenders", TARGET, renders)]
+        return missing(("lb_config_differs", "lb_backends_live", "lb_rerenders"), SERIES_TARGET, reason(error))
+    differs = measured("lb_config_differs", SERIES_TARGET, lambda: len(backends.keys() ^ catalog.healthy_instances(APP_SERVICE)))
+    return [differs, Reading("lb_backends_live", SERIES_TARGET, sum(backends.values())), Reading("lb_rerenders", SERIES_TARGET, renders)]

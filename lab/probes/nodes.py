@@ -36,39 +36,39 @@ class CpuProbe:
 
     def sample(self) -> Sequence[Reading]:
         """Return `node_cpu_cores`, `system_services_cpu_cores` and `node_throttled_ratio` of each node."""
-        return [reading for node in self.nodes for reading in self._of(node)]
+        return [reading for node in self.nodes for reading in self._sample_node(node)]
 
-    def _of(self, node: str) -> list[Reading]:
+    def _sample_node(self, node: str) -> list[Reading]:
         try:
             now = (self.clock.now_s(), self.read(node))
         except Unavailable as error:
             self._last.pop(node, None)
-            return _no_cpu(node, reason(error))
+            return _missing_cpu_readings(node, reason(error))
         last, self._last[node] = self._last.get(node), now
         if last is None:
-            return _no_cpu(node, FIRST_READING)
-        return _cpu(node, last, now)
+            return _missing_cpu_readings(node, FIRST_READING)
+        return _cpu_readings(node, last, now)
 
 
-def _no_cpu(node: str, why: str) -> list[Reading]:
+def _missing_cpu_readings(node: str, why: str) -> list[Reading]:
     return [Reading(series, node, None, why) for series in ("node_cpu_cores", "system_services_cpu_cores", "node_throttled_ratio")]
 
 
-def _cpu(node: str, last: tuple[float, CpuCounters], now: tuple[float, CpuCounters]) -> list[Reading]:
+def _cpu_readings(node: str, last: tuple[float, CpuCounters], now: tuple[float, CpuCounters]) -> list[Reading]:
     elapsed_s = now[0] - last[0]
     used_s = now[1].used_s - last[1].used_s
     periods = now[1].periods - last[1].periods
     if elapsed_s <= 0 or used_s < 0 or periods < 0:
-        return _no_cpu(node, "its counters were reset")
+        return _missing_cpu_readings(node, "its counters were reset")
     throttled = now[1].throttled_periods - last[1].throttled_periods
     return [
         Reading("node_cpu_cores", node, round(used_s / elapsed_s, 4)),
-        _services(node, elapsed_s, last[1], now[1]),
+        _services_cpu_reading(node, elapsed_s, last[1], now[1]),
         Reading("node_throttled_ratio", node, round(throttled / periods, 4) if periods else 0.0),
     ]
 
 
-def _services(node: str, elapsed_s: float, last: CpuCounters, now: CpuCounters) -> Reading:
+def _services_cpu_reading(node: str, elapsed_s: float, last: CpuCounters, now: CpuCounters) -> Reading:
     """Return the CPU use of kubelet and runtime: from their own cgroups if the agent reports them, else as the node's less its pods'."""
     series = "system_services_cpu_cores"
     if (last.services_used_s, now.services_used_s) != (None, None):
@@ -96,7 +96,7 @@ class NodeWatch(Reflector):
         """Return each node's Ready status: "True", "False" or "Unknown"."""
         return dict(self._ready)
 
-    def count_with(self, condition: str) -> int:
+    def count_with_condition(self, condition: str) -> int:
         """Return the number of nodes on which a condition such as MemoryPressure is true."""
         return sum(condition in self._true_conditions.get(name, ()) for name in self.ready())
 
@@ -170,7 +170,10 @@ def node_pressure(nodes: NodeWatch) -> Probe:
 
     def sample() -> list[Reading]:
         problem = nodes.problem
-        return [Reading(series, "cluster", None if problem else nodes.count_with(name), problem) for series, name in conditions.items()]
+        return [
+            Reading(series, "cluster", None if problem else nodes.count_with_condition(name), problem)
+            for series, name in conditions.items()
+        ]
 
     return SimpleProbe("pressure", interval_s=2.0, timeout_s=1.0, sample=sample)
 

@@ -45,13 +45,13 @@ class Poller:
         """Start a measurement, and return all readings that have arrived from it or from earlier ones."""
         if self._slots.acquire(blocking=False):
             done = threading.Event()
-            threading.Thread(target=self._run, args=(measure, done), name=f"poll-{name}", daemon=True).start()
+            threading.Thread(target=self._run_measurement, args=(measure, done), name=f"poll-{name}", daemon=True).start()
             done.wait(self._wait_s)
         return [reading for _ in range(self._results.qsize()) for reading in self._results.get()]
 
     ask = poll  # Users' own probes may call the method by this name.
 
-    def _run(self, measure: Measure, done: threading.Event) -> None:
+    def _run_measurement(self, measure: Measure, done: threading.Event) -> None:
         try:
             self._results.put(measure())
         finally:

@@ -16,22 +16,22 @@ from lab.core.protocols import Probe, Reading
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING, Rate, SimpleProbe, measured, polling_probe, reason
 
-LATE_S = 30.0
+POD_LATE_AFTER_S = 30.0
 """A pod is late this long after its grace period or its creation. On an idle node, pods stop within a second and start within 10 s."""
 
-CGROUPS = {"runtime_cpu_cores": RUNTIME, "kubelet_cpu_cores": KUBELET}
+CGROUP_BY_SERIES = {"runtime_cpu_cores": RUNTIME, "kubelet_cpu_cores": KUBELET}
 """The runtime's cgroup contains the daemon, its shims and the few other systemd services of the node."""
 
-LAST_LIST = re.compile(r"^kubelet_pleg_last_seen_seconds (\S+)$", re.MULTILINE)
+LAST_RELIST_PATTERN = re.compile(r"^kubelet_pleg_last_seen_seconds (\S+)$", re.MULTILINE)
 """This metric holds the Unix time at which the kubelet last began to list its containers. Its PLEG (pod lifecycle event generator) does
 so every second, and the node becomes NotReady after 3 minutes without (kubernetes pkg/kubelet/pleg/generic.go)."""
 
 
 def stuck_pods(nodes: Sequence[str], watch: PodWatch, clock: Clock) -> Probe:
-    """Return a probe that counts each node's pods that are `LATE_S` late to stop or to start."""
+    """Return a probe that counts each node's pods that are `POD_LATE_AFTER_S` late to stop or to start."""
 
     def is_late(since: str) -> bool:
-        return bool(since) and (clock.utc() - datetime.fromisoformat(since)).total_seconds() > LATE_S
+        return bool(since) and (clock.utc() - datetime.fromisoformat(since)).total_seconds() > POD_LATE_AFTER_S
 
     def sample() -> list[Reading]:
         problem, pods = watch.problem, watch.pods()
@@ -44,7 +44,7 @@ def stuck_pods(nodes: Sequence[str], watch: PodWatch, clock: Clock) -> Probe:
     return SimpleProbe("stuck_pods", interval_s=2.0, timeout_s=1.0, sample=sample)
 
 
-def status_latency(nodes: Sequence[str], watch: PodWatch, answer_s: Callable[[str, float, str], float]) -> Probe:
+def container_status_latency(nodes: Sequence[str], watch: PodWatch, answer_s: Callable[[str, float, str], float]) -> Probe:
     """Time how long each node's runtime takes to report the status of a stopping container, in rotation. Nodes without one are skipped.
 
     The kubelet makes the same call pod by pod, and sees no other pod until it returns. `answer_s` makes one call, given a node, a
@@ -62,7 +62,7 @@ def status_latency(nodes: Sequence[str], watch: PodWatch, answer_s: Callable[[st
     )
 
 
-def list_age(nodes: Sequence[str], kube: Kube, clock: Clock) -> Probe:
+def kubelet_relist_age(nodes: Sequence[str], kube: Kube, clock: Clock) -> Probe:
     """Measure how long ago each kubelet last began to list its containers, in rotation.
 
     A round takes 20 s, because the kubelet's threshold is 180 s and each response has 100 kB. A kubelet with CPU answers in
@@ -71,7 +71,7 @@ def list_age(nodes: Sequence[str], kube: Kube, clock: Clock) -> Probe:
     rotation, timeout_s = itertools.cycle(nodes), 3.0
 
     def age_s(node: str) -> float:
-        match = LAST_LIST.search(kube.text(f"/api/v1/nodes/{node}/proxy/metrics", timeout_s=timeout_s))
+        match = LAST_RELIST_PATTERN.search(kube.text(f"/api/v1/nodes/{node}/proxy/metrics", timeout_s=timeout_s))
         if match is None:
             raise Unavailable(f"read when {node} listed its containers", "its metrics do not say it")
         return max(0.0, clock.utc().timestamp() - float(match[1]))
@@ -88,11 +88,11 @@ def runtime_cpu(nodes: Sequence[str], used_s: Callable[[str, str], float], clock
 
     The interval is 10 s because a reading takes 20 ms where the processes must be read one by one.
     """
-    rates = {(node, series): Rate(clock) for node in nodes for series in CGROUPS}
+    rates = {(node, series): Rate(clock) for node in nodes for series in CGROUP_BY_SERIES}
 
     def read(node: str, series: str) -> Reading:
         try:
-            cores = rates[node, series].of(used_s(node, CGROUPS[series]))
+            cores = rates[node, series].of(used_s(node, CGROUP_BY_SERIES[series]))
         except Unavailable as error:
             return Reading(series, node, None, reason(error))
         return Reading(series, node, None, FIRST_READING) if cores is None else Reading(series, node, round(cores, 4))

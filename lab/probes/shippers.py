@@ -12,7 +12,7 @@ from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Reading
 from lab.platform.shipped import TopicFollower
 from lab.platform.shipper_pods import ShipperContainer, shipper_containers
-from lab.platform.tally import tallies
+from lab.platform.tally import parse_tallies
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING, Poller, missing, reason
 from lab.probes.reflector import Reflector
@@ -84,7 +84,7 @@ class BacklogProbe:
         if self.watch.problem:
             return self._missing_backlog(self.watch.problem)
         try:
-            counted = tallies(self.nodes.read_counter_files())
+            counted = parse_tallies(self.nodes.read_counter_files())
         except Unavailable as error:
             return self._missing_backlog(reason(error))
         written = {pod: tally.written_lines for pod, tally in counted.items()}

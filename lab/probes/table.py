@@ -94,7 +94,7 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
         pod_counts(context.pods),
         *(_consul_and_vault_probes(context) if context.consul_and_vault else []),
         CpuProbe(context.all_nodes, nodes.cpu, clock),
-        runtime_latency(context.app_nodes, partial(_runtime_s, context)),
+        runtime_latency(context.app_nodes, partial(_runtime_latency_s, context)),
         *_runtime_probes(context),
         *_log_probes(context),
         LabCpu(lambda: {**process_tree(os.getpid()), **nodes.agent_process_tree()}, clock),
@@ -131,7 +131,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
     ]
 
 
-def _runtime_s(context: ProbeContext, node: str, timeout_s: float, container: str = "") -> float:
+def _runtime_latency_s(context: ProbeContext, node: str, timeout_s: float, container: str = "") -> float:
     """Return how long the runtime of a node took to answer, in seconds."""
     return context.nodes.runtime_latency_s(node, context.runtime.socket, timeout_s, container)
 
@@ -143,8 +143,8 @@ def _runtime_probes(context: ProbeContext) -> list[Probe]:
     nodes, pods, clock = context.app_nodes, context.pods, context.clock
     return [
         runtime.stuck_pods(nodes, pods, clock),
-        runtime.status_latency(nodes, pods, partial(_runtime_s, context)),
-        runtime.list_age(nodes, context.kube, clock),
+        runtime.container_status_latency(nodes, pods, partial(_runtime_latency_s, context)),
+        runtime.kubelet_relist_age(nodes, context.kube, clock),
         runtime.runtime_cpu(nodes, context.nodes.cgroup_cpu_s, clock),
     ]
 

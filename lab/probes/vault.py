@@ -28,12 +28,12 @@ def vault_health(instances: Sequence[Vault]) -> Probe:
     pollers = [(instance, Poller(3, interval_s * 0.8 / len(instances))) for instance in instances]
 
     def sample() -> list[Reading]:
-        return [reading for instance, poller in pollers for reading in poller.poll(partial(_state, instance), instance.name)]
+        return [reading for instance, poller in pollers for reading in poller.poll(partial(_health_readings, instance), instance.name)]
 
     return SimpleProbe("vault", interval_s, timeout_s=5.0, sample=sample)
 
 
-def _state(instance: Vault) -> Sequence[Reading]:
+def _health_readings(instance: Vault) -> Sequence[Reading]:
     target = instance.name
     try:
         health = instance.health()
@@ -60,12 +60,12 @@ def vault_logins(instances: Sequence[Vault], deployer: AppRoleCredentials | None
         instance = next(rotation)
         if deployer is None:
             return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS)]
-        return poller.poll(lambda: [_login(instance, deployer, clock)], "vault_login")
+        return poller.poll(lambda: [_time_login(instance, deployer, clock)], "vault_login")
 
     return SimpleProbe("vault_login", interval_s, timeout_s=10.0, sample=sample)
 
 
-def _login(instance: Vault, deployer: AppRoleCredentials, clock: Clock) -> Reading:
+def _time_login(instance: Vault, deployer: AppRoleCredentials, clock: Clock) -> Reading:
     tokens: list[SecretStr] = []
     reading = timed(clock, "vault_login_ms", instance.name, lambda: tokens.append(instance.login(deployer)))
     for token in tokens:

@@ -47,7 +47,7 @@ def choose_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Path
     """
     default = runs / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
     try:
-        folder = _unused_name(default) if out is None else _require_empty(out)
+        folder = _unused_folder_path(default) if out is None else _require_empty(out)
     except OSError as error:
         raise _unwritable_error(out or default, error) from error
     require_free_space(folder)
@@ -67,7 +67,7 @@ def _require_empty(folder: Path) -> Path:
     return folder
 
 
-def _unused_name(folder: Path) -> Path:
+def _unused_folder_path(folder: Path) -> Path:
     """Return the folder, with a number appended if it exists, because two runs can start within the same second."""
     names = (folder.with_name(f"{folder.name}-{number}") for number in itertools.count(2))
     return folder if not folder.exists() else next(name for name in names if not name.exists())

@@ -15,7 +15,7 @@ POLL_INTERVAL_S = 0.2
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class HealFailure:
     """Describes a fault that is not confirmed as healed."""
 
     entry: Entry
@@ -55,31 +55,31 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
         NotHealed: at least one fault is not healed; the others are.
     """
     cluster.nodes.acquire_client_lock()
-    healed = heal_open(ledger, cluster)
+    healed = heal_open_faults(ledger, cluster)
     cluster.nodes.undo_all()
     return healed
 
 
-def heal_open(ledger: Ledger, cluster: Cluster) -> list[str]:
+def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
     """Heal every open fault, newest first, close it in the ledger, and return the names of the healed faults.
 
     Raises:
         NotHealed: at least one fault is not healed; the others are.
     """
     healed: list[str] = []
-    failed: list[Failure] = []
+    failed: list[HealFailure] = []
     for entry in reversed(ledger.open_entries()):
-        why = heal_entry(entry, cluster) or close(ledger, entry)
+        why = heal_entry(entry, cluster) or close_ledger_entry(ledger, entry)
         if why is None:
             healed.append(entry.fault)
         else:
-            failed.append(Failure(entry, why))
+            failed.append(HealFailure(entry, why))
     if failed:
         raise not_healed_error(failed)
     return healed
 
 
-def close(ledger: Ledger, entry: Entry) -> str | None:
+def close_ledger_entry(ledger: Ledger, entry: Entry) -> str | None:
     """Record in the ledger that the fault is healed. Return None on success, and otherwise the reason."""
     try:
         ledger.close(entry.id)
@@ -88,7 +88,7 @@ def close(ledger: Ledger, entry: Entry) -> str | None:
     return None
 
 
-def not_healed_error(failed: list[Failure]) -> NotHealed:
+def not_healed_error(failed: list[HealFailure]) -> NotHealed:
     """Return one error that names all faults that are not healed."""
     names = ", ".join(failure.entry.fault for failure in failed)
     return NotHealed(f"heal {names}", "; ".join(failure.why for failure in failed), "lab heal; if that fails too: lab down && lab up")

@@ -14,7 +14,7 @@ from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
-from lab.runner.heal import Failure, close, heal_entry
+from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry
 from lab.runner.watchdog_client import Watchdog
 
 OVERDUE_S = 30.0
@@ -79,7 +79,7 @@ class FaultInjector:
         Raises:
             Aborted: the ledger or the agent cannot store the undo step (nothing was injected), or the fault does not become active.
         """
-        self._watchdog.ensure()
+        self._watchdog.ensure_ready()
         entry = Entry(f"{self._run}/{number}", fault.name, fault.model_dump(mode="json"), heal_by_s + OVERDUE_S)
         try:
             self._ledger.open(entry)
@@ -93,17 +93,17 @@ class FaultInjector:
         if isinstance(fault, Fault):
             self._register_undo(number, entry, fault)
         self._injected[number] = entry
-        self._record(opened, "open", blast_radius=fault.blast_radius)
+        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius)
         fault.inject(self._cluster)
-        if problem := self._wait_for(fault.is_active, ACTIVE_TIMEOUT_S):
+        if problem := self._await_condition(fault.is_active, ACTIVE_TIMEOUT_S):
             raise Aborted(
                 f"inject {fault.name} on {fault.target}",
                 f"the fault was applied but is not active: {problem}",
                 "lab doctor; then run again",
             )
-        self._record(opened, "injected")
-        if self._wait_for(fault.has_effect, min(EFFECT_TIMEOUT_S, heal_by_s - self._cluster.clock.now_s())) is None:
-            self._record(opened, "witnessed")
+        self._record_fault_change(opened, "injected")
+        if self._await_condition(fault.has_effect, min(EFFECT_TIMEOUT_S, heal_by_s - self._cluster.clock.now_s())) is None:
+            self._record_fault_change(opened, "witnessed")
 
     def _register_undo(self, number: int, entry: Entry, fault: Fault) -> None:
         """Make the node agent store the commands that undo the fault."""
@@ -112,11 +112,11 @@ class FaultInjector:
             self._cluster.nodes.register_undo(entry.id, undo_commands(fault, self._cluster), after_s)
         except LabError as error:
             del self._open[number]
-            close(self._ledger, entry)
+            close_ledger_entry(self._ledger, entry)
             why = f"{error.tried}: {error.cause}; nothing was injected"
             raise Aborted(f"register the undo commands of {fault.name} with the node agent", why, "lab doctor; then run again") from error
 
-    def heal(self, number: int, cause: int | None) -> Failure | None:
+    def heal(self, number: int, cause: int | None) -> HealFailure | None:
         """Heal one fault if it is open, confirm that, and close it in the ledger. Return the failure, if any."""
         opened = self._open.get(number)
         if opened is None:
@@ -124,22 +124,22 @@ class FaultInjector:
         opened.event = opened.event if cause is None else cause
         why = heal_entry(opened.entry, self._cluster)
         if why is None:
-            self._record(opened, "healed")
-            why = close(self._ledger, opened.entry)
+            self._record_fault_change(opened, "healed")
+            why = close_ledger_entry(self._ledger, opened.entry)
         self._watchdog.ledger_changed()
         if why is not None:
-            return Failure(opened.entry, why)
-        self._record(opened, "closed")
+            return HealFailure(opened.entry, why)
+        self._record_fault_change(opened, "closed")
         del self._open[number]
         return None
 
-    def heal_all(self) -> list[Failure]:
+    def heal_all(self) -> list[HealFailure]:
         """Heal every open fault, newest first, check all faults of this run again, and return the failures."""
         failed = [failure for number in reversed(list(self._open)) if (failure := self.heal(number, None))]
         again = [entry for number, entry in self._injected.items() if number not in self._open]
-        return failed + [Failure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
+        return failed + [HealFailure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
 
-    def _wait_for(self, condition: Callable[[Cluster], bool], timeout_s: float) -> str | None:
+    def _await_condition(self, condition: Callable[[Cluster], bool], timeout_s: float) -> str | None:
         """Return None once `condition` holds, or the last problem after the timeout. Errors are retried, as the fault may cause them."""
 
         def check() -> str | None:
@@ -152,7 +152,7 @@ class FaultInjector:
 
         return poll(self._cluster.clock, check, timeout_s, POLL_INTERVAL_S)
 
-    def _record(self, opened: _OpenFault, change: str, **more: str) -> None:
+    def _record_fault_change(self, opened: _OpenFault, change: str, **more: str) -> None:
         """Record a change of a fault. A history that cannot be written must not stop the healing."""
         fields: dict[str, Any] = {"fault": opened.fault.name, "target": opened.fault.target, "change": change, **more}
         try:

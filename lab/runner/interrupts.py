@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_HANDLED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Interrupted(KeyboardInterrupt):
@@ -31,10 +31,10 @@ class Interrupts:
         """Handle the signals inside this block, if it runs in the main thread. An ignored signal, as under nohup, stays ignored."""
         before: dict[signal.Signals, Any] = {}
         if threading.current_thread() is threading.main_thread():
-            before = {number: signal.getsignal(number) for number in _SIGNALS}
+            before = {number: signal.getsignal(number) for number in _HANDLED_SIGNALS}
             for number, handler in before.items():
                 if handler != signal.SIG_IGN:
-                    signal.signal(number, self._handle)
+                    signal.signal(number, self._handle_signal)
         try:
             yield
         finally:
@@ -53,13 +53,13 @@ class Interrupts:
         finally:
             self._shields -= 1
         if not self._raised:
-            self.check()
+            self.raise_if_interrupted()
 
     def stop_raising(self) -> None:
         """Stop raising `Interrupted`, because the run is already ending."""
         self._final = True
 
-    def check(self) -> None:
+    def raise_if_interrupted(self) -> None:
         """Raise a signal that was delayed, or swallowed by a library.
 
         Raises:
@@ -69,7 +69,7 @@ class Interrupts:
             self._raised = True
             raise Interrupted(self.received)
 
-    def _handle(self, number: int, _frame: FrameType | None) -> None:
+    def _handle_signal(self, number: int, _frame: FrameType | None) -> None:
         self.received = self.received or signal.Signals(number).name
         if not self._raised:
-            self.check()
+            self.raise_if_interrupted()

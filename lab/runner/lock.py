@@ -18,13 +18,13 @@ class RunLock:
     def __init__(self, file: int, clock: Clock) -> None:
         self._file = file
         self._since = clock.utc().isoformat(timespec="seconds")
-        self._write({})
+        self._write_lock_file({})
 
     def record_run_folder(self, folder: Path) -> None:
         """Write the run's folder to the lock file, so that `lab watch` finds it."""
-        self._write({"run": str(folder.absolute())})
+        self._write_lock_file({"run": str(folder.absolute())})
 
-    def _write(self, more: dict[str, str]) -> None:
+    def _write_lock_file(self, more: dict[str, str]) -> None:
         os.ftruncate(self._file, 0)
         os.pwrite(self._file, json.dumps({"pid": os.getpid(), "since": self._since, **more}).encode(), 0)
 
@@ -38,18 +38,18 @@ def run_lock(path: Path, clock: Clock) -> Iterator[RunLock]:
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _require_owned(path.parent)
+        _require_own_folder(path.parent)
         file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o644)
     except OSError as error:
         raise Refused(f"take the lock {path}", error.strerror or str(error), "check the free disk space: df -h /var/tmp") from error
     try:
-        _acquire(file, path)
+        _lock_or_refuse(file, path)
         yield RunLock(file, clock)
     finally:
         os.close(file)
 
 
-def _require_owned(folder: Path) -> None:
+def _require_own_folder(folder: Path) -> None:
     """Check who owns the folder. The lab trusts its credentials and open faults, and any user could have created it in /var/tmp.
 
     Raises:
@@ -65,7 +65,7 @@ def _require_owned(folder: Path) -> None:
     folder.chmod(stat.S_IMODE(status.st_mode) & ~0o022)
 
 
-def _acquire(file: int, path: Path) -> None:
+def _lock_or_refuse(file: int, path: Path) -> None:
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

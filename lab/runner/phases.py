@@ -12,11 +12,11 @@ from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
-from lab.runner.heal import Failure, not_healed_error
+from lab.runner.heal import HealFailure, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.sampling import Sampling
-from lab.runner.steady import WAIT_S, SteadyStateCheck
-from lab.runner.timeline import TimelineStep, end_s, timeline
+from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
+from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
@@ -32,7 +32,7 @@ class World(Protocol):
     def cluster(self) -> Cluster:
         """Return the cluster into which the faults are injected."""
 
-    def provide(self) -> Experiment | None:
+    def prepare_machine(self) -> Experiment | None:
         """Prepare images and the calibration. Return the experiment if it was corrected for this machine. The lock is held and all
         faults are healed.
 
@@ -48,7 +48,7 @@ class World(Protocol):
             Aborted: there was no steady state in time; the message has the last state.
         """
 
-    def verify(self) -> None:
+    def verify_setup(self) -> None:
         """Check that the system is still set up as planned, just before the first fault.
 
         Raises:
@@ -57,7 +57,7 @@ class World(Protocol):
 
     def probes(self) -> Sequence[Probe]: ...
     def watches(self) -> Sequence[Watch]: ...
-    def load(self, folder: Path) -> LoadGenerator:
+    def load_generator(self, folder: Path) -> LoadGenerator:
         """Return the load generator, which writes its log into the run's `folder`.
 
         The runner calls this when it opens the history, so that both start their clocks at the same time.
@@ -73,13 +73,13 @@ class World(Protocol):
             Aborted: a shipper has had enough time; the message has a sample of its records or the end of its log.
         """
 
-    def accounting(self) -> dict[str, Any]:
+    def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went. The runner calls this once, after the run."""
 
 
 @dataclass(slots=True)
 class Phases:
-    """Runs the experiment. Call `heal` and `end` once each, even if `run` failed."""
+    """Runs the experiment. Call `heal` and `finish_recording` once each, even if `run` failed."""
 
     experiment: Experiment
     world: World
@@ -103,46 +103,46 @@ class Phases:
             Aborted: there is no steady state, or a fault is not active.
             NotHealed: a fault was not healed on time.
         """
-        self._prepare()
-        self._steady()
+        self._run_prepare_phase()
+        self._run_steady_phase()
         origin_s = self.recorder.now_s()
         for step in timeline(self.experiment):
             self._wait_until(origin_s + step.at_s)
-            self._execute(step, origin_s)
-        self._recover(origin_s + end_s(self.experiment))
+            self._execute_step(step, origin_s)
+        self._run_recovery_phase(origin_s + timeline_end_s(self.experiment))
         self._end_phase()
 
-    def heal(self) -> list[Failure]:
+    def heal(self) -> list[HealFailure]:
         """Heal every fault, stop the load, and return the faults that are not confirmed as healed."""
-        self.note("phase", sync=True, phase="heal", state="begin")
+        self.record_if_possible("phase", sync=True, phase="heal", state="begin")
         failed = self.injector.heal_all()
         self._stop_load()
-        self.note("phase", sync=True, phase="heal", state="end")
+        self.record_if_possible("phase", sync=True, phase="heal", state="end")
         return failed
 
-    def end(self, *, completed: bool) -> list[str]:
+    def finish_recording(self, *, completed: bool) -> list[str]:
         """Stop sampling, count the samples and the log lines, and return any problems."""
         problems: list[str] = []
         if self._sampling is not None:
             problems += [f"{name} did not end" for name in self._sampling.stop()]
-            self.note("lab", samples=self._sampling.samples, samples_late=self._sampling.samples_late)
+            self.record_if_possible("lab", samples=self._sampling.samples, samples_late=self._sampling.samples_late)
         if completed:
             with self.progress.step("Counting log lines") as step:
                 try:
-                    self.note("accounting", **self.world.accounting())
+                    self.record_if_possible("accounting", **self.world.count_log_lines())
                 except Exception as error:  # noqa: BLE001  # The run is over and healed, so a missing count is not fatal.
                     problems.append(f"log lines were not counted: {error}")
                     step.say(str(error))
         return problems
 
-    def note(self, kind: str, *, cause: int | None = None, sync: bool = False, **fields: Any) -> int | None:
+    def record_if_possible(self, kind: str, *, cause: int | None = None, sync: bool = False, **fields: Any) -> int | None:
         """Record an event at the end of a run; a history that cannot be written must not stop the healing."""
         try:
             return self.recorder.record(kind, cause=cause, sync=sync, **fields)
         except LabError:
             return None
 
-    def _prepare(self) -> None:
+    def _run_prepare_phase(self) -> None:
         self._begin_phase("prepare")
         with self.progress.step(f"Preparing {self.experiment.workload.pods} pods"):
             self.world.reset(self.experiment.workload.pods)
@@ -150,31 +150,31 @@ class Phases:
         self._sampling = Sampling(self.world.probes(), self.world.watches(), self.recorder, self.clock)
         self._end_phase(settings=self.world.facts().get("settings"))
 
-    def _steady(self) -> None:
+    def _run_steady_phase(self) -> None:
         phase = self._begin_phase("steady")
         if self._sampling is not None:
             self._sampling.start()
-        self._start_load("steady", self.experiment.steady_s + WAIT_S + end_s(self.experiment), phase)
+        self._start_load("steady", self.experiment.steady_s + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment), phase)
         begun_s = self.recorder.now_s()
         while not self.world.logs_arrive(self.recorder.now_s() - begun_s):
             self._wait_until(self.recorder.now_s() + 0.5)
         self._wait_until(begun_s + self.experiment.steady_s)
-        deadline_s = self.recorder.now_s() + WAIT_S
+        deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S
         while violations := self.gate.violations(self.recorder.now_s()):
             if self.recorder.now_s() >= deadline_s:
                 fewer = f"--set workload.pods={max(1, self.experiment.workload.pods * 3 // 4)}"
                 raise Aborted("reach a steady state before the fault", "; ".join(violations), f"lab status; or fewer pods: {fewer}")
-            self._sleep(POLL_S)
-        self.world.verify()
+            self._check_and_sleep(POLL_S)
+        self.world.verify_setup()
         self._end_phase()
 
-    def _execute(self, step: TimelineStep, origin_s: float) -> None:
+    def _execute_step(self, step: TimelineStep, origin_s: float) -> None:
         if step.action == "begin-phase":
             self._end_phase()
             self._begin_phase(step.name)
             return
         if step.action == "steady-load":
-            self._start_load("steady", end_s(self.experiment) - step.at_s, self._flood_step)
+            self._start_load("steady", timeline_end_s(self.experiment) - step.at_s, self._flood_step)
             self.recorder.record("step", cause=self._flood_step, step=step.name, state="end")
             return
         seq = self.recorder.record("step", step=step.name, state="begin")
@@ -190,18 +190,18 @@ class Phases:
             raise not_healed_error([failure])
         self.recorder.record("step", cause=seq, step=step.name, state="end")
 
-    def _recover(self, until_s: float) -> None:
+    def _run_recovery_phase(self, until_s: float) -> None:
         while self.recorder.now_s() < until_s:
             if self.experiment.recovery_ends_early and not self.gate.violations(self.recorder.now_s(), STEADY_WINDOWS):
                 return
-            self._sleep(min(POLL_S, until_s - self.recorder.now_s()))
+            self._check_and_sleep(min(POLL_S, until_s - self.recorder.now_s()))
 
     def _wait_until(self, at_s: float) -> None:
         while (left_s := at_s - self.recorder.now_s()) > 0:
-            self._sleep(min(left_s, POLL_S))
+            self._check_and_sleep(min(left_s, POLL_S))
         self.raise_if_stopped()
 
-    def _sleep(self, seconds: float) -> None:
+    def _check_and_sleep(self, seconds: float) -> None:
         self.raise_if_stopped()
         if problem := self.load.problem():
             raise Aborted("keep the load running", problem, "read locust.log in the run's folder, then run again")
@@ -217,7 +217,7 @@ class Phases:
             self._phase = None
 
     def _start_load(self, profile: str, duration_s: float, cause: int | None) -> None:
-        self._note_load_stopped(cause)
+        self._record_load_stop(cause)
         self.load.start(profile, duration_s)
         seq = self.recorder.record("locust", cause=cause, change="start", profile=profile)
         self._profile = (profile, seq)
@@ -226,12 +226,12 @@ class Phases:
         try:
             self.load.stop()
         except Exception as error:  # noqa: BLE001  # Healing continues. Locust ends after its time or when the lab exits.
-            self.note("locust", change="stop", profile="", reason=f"{type(error).__name__}: {error}"[:300])
+            self.record_if_possible("locust", change="stop", profile="", reason=f"{type(error).__name__}: {error}"[:300])
             return
-        self._note_load_stopped(None)
+        self._record_load_stop(None)
 
-    def _note_load_stopped(self, cause: int | None) -> None:
+    def _record_load_stop(self, cause: int | None) -> None:
         if self._profile is not None:
             profile, seq = self._profile
-            self.note("locust", cause=seq if cause is None else cause, change="stop", profile=profile)
+            self.record_if_possible("locust", cause=seq if cause is None else cause, change="stop", profile=profile)
             self._profile = None

@@ -97,7 +97,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
             require_free_space(request.state)
             with context.progress.step("Healing faults of earlier runs") as step:
                 step.say(", ".join(claim_and_heal(Ledger(request.state / LEDGER.name), context.world.cluster)) or "nothing to heal")
-            request = replace(request, experiment=context.world.provide() or request.experiment)
+            request = replace(request, experiment=context.world.prepare_machine() or request.experiment)
             facts = context.world.facts()
             make_folder(folder)
             lock.record_run_folder(folder)
@@ -123,7 +123,7 @@ class _Run:
         self._recorder = Recorder(self._history, interrupts.shielded)
         ledger = Ledger(request.state / LEDGER.name)
         injector = FaultInjector(folder.name, context.world.cluster, ledger, self._recorder, context.watchdog)
-        load = context.world.load(folder)
+        load = context.world.load_generator(folder)
         self._phases = Phases(
             experiment, context.world, context.clock, context.progress, self._recorder, gate, injector, load, self._check_for_abort
         )
@@ -134,7 +134,7 @@ class _Run:
         error: BaseException | None = None
         try:
             try:
-                self._begin(facts)
+                self._record_start(facts)
                 self._phases.run()
             except Exception as caught:  # noqa: BLE001  # The run heals after any error, and reports it afterwards.
                 status, error = "aborted", caught
@@ -142,9 +142,9 @@ class _Run:
         except Interrupted as interrupted:
             status, error = "interrupted", interrupted
         self._interrupts.stop_raising()
-        return self._finish(status, error)
+        return self._heal_and_finish(status, error)
 
-    def _begin(self, facts: Mapping[str, Any]) -> None:
+    def _record_start(self, facts: Mapping[str, Any]) -> None:
         experiment = self._request.experiment
         try:
             write_experiment(self._folder, experiment)
@@ -166,22 +166,22 @@ class _Run:
 
     def _check_for_abort(self) -> None:
         """Raise an error if the run must stop. The run calls this twice a second while it waits."""
-        self._interrupts.check()
+        self._interrupts.raise_if_interrupted()
         self._recorder.raise_if_write_failed()
-        self._context.watchdog.ensure()
+        self._context.watchdog.ensure_ready()
 
-    def _finish(self, status: Status, error: BaseException | None) -> RunOutcome:
+    def _heal_and_finish(self, status: Status, error: BaseException | None) -> RunOutcome:
         with self._context.progress.step("Healing") as step:
             failed = self._phases.heal()
             step.say("not healed" if failed else "all faults healed")
-        problems = self._phases.end(completed=status == "completed")
+        problems = self._phases.finish_recording(completed=status == "completed")
         failure = not_healed_error(failed) if failed else _as_lab_error(status, error)
         if failed and status == "completed":
             status = "aborted"
-        reason = "; ".join([*([_reason(failure)] if failure else []), *problems])
+        reason = "; ".join([*([_describe_failure(failure)] if failure else []), *problems])
         if (requests := requests_for_history(self._folder)) is not None:
-            self._phases.note("requests", rows=requests)
-        self._phases.note("end", sync=True, status=status, reason=reason)
+            self._phases.record_if_possible("requests", rows=requests)
+        self._phases.record_if_possible("end", sync=True, status=status, reason=reason)
         try:
             self._history.close()
         except OSError as full:
@@ -204,5 +204,5 @@ def _as_lab_error(status: Status, error: BaseException | None) -> LabError | Non
     return aborted
 
 
-def _reason(error: LabError) -> str:
+def _describe_failure(error: LabError) -> str:
     return f"{error.failure}: {error.cause}" if error.cause else error.failure

@@ -36,7 +36,7 @@ class ProbeSampler:
     def sample(self, *, late: bool) -> None:
         """Take one sample, and record each reading with the time at which the sample started."""
         at_s = self._recorder.now_s()
-        readings = self._readings()
+        readings = self._read_probe()
         took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
         marks: dict[str, Any] = {"late": True} if late else {}
         for reading in readings:
@@ -45,7 +45,7 @@ class ProbeSampler:
             fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
             self._recorder.record("sample", at_s=at_s, **fields, probe=self.probe.name, took_ms=took_ms, **missing, **marks)
 
-    def _readings(self) -> Sequence[Reading]:
+    def _read_probe(self) -> Sequence[Reading]:
         try:
             readings = self.probe.sample()
         except Exception as error:  # noqa: BLE001  # A probe that raises loses only its own samples.
@@ -73,10 +73,10 @@ class Sampling:
         self._clock = clock
         self._recorder = recorder
         self._stop = threading.Event()
-        self._threads = [(_thread(f"watch-{watch.name}", partial(self._follow, watch)), JOIN_TIMEOUT_S) for watch in watches]
+        self._threads = [(_daemon_thread(f"watch-{watch.name}", partial(self._run_watch, watch)), JOIN_TIMEOUT_S) for watch in watches]
         for number, probe in enumerate(probes):
             offset = probe.interval_s * number / len(probes)
-            thread = _thread(f"probe-{probe.name}", partial(self._sample, probe, offset))
+            thread = _daemon_thread(f"probe-{probe.name}", partial(self._run_probe, probe, offset))
             self._threads.append((thread, probe.timeout_s + STOP_CHECK_INTERVAL_S + JOIN_TIMEOUT_S))
 
     def start(self) -> None:
@@ -92,7 +92,7 @@ class Sampling:
                 thread.join(allowed_s)
         return [thread.name for thread, _ in self._threads if thread.is_alive()]
 
-    def _follow(self, watch: Watch) -> None:
+    def _run_watch(self, watch: Watch) -> None:
         while not self._stop.is_set():
             try:
                 watch.run(self._recorder.emit, self._stop)
@@ -101,7 +101,7 @@ class Sampling:
                 self._recorder.emit("sample", {"series": f"watch_{watch.name}", "target": "", "value": None, "reason": reason})
             self._stop.wait(WATCH_RESTART_DELAY_S)
 
-    def _sample(self, probe: Probe, offset_s: float) -> None:
+    def _run_probe(self, probe: Probe, offset_s: float) -> None:
         """Sample at fixed times. If several ticks pass during a slow sample, only the last one is made up for."""
         sampler = ProbeSampler(probe, self._recorder)
         start_s, tick = self._clock.now_s() + offset_s, 0
@@ -127,5 +127,5 @@ class Sampling:
         return False
 
 
-def _thread(name: str, work: Callable[[], None]) -> threading.Thread:
+def _daemon_thread(name: str, work: Callable[[], None]) -> threading.Thread:
     return threading.Thread(target=work, name=name, daemon=True)

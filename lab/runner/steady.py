@@ -8,11 +8,11 @@ from lab.history.history import Event
 WINDOW_S = 10.0
 """The steady state must hold this long, which covers five samples of each node's lease."""
 
-WAIT_S = 45.0
+SETTLE_TIMEOUT_S = 45.0
 """The load gets this much extra time to settle after the steady phase. Then the run stops."""
 
 _READINGS_MAX = 600
-_CONSUL_READS = ("consul_read_ms", "servers")
+_CONSUL_READ_SERIES = ("consul_read_ms", "servers")
 
 
 class SteadyStateCheck:
@@ -23,7 +23,7 @@ class SteadyStateCheck:
         self._wanted = {("nodes_not_ready", "cluster"): 0, ("pods_running", "lab"): pods}
         self._window_s = window_s
         self._lock = threading.Lock()
-        keys = (*self._wanted, _CONSUL_READS)
+        keys = (*self._wanted, _CONSUL_READ_SERIES)
         self._readings: dict[tuple[str, str], deque[tuple[float, float | None]]] = {key: deque(maxlen=_READINGS_MAX) for key in keys}
 
     def observe(self, event: Event) -> None:
@@ -45,4 +45,4 @@ class SteadyStateCheck:
                 violations.append(f"{series}[{target}] was not measured")
             elif off := [value for value in values if value != wanted]:
                 violations.append(f"{series}[{target}] was {off[-1]:g}, must be {wanted:g}")
-        return violations if not self._consul or recent(_CONSUL_READS) else [*violations, "the Consul servers did not answer a read"]
+        return violations if not self._consul or recent(_CONSUL_READ_SERIES) else [*violations, "the Consul servers did not answer a read"]

@@ -25,7 +25,7 @@ class TimelineStep:
     fault: int | None = None
 
 
-_PRIORITY: dict[Action, int] = {"heal": 0, "begin-phase": 1, "inject": 2, "flood": 3, "steady-load": 4}
+_ACTION_ORDER: dict[Action, int] = {"heal": 0, "begin-phase": 1, "inject": 2, "flood": 3, "steady-load": 4}
 """This sorts simultaneous steps, so that Kafka is back before the flood phase begins, and a phase begins before its faults."""
 
 
@@ -45,9 +45,9 @@ def timeline(experiment: Experiment) -> list[TimelineStep]:
         over = "release" if number < len(experiment.faults) else "remedy-over"
         steps.append(TimelineStep(act.inject_at_s, "inject", act.name, number))
         steps.append(TimelineStep(act.heal_at_s, "heal", over, number))
-    return sorted(steps, key=lambda step: (step.at_s, _PRIORITY[step.action]))
+    return sorted(steps, key=lambda step: (step.at_s, _ACTION_ORDER[step.action]))
 
 
-def end_s(experiment: Experiment) -> float:
+def timeline_end_s(experiment: Experiment) -> float:
     """Return the end of the recovery phase in seconds after the steady phase."""
     return experiment.outage_s + experiment.flood_s + experiment.recovery_s

@@ -23,7 +23,7 @@ from lab.core.cluster import Cluster
 from lab.core.errors import NotHealed
 from lab.core.ledger import Ledger
 from lab.core.polling import poll
-from lab.runner.heal import heal_open
+from lab.runner.heal import heal_open_faults
 
 LEDGER_CHECK_INTERVAL_S = 5.0
 """The watchdog reads the ledger this often even without a notification, which costs no measurable CPU."""
@@ -61,7 +61,7 @@ class Healer:
             readable, _, _ = select([stdin], [], [], left_s if left_s > 0 else RETRY_INTERVAL_S)
             received = os.read(stdin, 100) if readable else None
             if received is not None and (not received or b"e" in received):
-                return self._finish(runner_finished=bool(received))
+                return self._heal_before_exit(runner_finished=bool(received))
 
     def heal(self) -> bool:
         """Heal all open faults, retrying with new connections, and return whether all are healed."""
@@ -70,7 +70,7 @@ class Healer:
     def _try_healing(self) -> str | None:
         while self.ledger.open_entries():
             try:
-                healed = heal_open(self.ledger, self.open_cluster())
+                healed = heal_open_faults(self.ledger, self.open_cluster())
                 log_event(self.state, "healed", faults=healed)
             except Exception as error:  # noqa: BLE001  # The clients can raise any error, which is logged and retried.
                 why = error.cause if isinstance(error, NotHealed) else f"{type(error).__name__}: {error}"
@@ -78,7 +78,7 @@ class Healer:
                 return why
         return None
 
-    def _finish(self, *, runner_finished: bool) -> int:
+    def _heal_before_exit(self, *, runner_finished: bool) -> int:
         if not runner_finished:
             log_event(self.state, "the runner died")
         healed = self.heal()

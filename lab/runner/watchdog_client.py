@@ -45,7 +45,7 @@ class Watchdog:
         self._ready = False
 
     def start(self) -> ChildProcess:
-        """Start the watchdog in the background unless it is running. `ensure` waits until it is ready."""
+        """Start the watchdog in the background unless it is running. `ensure_ready` waits until it is ready."""
         if self._process is None or self._process.code is not None:
             self.end()
             spec, self._ready = self._spec, False
@@ -54,7 +54,7 @@ class Watchdog:
             )
         return self._process
 
-    def ensure(self) -> None:
+    def ensure_ready(self) -> None:
         """Wait until the watchdog is ready, and restart it if it has died.
 
         Raises:

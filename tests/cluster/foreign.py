@@ -74,8 +74,8 @@ class Foreign:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(int(file.read_text()), signal.SIGKILL)
             file.unlink()
-        shell.attempt(["docker", "rm", "--force", "--volumes", *NODES], timeout_s=120)
-        shell.attempt(["docker", "network", "rm", NAME], timeout_s=60)
+        shell.run_unchecked(["docker", "rm", "--force", "--volumes", *NODES], timeout_s=120)
+        shell.run_unchecked(["docker", "network", "rm", NAME], timeout_s=60)
 
     def limit_cpu(self):
         """Give the nodes the CPU limits and weights of cloud instances."""

@@ -26,7 +26,8 @@ engine.ENGINE_RUN_FOLDER, obstacles.DOCKERD_PID = place / "run", place / "docker
 
 
 def seen():
-    rules = [line for table in firewall.TABLES for line in shell.attempt(["iptables", "-t", table, "-S"], timeout_s=10).out.splitlines()]
+    tables = [shell.run_unchecked(["iptables", "-t", table, "-S"], timeout_s=10).out for table in firewall.TABLES]
+    rules = [line for table in tables for line in table.splitlines()]
     mounts = [line for line in pathlib.Path("/proc/self/mounts").read_text().splitlines() if str(place) in line]
     links = sorted(line.split(":")[0].strip() for line in pathlib.Path("/proc/net/dev").read_text().splitlines()[2:])
     return {"rules": rules, "mounts": mounts, "links": links, "forward": firewall.IP_FORWARD_FILE.read_text().strip(),

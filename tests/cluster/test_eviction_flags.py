@@ -8,7 +8,7 @@ import pytest
 from lab.clusters.kind.cluster import open_main
 from lab.experiments.kubernetes import Kubernetes
 from lab.platform import evictions
-from lab.platform.redeploy import APP
+from lab.platform.redeploy import APP_PATH
 from tests.cluster.command import wait_for
 from tests.fakes import FakeProgress
 
@@ -23,7 +23,9 @@ def test_the_eviction_flags_are_applied_and_restored(up: Callable[[], None]) -> 
     for wanted, rate in ((KUBERNETES_DEFAULTS, 0.1), (Kubernetes(), 5)):
         evictions.set_eviction_flags(FakeProgress(), cluster, wanted)
         with contextlib.closing(cluster.kube()) as kube:
-            kube.merge(APP, {"metadata": {"annotations": {"cascade-lab/test": f"{rate}"}}})  # This starts a new generation, and no pod.
-            generation = kube.get(APP)["metadata"]["generation"]
-            wait_for(lambda: kube.get(APP)["status"]["observedGeneration"] >= generation, 60)  # noqa: B023  # It is called at once.
+            kube.merge(
+                APP_PATH, {"metadata": {"annotations": {"cascade-lab/test": f"{rate}"}}}
+            )  # This starts a new generation, and no pod.
+            generation = kube.get(APP_PATH)["metadata"]["generation"]
+            wait_for(lambda: kube.get(APP_PATH)["status"]["observedGeneration"] >= generation, 60)  # noqa: B023  # It is called at once.
         assert evictions.read_kubernetes_settings(cluster, wanted)["controller_manager"]["node-eviction-rate"] == rate

@@ -193,7 +193,7 @@ def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin
     assert [link["status"] for link in found["links"][:1]] == ["fired"]
     assert found["logs"]["delivered"] > found["logs"]["lost"] == 0
     assert foreign.objects() == objects
-    assert all(shell.attempt(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
+    assert all(shell.run_unchecked(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
 
 
 def test_up_needs_only_the_documented_permissions(foreign, limited_user, seen):
@@ -224,7 +224,7 @@ def assert_login_was_renewed_twice(foreign, limited_user, output, run_folder):
     tokens = max(issued, key=len)
     assert len(tokens) >= 3
     for expired in tokens[:2]:
-        result = shell.attempt([kubectl(), *limited_user, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
+        result = shell.run_unchecked([kubectl(), *limited_user, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
         assert "You must be logged in" in result.err
     written = output.encode() + b"".join(file.read_bytes() for file in run_folder.iterdir() if file.is_file())
     assert not any(token.encode() in written for tokens_of_process in issued for token in tokens_of_process)

@@ -23,7 +23,7 @@ from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import LabError, Unavailable
 from lab.experiments.vault import ACTIVE_STATUS, INSTANCE_COUNTS
 from lab.platform import overlays
-from lab.platform.gossip_key import FOLDER
+from lab.platform.gossip_key import KEYS_DIR
 from tests.cluster.command import build_plain_logger, verdict
 from tests.cluster.watched import WatchedRun, watched
 
@@ -61,11 +61,11 @@ def guarded(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) ->
 
 
 def key() -> bytes:
-    return (FOLDER / "gossip-1.key").read_bytes()
+    return (KEYS_DIR / "gossip-1.key").read_bytes()
 
 
 def test_only_the_owner_can_read_the_gossip_key_file(guarded: WatchedRun) -> None:
-    assert {stat.S_IMODE(file.stat().st_mode) for file in FOLDER.iterdir()} == {0o600}
+    assert {stat.S_IMODE(file.stat().st_mode) for file in KEYS_DIR.iterdir()} == {0o600}
     assert key() in guarded.secrets
 
 
@@ -147,7 +147,7 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
         assert clock.now_s() < give_up_s, (replacing.count_replaced_pods(), _alive())
         clock.sleep(0.5)
     assert replacing.count_replaced_pods() == 2
-    new = (FOLDER / "gossip-2.key").read_bytes()
+    new = (KEYS_DIR / "gossip-2.key").read_bytes()
     assert new != key()
     kube = Kube()
     running = [pod for name in ("app", "consul") for pod in kube.pods(label_selector(name)) if "deletionTimestamp" not in pod["metadata"]]

@@ -21,7 +21,7 @@ from lab.adapters.consul import Consul
 from lab.adapters.docker import Docker
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import DEPLOYMENTS
-from lab.agent.nodes import thaw
+from lab.agent.nodes import thaw_frozen_cgroups
 from lab.clusters.kind import engine
 from lab.clusters.kind.cluster import open_all, open_main
 from lab.core import paths
@@ -291,7 +291,7 @@ def _await_phase(folder: Path, phase: str, run: subprocess.Popen[bytes]) -> None
 def _kill_engine() -> None:
     """Send SIGKILL to dockerd, its containerd and everything in the node containers, as nearly at once as possible.
 
-    A runc that is killed while it has frozen a cgroup leaves processes behind (see `thaw`), which a power cut would not.
+    A runc that is killed while it has frozen a cgroup leaves processes behind (see `thaw_frozen_cgroups`), which a power cut would not.
     """
     mark = str(engine.ENGINE_RUN_FOLDER)
     with contextlib.closing(Docker()) as docker:
@@ -304,7 +304,7 @@ def _kill_engine() -> None:
             process.kill()
     _, alive = psutil.wait_procs(killed, timeout=5)
     for node in nodes if alive else ():
-        thaw(node.id)
+        thaw_frozen_cgroups(node.id)
     _, alive = psutil.wait_procs(alive, timeout=25)
     assert not alive
 

@@ -14,7 +14,7 @@ from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
-from lab.platform.gossip_key import FOLDER
+from lab.platform.gossip_key import KEYS_DIR
 from tests.cluster.command import lab, verdict
 from tests.cluster.watched import WatchedRun
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.cluster
 
 def test_keys_are_in_one_file_that_only_its_owner_can_read(baseline: WatchedRun) -> None:
     assert stat.S_IMODE(paths.VAULT_KEYS.stat().st_mode) == 0o600
-    others = [leaf for leaf in paths.STATE.rglob("*") if leaf.is_file() and leaf != paths.VAULT_KEYS and leaf.parent != FOLDER]
+    others = [leaf for leaf in paths.STATE.rglob("*") if leaf.is_file() and leaf != paths.VAULT_KEYS and leaf.parent != KEYS_DIR]
     assert [leaf for leaf in others if baseline.has_secret(leaf.read_bytes())] == []
 
 

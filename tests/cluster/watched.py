@@ -8,7 +8,7 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.secrets import VaultKeys
 from lab.core import paths
-from lab.platform.gossip_key import FOLDER
+from lab.platform.gossip_key import KEYS_DIR
 from tests.cluster.command import LAB
 
 ALLOWED_S = 900.0
@@ -63,7 +63,7 @@ def _secrets() -> tuple[bytes, ...]:
     if keys is None or keys.deployer is None:
         return ()
     hidden = [keys.unseal_key, keys.root_token, keys.deployer.role_id, keys.deployer.secret_id]
-    return (*(secret.get_secret_value().encode() for secret in hidden), *(file.read_bytes() for file in FOLDER.glob("*.key")))
+    return (*(secret.get_secret_value().encode() for secret in hidden), *(file.read_bytes() for file in KEYS_DIR.glob("*.key")))
 
 
 def _processes() -> Iterator[bytes]:

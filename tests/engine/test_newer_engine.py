@@ -56,7 +56,7 @@ def newer(tmp_path_factory):
     def docker(*words, stdin=None):
         return shell.run([NEWER, "docker", "--host", line, *words], timeout_s=60, stdin=stdin).strip()
 
-    with running(argv, place / "log", lambda: shell.attempt([NEWER, "docker", "--host", line, "version"], timeout_s=60).code == 0):
+    with running(argv, place / "log", lambda: shell.run_unchecked([NEWER, "docker", "--host", line, "version"], timeout_s=60).code == 0):
         yield docker, line
     assert str(place) not in Path("/proc/self/mounts").read_text()
     shutil.rmtree(place)

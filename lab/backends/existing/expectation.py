@@ -20,12 +20,12 @@ def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str
     Raises:
         Refused: the source is not YAML with fields.
     """
-    expected = _expected(source)
-    is_built_in = any(expected == _expected(read_source(name)) for name in EXPERIMENTS)
+    expected = _read_expectation(source)
+    is_built_in = any(expected == _read_expectation(read_source(name)) for name in EXPERIMENTS)
     if is_built_in and NODES_NOT_READY.number in expected["links"]:
         return [*EXPECT_HELD, *changes]
     return list(changes)
 
 
-def _expected(source: ExperimentSource) -> Any:
+def _read_expectation(source: ExperimentSource) -> Any:
     return coerce_to_field_types(to_plain_data(source.parse_tree())).get("expected")

@@ -9,7 +9,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.kube import NAMESPACE, Object
 from lab.adapters.scoped_kube import ScopedKube
 from lab.clusters.existing import checks, install, manifests
-from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt
+from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt_objects
 from lab.clusters.existing.pull_secret import read_pull_secret
 from lab.clusters.kind import engine
 from lab.core.errors import Refused
@@ -21,8 +21,8 @@ from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
 from lab.runner.injector import OVERDUE_S
-from lab.runner.steady import WAIT_S
-from lab.runner.timeline import end_s
+from lab.runner.steady import SETTLE_TIMEOUT_S
+from lab.runner.timeline import timeline_end_s
 from lab.workload.in_pods import workers_for
 
 
@@ -53,10 +53,10 @@ def make_plan(
     Raises:
         Refused: a check failed, or a component, the registry or the pull secret is invalid.
     """
-    variants = [_objects_of(experiment) for experiment in sorted(experiments, key=lambda experiment: experiment.workload.pods)]
+    variants = [_experiment_objects(experiment) for experiment in sorted(experiments, key=lambda experiment: experiment.workload.pods)]
     variants = variants or [[*manifests.support_objects(), *components.render(Overlay(), pods=1)]]
     objects = [item for variant in variants for item in variant]
-    print_checks(console, [checks.permissions(kube)])
+    print_checks(console, [checks.check_permissions(kube)])
     current, nodes = install.find_installation(kube), kube.nodes()
     registry = parse_registry(images_from) if images_from else current.registry if current else push.last_registry() or ""
     pull_secret = read_pull_secret(pull_secret_file, registry) if pull_secret_file and registry else None
@@ -71,8 +71,8 @@ def make_plan(
     )
     architecture = next((image.architecture for image in pushed.values()), None)
     results = [
-        checks.namespace(kube.find(checks.NAMESPACE_PATH), kubectl),
-        *checks.node_checks(kube, nodes, [adapt(variant, installation) for variant in variants], architecture, kubectl),
+        checks.check_namespace(kube.find(checks.NAMESPACE_PATH), kubectl),
+        *checks.node_checks(kube, nodes, [adapt_objects(variant, installation) for variant in variants], architecture, kubectl),
         checks.Check("registry", registry or "none yet", None if registry else "lab images push REGISTRY, or --images-from REGISTRY"),
     ]
     print_checks(console, results)
@@ -82,16 +82,16 @@ def make_plan(
     return Plan(installation, pull_secret, objects, [node["metadata"]["name"] for node in nodes], tags)
 
 
-def describe(plan: Plan, experiments: Sequence[Experiment], runs: int) -> Iterator[str]:
+def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> Iterator[str]:
     """Yield the lines that show the plan to the user. Each experiment runs at most `runs` times."""
     kinds = Counter(kind for kind, _ in {(item["kind"], item["metadata"]["name"]) for item in plan.objects})
     yield "plan"
     yield f"  objects   {', '.join(f'{count} {kind}' for kind, count in sorted(kinds.items()))}, and up to 3 Secrets"
     yield f"            all in the namespace {NAMESPACE}, with the label {RUN_LABEL}={plan.installation.run}"
-    yield f"  nodes     {checks.summarize(plan.nodes)}"
+    yield f"  nodes     {checks.summarize_names(plan.nodes)}"
     yield "            each gets a privileged agent; their CPU, weights and timers stay as they are"
     for image in components.images(plan.objects):
-        yield f"  image     {_image_source(plan, image)}"
+        yield f"  image     {_describe_image_source(plan, image)}"
     for experiment in experiments:
         workload = experiment.workload
         load = f"{workload.requests_per_s:g} requests/s from {pluralize(workers_for(workload), 'Locust worker')}"
@@ -100,7 +100,7 @@ def describe(plan: Plan, experiments: Sequence[Experiment], runs: int) -> Iterat
             duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {OVERDUE_S:g} s longer"
             yield f"  fault     {action.name} for {duration}: {action.blast_radius}"
     if experiments:
-        longest_min = max(experiment.steady_s + WAIT_S + end_s(experiment) for experiment in experiments) / 60
+        longest_min = max(experiment.steady_s + SETTLE_TIMEOUT_S + timeline_end_s(experiment) for experiment in experiments) / 60
         count = pluralize(runs * len(experiments), "run")
         yield f"  duration  {count} at most, each with up to {longest_min:.0f} min of load, after some minutes to start pods"
 
@@ -121,7 +121,7 @@ def print_checks(console: LabConsole, results: Iterable[checks.Check]) -> None:
         raise Refused("use this cluster", "; ".join(causes), "\n       ".join(fixes))
 
 
-def _objects_of(experiment: Experiment) -> list[Object]:
+def _experiment_objects(experiment: Experiment) -> list[Object]:
     """Return all objects of an experiment, with as many workload and Locust pods as it will run."""
     overlay, support = Overlay.of(experiment), manifests.support_objects()
     components.validate(overlay)
@@ -131,7 +131,7 @@ def _objects_of(experiment: Experiment) -> list[Object]:
     return [*support, *components.render(overlay, experiment.workload.pods)]
 
 
-def _image_source(plan: Plan, image: str) -> str:
+def _describe_image_source(plan: Plan, image: str) -> str:
     """Say which reference the nodes pull for an image, and how the image gets there."""
     if not plan.installation.is_copied(image):
         return f"{image}: pulled as the component names it; not verified"

@@ -11,10 +11,10 @@ from lab.adapters import forwarder
 from lab.adapters.clock import SystemClock
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import ScopedKube
-from lab.backends.existing.plan import Plan, describe, make_plan, print_checks
+from lab.backends.existing.plan import Plan, describe_plan, make_plan, print_checks
 from lab.clusters.existing import checks, install
 from lab.clusters.existing.cluster import ExistingCluster
-from lab.clusters.existing.objects import Installation, adapt
+from lab.clusters.existing.objects import Installation, adapt_objects
 from lab.clusters.kind import engine
 from lab.clusters.kind.leftovers import Status
 from lab.core import paths
@@ -132,7 +132,7 @@ def heal(context: Context, console: LabConsole) -> list[str]:
     with connect(context, console) as kube:
         if (installation := install.find_installation(kube)) is None:
             return []
-        with contextlib.closing(ExistingCluster(context, installation)) as cluster, _lock(cluster):
+        with contextlib.closing(ExistingCluster(context, installation)) as cluster, _hold_run_lock(cluster):
             install.await_agents(console, cluster)
             return healing.claim_and_heal(Ledger(context.state / paths.LEDGER.name), cluster)
 
@@ -180,19 +180,19 @@ def connect(context: Context, console: LabConsole) -> Iterator[ScopedKube]:
 
 def _show_plan(kube: ScopedKube, target: RemoteTarget, experiments: Sequence[Experiment], console: LabConsole, runs: int) -> Plan:
     plan = make_plan(kube, f"kubectl {target.context.options}", target.registry, target.pull_secret, experiments, console)
-    for line in describe(plan, experiments, runs):
+    for line in describe_plan(plan, experiments, runs):
         console.line(line)
     return plan
 
 
 def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: LabConsole) -> None:
-    with _lock(cluster):
+    with _hold_run_lock(cluster):
         registry = plan.installation.registry
         if install.find_installation(kube):
             with contextlib.suppress(Unavailable):  # Agents that do not answer are applied again below.
                 cluster.nodes.acquire_client_lock()  # This fails if a run on another machine is active, which must not lose its pods.
         install.ensure_namespace(console, kube, plan.installation)
-        print_checks(console, [checks.admission(kube, adapt(plan.objects, plan.installation))])
+        print_checks(console, [checks.check_admission(kube, adapt_objects(plan.objects, plan.installation))])
         push.push_tags(console, registry, plan.tags_to_push)
         cluster.installation = replace(
             plan.installation, digests={tag: image.digest for tag, image in push.pushed_images(registry).items()}
@@ -216,11 +216,11 @@ def _describe_cpu_left(cluster: ExistingCluster) -> Iterator[str]:
 
 def _uninstall(cluster: ExistingCluster, console: LabConsole) -> None:
     cluster.state.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with _lock(cluster):
+    with _hold_run_lock(cluster):
         for warning in install.uninstall(console, cluster):
             console.line(f"warning: {warning}")
     shutil.rmtree(cluster.state, ignore_errors=True)
 
 
-def _lock(cluster: ExistingCluster) -> contextlib.AbstractContextManager[object]:
+def _hold_run_lock(cluster: ExistingCluster) -> contextlib.AbstractContextManager[object]:
     return run_lock(cluster.state / paths.LOCK.name, SystemClock())

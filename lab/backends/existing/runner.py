@@ -63,7 +63,7 @@ class ExistingWorld:
         self._kube = cluster.kube()
         self._probe_context: ProbeContext | None = None
 
-    def provide(self) -> None:
+    def prepare_machine(self) -> None:
         """Do nothing, because the images were pushed during the installation."""
 
     @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
@@ -73,16 +73,20 @@ class ExistingWorld:
         self._kube.scale("load", workers)
         if cluster.pristine_pods() is None:
             reset.remove_workload(cluster, self._kube, self._progress)
-            wait_until(self._progress, cluster.clock, "deleted pods to stop", self._orphaned_pods, reset.SETTLE_ALLOWED_S)
+            wait_until(self._progress, cluster.clock, "deleted pods to stop", self._describe_orphans, reset.SETTLE_ALLOWED_S)
         reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
         ready = f"{workers} pods for Locust"
         wait_until(
-            self._progress, cluster.clock, ready, lambda: None if len(self._load_pods()) == workers else "starting", reset.SETTLE_ALLOWED_S
+            self._progress,
+            cluster.clock,
+            ready,
+            lambda: None if len(self._ready_locust_pods()) == workers else "starting",
+            reset.SETTLE_ALLOWED_S,
         )
         calibrate.await_idle(cluster, self._progress)
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
 
-    def verify(self) -> None:
+    def verify_setup(self) -> None:
         """Do nothing, because the lab sets no limits on these nodes."""
 
     def probes(self) -> Sequence[Probe]:
@@ -93,12 +97,12 @@ class ExistingWorld:
         """Return the standard watches."""
         return standard_watches(self._probe_context) if self._probe_context else []
 
-    def load(self, folder: Path) -> LoadGenerator:
+    def load_generator(self, folder: Path) -> LoadGenerator:
         """Return a load generator that runs Locust in pods and writes its log to `folder`."""
         workload = self._experiment.workload
         settings = LoadSettings.of(workload, folder, self.cluster.clock.utc().timestamp())
         start = partial(start_with_heartbeat, self.cluster.context)
-        return in_pods.LoadInPods(replace(settings, host=in_pods.HOSTS[workload.through]), self._load_pods, start)
+        return in_pods.LoadInPods(replace(settings, host=in_pods.HOSTS[workload.through]), self._ready_locust_pods, start)
 
     def facts(self) -> dict[str, Any]:
         """Return the cluster, the versions, the settings and the fidelity notes for the run's history."""
@@ -121,7 +125,7 @@ class ExistingWorld:
         """Return whether each shipper has delivered a line."""
         return self._probe_context is None or observation.logs_arrive(self._probe_context, waited_s)
 
-    def accounting(self) -> dict[str, Any]:
+    def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""
         return observation.accounting(
             self._experiment, self.cluster, self._kube, self._probe_context.topics if self._probe_context else None
@@ -133,9 +137,9 @@ class ExistingWorld:
             if self._probe_context:
                 reset.delete_workload_pods(self.cluster, self._kube)
 
-    def _load_pods(self) -> Mapping[str, str]:
+    def _ready_locust_pods(self) -> Mapping[str, str]:
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in self._kube.pods(label_selector("load")) if reset.pod_ready(pod)}
 
-    def _orphaned_pods(self) -> str | None:
+    def _describe_orphans(self) -> str | None:
         orphans = self.cluster.nodes.running_pod_uids(self.cluster.app_nodes) - set(map(reset.uid_of, self._kube.pods()))
         return f"{len(orphans)} still run" if orphans else None

@@ -96,7 +96,7 @@ def _lower_core_cap(sizing: Sizing, shape: Shape) -> Sizing:
 def _share(progress: Progress, cluster: KindCluster, shape: Shape, calibration: Calibration) -> float:
     try:
         cluster.limit(caps.plan(calibration.use, shape, len(cluster.app_nodes), cluster.cores), shape)
-        return node_check.system_share(progress, cluster, calibration.system_cores)
+        return node_check.measure_system_cpu_share(progress, cluster, calibration.system_cores)
     finally:
         cluster.uncap()
 
@@ -110,7 +110,7 @@ def _start(progress: Progress, cluster: KindCluster, experiment: Experiment) -> 
 
 def _calibrate(progress: Progress, cluster: KindCluster) -> Calibration:
     with progress.step("Measuring the steady CPU use of a node", calibrate.WINDOWS_MAX * calibrate.WINDOW_S) as step:
-        calibration = calibrate.measure(cluster)
+        calibration = calibrate.measure_steady_cpu(cluster)
         step.say(f"{calibration.use_cores:.3f} cores")
     return calibration
 

@@ -22,7 +22,7 @@ from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import OVERDUE_S, undo_commands
-from lab.runner.timeline import end_s, timeline
+from lab.runner.timeline import timeline, timeline_end_s
 from lab.workload.locust import LoadSettings, argv, environment
 
 FOLDER = Path("runs/UTC-NAME")
@@ -76,7 +76,7 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
         return
     if experiment.shape.pinned:
         yield "run each app node on one core"
-    known = sizing.cached(experiment, cluster.clock.utc())
+    known = sizing.load_cached(experiment, cluster.clock.utc())
     if known is None:
         yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
         return
@@ -107,7 +107,7 @@ def _images(overlay: Overlay) -> Iterator[str]:
 def _phases(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
-    yield f"    {_load(experiment, 'steady', experiment.steady_s + end_s(experiment))}"
+    yield f"    {_load(experiment, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
     for step in timeline(experiment):
         at = f"{experiment.steady_s + step.at_s:g} s:"
         if step.action == "begin-phase":

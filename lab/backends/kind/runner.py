@@ -15,7 +15,7 @@ from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.live.view import live_view
-from lab.platform.sizing import Sizing, cache
+from lab.platform.sizing import Sizing, save_to_cache
 from lab.runner.folder import choose_folder
 from lab.runner.heal import claim_and_heal
 from lab.runner.lock import run_lock
@@ -69,7 +69,7 @@ def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
         prepare.build_images(console, clusters[0], experiment)
         prepare.remove_neighbours(console, clusters)
         measured = adapt.measure(console, clusters[0], experiment)
-    cache(experiment, measured)
+    save_to_cache(experiment, measured)
     return measured
 
 

@@ -60,7 +60,7 @@ class KindWorld:
         self._checked: dict[str, Any] = {}
         self._cpu_at_start: Mapping[str, calibrate.CpuReading] = {}
 
-    def provide(self) -> Experiment:
+    def prepare_machine(self) -> Experiment:
         """Build missing images, size the nodes, and return the experiment as it was corrected for this machine."""
         for cluster in self._neighbours:
             if not cluster.exists():
@@ -74,7 +74,7 @@ class KindWorld:
             prepare.remove_neighbours(self._console, self._clusters)
             if not self._requested.shape.capped:
                 return self._requested
-            known = self._given or sizing.cached(self._requested, self.cluster.clock.utc())
+            known = self._given or sizing.load_cached(self._requested, self.cluster.clock.utc())
             self._sizing = known or adapt.measure(self._console, self.cluster, self._requested)
         self._measured_now = known is None
         self._experiment = experiment = self._sizing.apply(self._requested)
@@ -85,7 +85,7 @@ class KindWorld:
         use = self._sizing.calibration.use
         self._plan = caps.plan(use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour)
         if self._measured_now:  # A calibration that does not fit is not cached, because the host may have been busy.
-            sizing.cache(self._requested, self._sizing)
+            sizing.save_to_cache(self._requested, self._sizing)
         return experiment
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
@@ -103,23 +103,23 @@ class KindWorld:
             other.cap(dict.fromkeys(other.app_nodes, self._plan.neighbour_cap_cores))
         check: dict[str, Any] = {"nodes": self._checked_settings()}
         if experiment.shape.pinned and self._sizing.calibration.system_cores:
-            share = node_check.system_share(self._console, cluster, self._sizing.calibration.system_cores)
+            share = node_check.measure_system_cpu_share(self._console, cluster, self._sizing.calibration.system_cores)
             check["system_cpu_share"] = share
             if share > trust.SYSTEM_SHARE_SURVIVED and nodes_not_ready.LINK.number in experiment.expected.links:
                 self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
         self._checked |= {"cpu_weights": cluster.cpu_weights(), "machine_check": check}
         self._cpu_at_start = calibrate.read_cpu(cluster, cluster.app_nodes)
 
-    def verify(self) -> None:
+    def verify_setup(self) -> None:
         """Check the nodes' limits again before the first fault. Docker or systemd may have changed them in the meantime."""
         if not self._experiment.shape.capped:
             return
         self._checked_settings()
-        uses = calibrate.use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
+        uses = calibrate.cpu_use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
         drift = fmean(uses.values()) / self._sizing.calibration.use_cores
         comparable = self._given is None and Overlay.of(self._experiment) == Overlay.of_workload(self._experiment.workload)
         if comparable and not 1 / DRIFT_MAX <= drift <= DRIFT_MAX:
-            sizing.cache(self._requested, None)
+            sizing.save_to_cache(self._requested, None)
 
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes, that of the machine's idle CPU, and those of the neighbours."""
@@ -131,7 +131,7 @@ class KindWorld:
         """Return the standard watches, and those of the neighbours."""
         return [*standard_watches(self._context), *(watch for other in self._neighbour_contexts for watch in neighbour_watches(other))]
 
-    def load(self, folder: Path) -> LoadGenerator:
+    def load_generator(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""
         return Load(LoadSettings.of(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.endpoints))
 
@@ -156,7 +156,7 @@ class KindWorld:
         """Return whether each shipper has delivered a line."""
         return observation.logs_arrive(self._context, waited_s)
 
-    def accounting(self) -> dict[str, Any]:
+    def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""
         return observation.accounting(self._experiment, self.cluster, self._context.kube, self._context.topics)
 
@@ -177,14 +177,14 @@ class KindWorld:
         Raises:
             Aborted: they are not as planned.
         """
-        found = node_check.read_settings(self.cluster)
-        if wrong := list(node_check.differences(found, self._plan, self._experiment.shape, self.cluster.core)):
+        found = node_check.read_cpu_settings(self.cluster)
+        if wrong := list(node_check.describe_mismatches(found, self._plan, self._experiment.shape, self.cluster.core)):
             raise Aborted(
                 "keep the nodes' CPU limits until the fault",
                 "; ".join(wrong),
                 "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile",
             )
-        return node_check.as_facts(found)
+        return node_check.settings_for_history(found)
 
     def _start_neighbours(self) -> None:
         """Start the neighbours' pods, and wait until their agents are in the intended gossip pool."""

@@ -24,7 +24,7 @@ class Agents:
         self._nodes = nodes
 
     def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
-        requests = self._by_node({COMMAND_KEY: command, **params})
+        requests = self._split_by_node({COMMAND_KEY: command, **params})
         if command == Handlers.clear_undo.__name__:
             with contextlib.suppress(Unavailable):  # An agent that misses this command only undoes the fault once more.
                 self._send_each(requests, within_s)
@@ -33,10 +33,10 @@ class Agents:
         merge = COMMANDS[command].merge
         return merge(replies) if merge else next(iter(replies), None)
 
-    def _by_node(self, request: Request) -> dict[str, Request]:
+    def _split_by_node(self, request: Request) -> dict[str, Request]:
         """Split a request into one for each node that it concerns."""
         if request[COMMAND_KEY] == Handlers.register_undo.__name__:
-            steps = [self._by_node(step) for step in request["commands"]]
+            steps = [self._split_by_node(step) for step in request["commands"]]
             concerned = dict.fromkeys(node for step in steps for node in step)
             return {node: {**request, "commands": [step[node] for step in steps if node in step]} for node in concerned}
         if "nodes" in request:

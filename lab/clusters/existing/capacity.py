@@ -11,7 +11,7 @@ from lab.adapters.scoped_kube import quantity_to_float
 from lab.platform.components import pod_template
 
 Resources = Counter[str]
-UNITS = {"cpu": ("cores", 1000), "memory": ("GiB", 1000 * 2**30), "pods": ("pods", 1000)}
+DISPLAY_UNITS = {"cpu": ("cores", 1000), "memory": ("GiB", 1000 * 2**30), "pods": ("pods", 1000)}
 """This maps each resource to the unit in which it is shown, and to the size of that unit."""
 
 
@@ -22,17 +22,17 @@ def pod_requests(pod: Object) -> Resources:
     """
     spec, sidecars, init_peak = pod["spec"], Resources(), Resources()
     for container in spec.get("initContainers") or ():
-        init_peak |= sidecars + _requests(container)
+        init_peak |= sidecars + _container_requests(container)
         if container.get("restartPolicy") == "Always":
-            sidecars += _requests(container)
-    containers = sum(map(_requests, spec["containers"]), sidecars) | init_peak
-    pod_level = _parse((spec.get("resources") or {}).get("requests"))
-    return Resources({**containers, **pod_level, "pods": 1000}) + _parse(spec.get("overhead"))
+            sidecars += _container_requests(container)
+    containers = sum(map(_container_requests, spec["containers"]), sidecars) | init_peak
+    pod_level = _parse_resources((spec.get("resources") or {}).get("requests"))
+    return Resources({**containers, **pod_level, "pods": 1000}) + _parse_resources(spec.get("overhead"))
 
 
 def free_resources(node: Object, pods: Sequence[Object]) -> Resources:
     """Return what is left of a node's allocatable resources beside these pods."""
-    return _parse(node["status"]["allocatable"]) - sum(map(pod_requests, pods), Resources())
+    return _parse_resources(node["status"]["allocatable"]) - sum(map(pod_requests, pods), Resources())
 
 
 def total_requests(objects: Sequence[Object], nodes: Sequence[Object]) -> Resources:
@@ -70,11 +70,11 @@ def _eligible_nodes(pod: Object, nodes: Sequence[Object]) -> list[str]:
     return [node["metadata"]["name"] for node in nodes if selector.items() <= node["metadata"]["labels"].items()]
 
 
-def _requests(container: Object) -> Resources:
+def _container_requests(container: Object) -> Resources:
     """Return the requests of a container. A limit without a request is also the request."""
     resources = container.get("resources") or {}
-    return _parse({**(resources.get("limits") or {}), **(resources.get("requests") or {})})
+    return _parse_resources({**(resources.get("limits") or {}), **(resources.get("requests") or {})})
 
 
-def _parse(quantities: Mapping[str, str | float] | None) -> Resources:
-    return Resources({name: round(1000 * quantity_to_float(text)) for name, text in (quantities or {}).items() if name in UNITS})
+def _parse_resources(quantities: Mapping[str, str | float] | None) -> Resources:
+    return Resources({name: round(1000 * quantity_to_float(text)) for name, text in (quantities or {}).items() if name in DISPLAY_UNITS})

@@ -15,7 +15,7 @@ from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL, ScopedKube
 from lab.agent.commands import Handlers
 from lab.clusters.existing.agents import Agents
-from lab.clusters.existing.objects import Installation, adapt
+from lab.clusters.existing.objects import Installation, adapt_objects
 from lab.core.nodes import Nodes, in_parallel
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
@@ -57,7 +57,7 @@ class ExistingCluster(PlatformCluster):
     def apply(self, overlay: Overlay) -> None:
         """Apply the manifests of an overlay, with no workload pods."""
         with contextlib.closing(self.kube()) as kube:
-            for item in adapt(components.render(overlay), self.installation):
+            for item in adapt_objects(components.render(overlay), self.installation):
                 kube.apply(item)
             kube.merge(
                 f"{NAMESPACES}/{NAMESPACE}",

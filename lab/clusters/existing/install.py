@@ -11,7 +11,7 @@ from lab.agent.commands import Handlers
 from lab.clusters.existing import checks, manifests
 from lab.clusters.existing.checks import NAMESPACE_PATH
 from lab.clusters.existing.cluster import ExistingCluster
-from lab.clusters.existing.objects import PULL_SECRET, RUN_LABEL, Installation, adapt
+from lab.clusters.existing.objects import PULL_SECRET, RUN_LABEL, Installation, adapt_objects
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from lab.core.progress import Progress
 from lab.platform import overlays
@@ -20,7 +20,7 @@ from lab.platform.wait import wait_until
 
 INSTALLATION_CONFIGMAP = "installation"
 """Later commands find the installation by this ConfigMap, also from another machine."""
-AGENT_PODS = "(node-agent,coordinator)"
+AGENT_POD_NAMES = "(node-agent,coordinator)"
 START_TIMEOUT_S = 300.0
 """The nodes have to pull an image before the agents can start."""
 POD_END_TIMEOUT_S = 45.0
@@ -32,7 +32,7 @@ CLOCK = SystemClock()
 
 def find_installation(kube: ScopedKube) -> Installation | None:
     """Return the current installation, if any."""
-    record = kube.find(f"{PATH_BY_KIND['ConfigMap']}/{INSTALLATION_CONFIGMAP}") if _lab_namespace(kube) else None
+    record = kube.find(f"{PATH_BY_KIND['ConfigMap']}/{INSTALLATION_CONFIGMAP}") if _find_lab_namespace(kube) else None
     if record is None or RUN_LABEL not in record["metadata"].get("labels", {}):
         return None
     return Installation(record["metadata"]["labels"][RUN_LABEL], record["data"]["registry"], bool(record["data"].get("login")))
@@ -79,10 +79,10 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
             objects.append(manifests.v1_object("Secret", PULL_SECRET, type="kubernetes.io/dockerconfigjson", stringData=content))
         if kube.find(f"{PATH_BY_KIND['Secret']}/agents") is None:
             objects.append(manifests.v1_object("Secret", "agents", stringData={"token": secrets.token_hex()}))
-        for item in adapt([*objects, *manifests.support_objects()], installation):
+        for item in adapt_objects([*objects, *manifests.support_objects()], installation):
             kube.apply(item)
         wait_until(
-            progress, CLOCK, "the coordinator and the agents", lambda: _unready_agents(kube, len(cluster.roles) + 1), START_TIMEOUT_S
+            progress, CLOCK, "the coordinator and the agents", lambda: _why_agents_not_ready(kube, len(cluster.roles) + 1), START_TIMEOUT_S
         )
     await_agents(progress, cluster)
 
@@ -108,7 +108,7 @@ def has_platform(kube: ScopedKube) -> bool:
 
 def owned_objects(kube: ScopedKube) -> list[str]:
     """Return all objects that have `RUN_LABEL`, as `Kind/name`."""
-    if (namespace := _lab_namespace(kube)) is None:
+    if (namespace := _find_lab_namespace(kube)) is None:
         return []
     owned = [f"Namespace/{NAMESPACE}"] if RUN_LABEL in namespace["metadata"]["labels"] else []
     for kind, path in PATH_BY_KIND.items():
@@ -124,13 +124,13 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
         Aborted: an object still exists; the message names it.
     """
     with contextlib.closing(cluster.kube()) as kube:
-        if (namespace := _lab_namespace(kube)) is None:
+        if (namespace := _find_lab_namespace(kube)) is None:
             return []
         warnings = []
         with contextlib.suppress(Unavailable):  # Agents that do not answer must not block the removal.
             cluster.nodes.acquire_client_lock()
         if kube.find(f"{PATH_BY_KIND['DaemonSet']}/node-agent"):
-            _delete_workloads(progress, kube, "the platform's pods to end", f"{RUN_LABEL},{NAME_LABEL} notin {AGENT_PODS}")
+            _delete_workloads(progress, kube, "the platform's pods to end", f"{RUN_LABEL},{NAME_LABEL} notin {AGENT_POD_NAMES}")
             try:
                 cluster.nodes.send(Handlers.remove_files)
             except LabError as error:
@@ -162,14 +162,14 @@ def _delete_workloads(progress: Progress, kube: ScopedKube, title: str, selector
         kube.delete_pods(selector)
 
 
-def _unready_agents(kube: ScopedKube, expected: int) -> str | None:
+def _why_agents_not_ready(kube: ScopedKube, expected: int) -> str | None:
     """Say why the agents and the coordinator are not ready, or return None when they are.
 
     Raises:
         Refused: a pod has an IPv6 address.
     """
-    pods = kube.pods(f"{NAME_LABEL} in {AGENT_PODS}")
-    if (network := checks.ip_family([pod["status"].get("podIP", "") for pod in pods])).fix:
+    pods = kube.pods(f"{NAME_LABEL} in {AGENT_POD_NAMES}")
+    if (network := checks.check_ip_family([pod["status"].get("podIP", "") for pod in pods])).fix:
         raise Refused("use this cluster", network.finding, network.fix)
     ready = sum(map(pod_ready, pods))
     if ready == expected == len(pods):
@@ -180,7 +180,7 @@ def _unready_agents(kube: ScopedKube, expected: int) -> str | None:
     return f"{ready} of {expected} ready{waiting_reasons(pods)}" + (f"; {latest['message'][:400]}" if latest else "")
 
 
-def _lab_namespace(kube: ScopedKube) -> Object | None:
+def _find_lab_namespace(kube: ScopedKube) -> Object | None:
     """Return the lab's namespace, or None if it does not exist or belongs to somebody else."""
     namespace = kube.find(NAMESPACE_PATH)
     return namespace if namespace and checks.is_lab_namespace(namespace) else None

@@ -11,7 +11,7 @@ from lab.core import paths
 from lab.platform.components import pod_template
 
 FOLDER = paths.project() / "manifests" / "existing"
-PROGRAMS = {"agent": Path(__file__).parents[2] / "agent", "load": paths.project() / "loadtests"}
+CODE_FOLDERS = {"agent": Path(__file__).parents[2] / "agent", "load": paths.project() / "loadtests"}
 """The Python files of each of these folders become a ConfigMap, so that the pods always run the same version as this machine."""
 
 
@@ -19,7 +19,7 @@ def support_objects() -> list[Object]:
     """Return the node agents, the coordinator, the pods for Locust, their programs, and the network policy."""
     programs = [
         v1_object("ConfigMap", name, data={file.name: file.read_text(encoding="utf-8") for file in sorted(folder.glob("*.py"))})
-        for name, folder in PROGRAMS.items()
+        for name, folder in CODE_FOLDERS.items()
     ]
     others = [item for name in ("agent", "coordinator", "load", "network") for item in read(name)]
     version = hashlib.sha256(json.dumps(programs).encode()).hexdigest()[:16]

@@ -17,10 +17,10 @@ from lab.platform.components import all_containers, pod_template
 RUN_LABEL = "cascade-lab/run"
 """Every object that the lab creates has this label, and the lab deletes only objects that have it."""
 PULL_SECRET = "pull"  # noqa: S105  # This is the name of the Secret, not its content.
-NO_SIDECARS = {"sidecar.istio.io/inject": "false", "linkerd.io/inject": "disabled"}
-CONSUL_ADDRESS = re.compile(r"198[.]19[.]192[.]2(?=[012]:|[$][(]NUMBER)")
+NO_MESH_ANNOTATIONS = {"sidecar.istio.io/inject": "false", "linkerd.io/inject": "disabled"}
+CONSUL_ADDRESS_PATTERN = re.compile(r"198[.]19[.]192[.]2(?=[012]:|[$][(]NUMBER)")
 """This matches the fixed address of a Consul server (manifests/core/consul-address-*.yaml) up to its last digit, the server's number."""
-SERVERS_JOIN = re.compile(r"(retry_join +=).*?]")
+RETRY_JOIN_PATTERN = re.compile(r"(retry_join +=).*?]")
 """This matches the servers' join list. A server would resolve its own name first and stop looking, so all of them join the first server."""
 
 
@@ -59,13 +59,15 @@ class Installation:
         return name_in_registry(self.registry, tag) + (f"@{self.digests[tag]}" if tag in self.digests else "")
 
 
-def adapt(objects: Iterable[Object], installation: Installation) -> list[Object]:
+def adapt_objects(objects: Iterable[Object], installation: Installation) -> list[Object]:
     """Return copies of the objects that are ready to be applied to the cluster.
 
     Raises:
         Refused: an object is outside the lab's namespace, or of a kind that the lab would not delete.
     """
-    texts = (SERVERS_JOIN.sub(r'\1 [\\"consul-0:8301\\"]', CONSUL_ADDRESS.sub("consul-", json.dumps(item))) for item in objects)
+    texts = (
+        RETRY_JOIN_PATTERN.sub(r'\1 [\\"consul-0:8301\\"]', CONSUL_ADDRESS_PATTERN.sub("consul-", json.dumps(item))) for item in objects
+    )
     return [_adapt_object(json.loads(text), installation) for text in texts]
 
 
@@ -79,7 +81,7 @@ def _adapt_object(item: Object, installation: Installation) -> Object:
         )
     metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
     if item["kind"] == "Service":
-        _make_internal(item["spec"])
+        _make_service_internal(item["spec"])
     elif pod := pod_template(item):
         _adapt_pod(pod, installation)
         for container in all_containers([item]):
@@ -87,7 +89,7 @@ def _adapt_object(item: Object, installation: Installation) -> Object:
     return item
 
 
-def _make_internal(service: Object) -> None:
+def _make_service_internal(service: Object) -> None:
     """Remove the node ports and the fixed cluster IP from the spec of a Service."""
     service["type"] = "ClusterIP"
     if service.get("clusterIP") != "None":
@@ -100,7 +102,7 @@ def _adapt_pod(pod: Object, installation: Installation) -> None:
     """Confine a pod to the lab's nodes, and add what it needs to start there."""
     metadata, spec = pod.setdefault("metadata", {}), pod["spec"]
     metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
-    metadata.setdefault("annotations", {}).update(NO_SIDECARS)
+    metadata.setdefault("annotations", {}).update(NO_MESH_ANNOTATIONS)
     tolerations = spec.setdefault("tolerations", [])
     tolerations.append({"key": ROLE_LABEL, "operator": "Exists", "effect": "NoSchedule"})
     tolerations.extend({"key": key, "operator": "Exists"} for key in installation.tolerated_taints)

@@ -23,7 +23,7 @@ def read_pull_secret(file: Path, registry: str) -> str:
         config = json.loads(file.read_bytes())
         if config.get("kind") == "Secret":
             config = json.loads(base64.b64decode(config["data"][".dockerconfigjson"]))
-        matching = {key: entry for key, entry in config.get("auths", {}).items() if _applies_to(key, registry)}
+        matching = {key: entry for key, entry in config.get("auths", {}).items() if _matches_registry(key, registry)}
         usable = {key: entry for key, entry in matching.items() if _has_password(entry)}
     except OSError as error:
         raise Refused(f"read the pull secret {file}", error.strerror or str(error), advice) from error
@@ -36,13 +36,13 @@ def read_pull_secret(file: Path, registry: str) -> str:
     raise Refused(f"use the pull secret {file}", f"it has no password for {registry}; a keychain or credential helper may have it", advice)
 
 
-def _applies_to(key: str, registry: str) -> bool:
+def _matches_registry(key: str, registry: str) -> bool:
     """Return whether the kubelet would use this entry for an image below the registry's path."""
-    entry, wanted = _segments(key), _segments(registry)
+    entry, wanted = _split_address(key), _split_address(registry)
     return entry[: len(wanted)] == wanted[: len(entry)]
 
 
-def _segments(address: str) -> list[str]:
+def _split_address(address: str) -> list[str]:
     """Split an address into its host and the parts of its path. Like the kubelet, this ignores the scheme and the API version."""
     host, *path = re.sub(r"^((?:https?://)?[^/]+)/v[12](?=/|$)", r"\1", address).split("://")[-1].rstrip("/").split("/")
     return [DOCKER_HUB_HOSTS[0] if host in DOCKER_HUB_HOSTS else host.lower(), *path]

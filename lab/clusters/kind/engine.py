@@ -208,11 +208,11 @@ def _remove_leftovers() -> None:
     below = [str(ENGINE_RUN_FOLDER), str(cache() / "engine")]
     mounts = [line.split()[1] for line in Path("/proc/self/mounts").read_text().splitlines()]
     for mount in sorted((place for place in mounts if any(place == root or place.startswith(f"{root}/") for root in below)), reverse=True):
-        shell.attempt(["umount", "--lazy", mount], timeout_s=10)
+        shell.run_unchecked(["umount", "--lazy", mount], timeout_s=10)
     _remove_cgroup(PARENT_CGROUP)
     firewall.restore(json.loads((ENGINE_RUN_FOLDER / "before.json").read_text()) if (ENGINE_RUN_FOLDER / "before.json").exists() else {})
     SOCKET.unlink(missing_ok=True)
-    shell.attempt(["rm", "-rf", str(ENGINE_RUN_FOLDER)], timeout_s=30)
+    shell.run_unchecked(["rm", "-rf", str(ENGINE_RUN_FOLDER)], timeout_s=30)
 
 
 def _remove_cgroup(name: str, groups: Path = Path("/sys/fs/cgroup")) -> None:

@@ -36,7 +36,7 @@ def bridge() -> str | None:
     """Return the address of Docker's bridge: "" if it has none, None if there is no bridge. dockerd reuses an existing bridge and
     changes its address.
     """
-    shown = shell.attempt(["ip", "-4", "-o", "address", "show", "dev", BRIDGE], timeout_s=10) if shell.which("ip") else None
+    shown = shell.run_unchecked(["ip", "-4", "-o", "address", "show", "dev", BRIDGE], timeout_s=10) if shell.which("ip") else None
     if shown is None or shown.code != 0:
         return None
     address = re.search(r"inet (\S+)", shown.out)
@@ -46,7 +46,7 @@ def bridge() -> str | None:
 def routes(cidr: str) -> list[str]:
     """Return the routes into an address range, from all routing tables. Much wider routes, such as a VPN's default route, do not count."""
     wanted, overlapping = ipaddress.IPv4Network(cidr), []
-    listed = shell.attempt(["ip", "-4", "route", "show", "table", "all"], timeout_s=10).out if shell.which("ip") else ""
+    listed = shell.run_unchecked(["ip", "-4", "route", "show", "table", "all"], timeout_s=10).out if shell.which("ip") else ""
     for line in listed.splitlines():
         to = next((word for word in line.split()[:2] if word[0].isdigit()), "0.0.0.0/0")
         network = ipaddress.IPv4Network(to)
@@ -71,18 +71,18 @@ def orphaned_veths(earlier: list[str]) -> list[str]:
 def restore(before: dict[str, Any]) -> None:
     """Remove Docker's rules, chains and bridge, and restore policy and forwarding. Failures are ignored."""
     for name in orphaned_veths(before.get("veths", [])):
-        shell.attempt(["ip", "link", "delete", name], timeout_s=10)
+        shell.run_unchecked(["ip", "link", "delete", name], timeout_s=10)
     _restore_bridge(before.get("bridge"))
     if before.get("docker_before"):
         return  # Another engine was here before, so its chains stay.
     for program in ("iptables", "ip6tables"):
         for table in TABLES if shell.which(program) else ():
             for argv in undo(_rules(program, table)):
-                shell.attempt([program, "-w", "-t", table, *argv], timeout_s=10)
+                shell.run_unchecked([program, "-w", "-t", table, *argv], timeout_s=10)
     if "forward_policy" in before and shell.which("iptables"):
-        shell.attempt(["iptables", "-w", "-P", "FORWARD", before["forward_policy"]], timeout_s=10)
+        shell.run_unchecked(["iptables", "-w", "-P", "FORWARD", before["forward_policy"]], timeout_s=10)
     if before.get("bridge") is None:
-        shell.attempt(["ip", "link", "delete", BRIDGE], timeout_s=10)
+        shell.run_unchecked(["ip", "link", "delete", BRIDGE], timeout_s=10)
     if before.get("ip_forward") == "0":
         IP_FORWARD_FILE.write_text("0\n")
 
@@ -90,9 +90,9 @@ def restore(before: dict[str, Any]) -> None:
 def _restore_bridge(address: str | None) -> None:
     """Give Docker's bridge the address that it had, "" for none; None if there was no bridge."""
     if address is not None:
-        shell.attempt(["ip", "-4", "address", "flush", "dev", BRIDGE], timeout_s=10)
+        shell.run_unchecked(["ip", "-4", "address", "flush", "dev", BRIDGE], timeout_s=10)
     if address:
-        shell.attempt(["ip", "address", "add", address, "broadcast", "+", "dev", BRIDGE], timeout_s=10)
+        shell.run_unchecked(["ip", "address", "add", address, "broadcast", "+", "dev", BRIDGE], timeout_s=10)
 
 
 def undo(rules: list[str]) -> list[list[str]]:
@@ -111,5 +111,5 @@ def undo(rules: list[str]) -> list[list[str]]:
 def _rules(program: str, table: str) -> list[str]:
     if not shell.which(program):
         return []
-    ran = shell.attempt([program, "-w", "-t", table, "-S"], timeout_s=10)
+    ran = shell.run_unchecked([program, "-w", "-t", table, "-S"], timeout_s=10)
     return ran.out.splitlines() if ran.code == 0 else []

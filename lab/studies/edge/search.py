@@ -18,7 +18,7 @@ from lab.core.formatting import pluralize
 from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
-from lab.runner.timeline import end_s
+from lab.runner.timeline import timeline_end_s
 from lab.studies.edge.estimate import PRECISION, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
@@ -194,7 +194,7 @@ def _hints(spec: SearchSpec, study: Study, console: LabConsole) -> Hints:
 def describe_duration(spec: SearchSpec) -> str:
     """Say how many runs and minutes a search on containers takes."""
     experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
-    round_s = sum(RUN_OVERHEAD_S + experiment.steady_s + end_s(experiment) for experiment in experiments)
+    round_s = sum(RUN_OVERHEAD_S + experiment.steady_s + timeline_end_s(experiment) for experiment in experiments)
     variants = f" for each of {pluralize(len(experiments), 'variant')}" if len(experiments) > 1 else ""
     minutes = f"{round_s * RUNS_MIN / 60:.0f} to {round_s * RUNS_MAX / 60:.0f} min"
     return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {minutes}. Stored runs are not repeated."

@@ -161,8 +161,8 @@ def test_the_node_agent_mounts_no_folder_of_the_caller(engine, docker, agent_of)
     settings = json.loads(engine.bodies[-2])["HostConfig"]
     assert (settings["PidMode"], settings["UsernsMode"]) == ("host", "host")
     assert settings["Binds"] == [
-        f"{AGENT_VOLUME}:{undo.FOLDER}",
-        f"/data/containers:{nodes.CONTAINERS}:ro",
+        f"{AGENT_VOLUME}:{undo.UNDO_DIR}",
+        f"/data/containers:{nodes.DOCKER_CONTAINERS_DIR}:ro",
         "/sys/fs/cgroup:/sys/fs/cgroup",
     ]
 

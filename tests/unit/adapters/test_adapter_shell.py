@@ -43,7 +43,7 @@ def test_a_slow_program_times_out():
 def test_end_all_kills_the_programs_of_other_threads_with_their_children(tmp_path):
     os.mkfifo(fifo := tmp_path / "fifo")
     with ThreadPoolExecutor() as pool:
-        running = pool.submit(shell.attempt, ["sh", "-c", f"(sleep 60; echo survived) >{fifo} & wait"], timeout_s=120)
+        running = pool.submit(shell.run_unchecked, ["sh", "-c", f"(sleep 60; echo survived) >{fifo} & wait"], timeout_s=120)
         with fifo.open() as grandchild:
             while not running.done():
                 shell.terminate_all()

@@ -62,7 +62,7 @@ def agent(coordinator, folder, token="secret", silence_s=60.0):
     class Recording(Handlers):
         def __init__(self, owner):
             super().__init__(owner)
-            self.undo, self.claimed = Undo(self.dispatch, owner, folder), ClientLock(owner, folder)
+            self.undo, self.client_lock = Undo(self.dispatch, owner, folder), ClientLock(owner, folder)
 
         def save_text(self, text):
             calls.put(text)

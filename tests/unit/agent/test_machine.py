@@ -7,7 +7,7 @@ import sys
 import psutil
 import pytest
 
-from lab.agent.machine import blackhole, cpu_seconds, inotify_instances, set_niceness
+from lab.agent.machine import cpu_seconds, raise_inotify_limit, set_blackhole_route, set_niceness
 from lab.core.paths import project
 
 ALONE = ["unshare", "--user", "--map-root-user", "--net"]
@@ -28,7 +28,7 @@ print(has_blackhole("198.18.0.0/15"), False)
 def test_cpu_time_is_idle_stolen_or_used():
     found = cpu_seconds()
     assert 0 < found.idle_s + found.stolen_s <= found.all_s
-    assert inotify_instances() > 0
+    assert raise_inotify_limit() > 0
 
 
 def test_the_priority_of_another_process_is_set_until_it_has_ended():
@@ -45,7 +45,7 @@ def test_the_priority_of_another_process_is_set_until_it_has_ended():
 def test_no_route_outside_of_the_lab_s_range_is_touched():
     for present in (True, False):
         with pytest.raises(ValueError, match="not in the lab's range"):
-            blackhole("0.0.0.0/0", present=present)
+            set_blackhole_route("0.0.0.0/0", present=present)
 
 
 @pytest.mark.skipif(subprocess.run([*ALONE, "true"], check=False, capture_output=True).returncode != 0, reason="no user namespaces here")

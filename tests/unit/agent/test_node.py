@@ -8,7 +8,7 @@ import pytest
 from lab.agent import nodes
 from lab.agent.commands import Handlers
 from lab.agent.failure import CommandFailed, NodeGone
-from lab.agent.nodes import CpuCounters, CpuSettings, Node, thaw
+from lab.agent.nodes import CpuCounters, CpuSettings, Node, thaw_frozen_cgroups
 from lab.core.nodes import Nodes
 
 ID = "4f" * 32
@@ -48,9 +48,9 @@ def test_counters_and_weights_are_those_of_the_container(tmp_path, lay_out, path
     lay_out(tmp_path, path)
     node = Node(ID, tmp_path / "proc", tmp_path / "cg")
     assert node.cpu() == CpuCounters(used_s=2.5, periods=100, throttled_periods=40, pods_used_s=1.25)
-    assert (node.cgroup_used_s("kubelet.slice"), node.weight("kubelet.slice")) == (1.5, 9600)
+    assert (node.cgroup_used_s("kubelet.slice"), node.cpu_weight("kubelet.slice")) == (1.5, 9600)
     with pytest.raises(CommandFailed, match=r"system\.slice"):
-        node.weight("system.slice")
+        node.cpu_weight("system.slice")
 
 
 @pytest.mark.parametrize(
@@ -126,9 +126,9 @@ def test_frozen_groups_below_a_container_are_thawed(tmp_path):
     own, below, other = (tmp_path / name / "freezer.state" for name in ("docker/abc", "docker/abc/pod/x.scope", "docker/def"))
     for state in (own, below, other):
         write(state, "FROZEN\n")
-    assert thaw("abc", tmp_path) == 2
+    assert thaw_frozen_cgroups("abc", tmp_path) == 2
     assert [state.read_text().strip() for state in (own, below, other)] == ["THAWED", "THAWED", "FROZEN"]
-    assert thaw("abc", tmp_path) == 0
+    assert thaw_frozen_cgroups("abc", tmp_path) == 0
 
 
 def test_no_command_reaches_a_container_that_is_not_the_labs(tmp_path, monkeypatch):
@@ -150,6 +150,6 @@ def test_a_charged_process_also_gets_the_nodes_cores_on_cgroup_v1(tmp_path):
     """On another core it would use up the node's cap without competing with the kubelet by weight."""
     v1(tmp_path, f"/docker/{ID}")
     write(tmp_path / f"cg/cpuset/docker/{ID}/cgroup.procs", "")
-    Node(ID, tmp_path / "proc", tmp_path / "cg").charge(42, "kubelet.slice")
+    Node(ID, tmp_path / "proc", tmp_path / "cg").move_to_cgroup(42, "kubelet.slice")
     for group in (f"cpu/docker/{ID}/kubelet.slice/lab-load", f"cpuset/docker/{ID}"):
         assert (tmp_path / "cg" / group / "cgroup.procs").read_text() == "42"

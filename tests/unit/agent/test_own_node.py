@@ -69,7 +69,7 @@ def test_only_processes_in_the_lab_s_pods_are_found(tmp_path):
     for pid, group in groups.items():
         for name, text in {"comm": "java", "cgroup": f"0::{group}", "stat": f"{pid} (java) S 0"}.items():
             write(tmp_path / "proc" / str(pid) / name, text)
-    found = processes.find_by_program(own_node.lab_pods(tmp_path), "java", tmp_path / "proc")
+    found = processes.find_by_program(own_node.lab_pod_uids(tmp_path), "java", tmp_path / "proc")
     assert sorted((process.pid, process.pod) for process in found) == [(1, UID), (2, UID)]
 
 

@@ -11,7 +11,17 @@ import pytest
 from lab.adapters import local_processes
 from lab.adapters.clock import SystemClock
 from lab.agent.loops import Loops
-from lab.agent.processes import ConsulAgents, Process, find_by_program, find_by_session, kill_all, loop_shells, pods, process_tree, used_s
+from lab.agent.processes import (
+    ConsulAgents,
+    Process,
+    cpu_used_s,
+    find_by_program,
+    find_by_session,
+    kill_all,
+    loop_shells,
+    process_tree,
+    running_pod_uids,
+)
 
 ONE, OTHER = "1f" * 32, "2e" * 32
 UNUSED_PID = 2**22 + 1
@@ -46,7 +56,7 @@ def test_pods_are_those_with_a_running_process(tmp_path):
     process(tmp_path, 3, slices.format(ONE, "", three.replace("-", "_")), "Z")
     process(tmp_path, 4, slices.format(OTHER, "", three.replace("-", "_")))
     process(tmp_path, 5, f"0::/docker/{ONE}/init.scope\n")
-    assert pods([ONE], tmp_path) == {one, two}
+    assert running_pod_uids([ONE], tmp_path) == {one, two}
 
 
 def test_agents_are_named_by_their_last_node_option(tmp_path):
@@ -84,8 +94,8 @@ def test_the_process_tree_has_the_children_and_their_command_lines():
 
 def test_used_cpu_is_that_of_the_kernel():
     before_s = time.process_time()
-    assert before_s - 0.02 <= used_s(os.getpid()) <= time.process_time() + 0.02  # The kernel counts in steps of 10 ms.
-    assert used_s(UNUSED_PID) == 0
+    assert before_s - 0.02 <= cpu_used_s(os.getpid()) <= time.process_time() + 0.02  # The kernel counts in steps of 10 ms.
+    assert cpu_used_s(UNUSED_PID) == 0
 
 
 def test_processes_that_start_during_the_end_are_killed_too():
@@ -109,10 +119,10 @@ class LocalNode:
     def __init__(self):
         self.charged = []
 
-    def command(self, argv):
+    def command_in_node(self, argv):
         return list(argv)
 
-    def charge(self, pid, group):
+    def move_to_cgroup(self, pid, group):
         self.charged.append((pid, group))
 
 

@@ -12,7 +12,7 @@ from base64 import b64decode
 import pytest
 
 from lab.adapters.clock import SystemClock
-from lab.agent.commands import COUNTERS_BYTES
+from lab.agent.commands import COUNTER_FILE_BYTES_MAX
 from lab.agent.failure import CommandFailed, NodeGone
 from lab.agent.undo import Undo
 from lab.core.paths import project
@@ -165,7 +165,7 @@ def test_saved_texts_and_counters_outlive_a_session(start, tmp_path):
     session = start()
     assert session.call("load_text", name="machine")["answer"] == "as it was"
     assert session.call("load_text", name="another")["answer"] == ""
-    assert b64decode(session.call("counters")["answer"]["app-1"]) == b"x" * (COUNTERS_BYTES - 3) + b"end"
+    assert b64decode(session.call("counters")["answer"]["app-1"]) == b"x" * (COUNTER_FILE_BYTES_MAX - 3) + b"end"
     session.call("delete_counters")
     assert list(counters.iterdir()) == []
 

@@ -87,7 +87,7 @@ def start(monkeypatch, tmp_path):
         console = FakeProgress()
         console.line = machine.lines.append
         world = KindWorld(console, load_experiment(name, settings), clusters(machine, machine.node_agent, machine.clock), given)
-        world.experiment = world.provide()
+        world.experiment = world.prepare_machine()
         world.reset(world.experiment.workload.pods)
         world.settings = world.facts()["settings"]
         return world
@@ -121,7 +121,7 @@ def test_the_control_gets_the_same_correction_until_the_sizing_expires(start):
     machine.speed = 5.2
     assert start(machine, name="baseline").settings["caps"] == first.settings["caps"]
     assert start(machine, name="baseline").experiment.shape == first.experiment.shape
-    machine.clock.sleep(sizing.VALID_FOR.total_seconds())
+    machine.clock.sleep(sizing.CACHE_LIFETIME.total_seconds())
     assert start(machine, name="baseline").settings["caps"] != first.settings["caps"]
 
 
@@ -168,10 +168,10 @@ def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, s
     machine = Machine(speed=1)
     world = start(machine)
     machine.clock.sleep(30)
-    world.verify()
+    world.verify_setup()
     change(machine)
     with pytest.raises(Aborted, match=said):
-        world.verify()
+        world.verify_setup()
 
 
 def test_a_calibration_that_the_steady_phase_contradicts_is_not_reused(start):
@@ -179,7 +179,7 @@ def test_a_calibration_that_the_steady_phase_contradicts_is_not_reused(start):
     world = start(machine)
     machine.speed = 2
     machine.clock.sleep(30)
-    world.verify()
+    world.verify_setup()
     assert start(machine).settings["calibration"]["use_cores"] == pytest.approx(0.06)
 
 

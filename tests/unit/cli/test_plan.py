@@ -20,7 +20,7 @@ def _measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Fake a machine that has a calibration for the workload of `log-burst`."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     calibration = Calibration(0.124, 0.13, 20.0, SystemClock().utc().isoformat())
-    sizing.cache(load_experiment("log-burst"), sizing.Sizing(calibration=calibration))
+    sizing.save_to_cache(load_experiment("log-burst"), sizing.Sizing(calibration=calibration))
 
 
 def planned(name: str, *changes: str) -> list[str]:
@@ -47,7 +47,7 @@ def test_every_fault_says_how_it_is_undone(fault: str) -> None:
 
 
 def test_a_dry_run_names_the_overlays_images_and_creates_no_key(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(gossip_key, "FOLDER", tmp_path / "secrets")
+    monkeypatch.setattr(gossip_key, "KEYS_DIR", tmp_path / "secrets")
     lines = planned("gossip-cure", "consul.version=1.2.3", "consul.encryption=on", "vault.storage=raft")
     assert "image cascade-lab/vault:1.4.3: built by the lab if it is missing; loaded into the core nodes that lack it" in lines
     assert "image cascade-lab/workload:1: part of the lab's node images" in lines

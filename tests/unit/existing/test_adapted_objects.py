@@ -7,7 +7,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from lab.clusters.existing import manifests
-from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt
+from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt_objects
 from lab.clusters.kind import config
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
@@ -21,11 +21,11 @@ PLATFORM = [item for item in map(YAML(typ="safe").load, FILES) if item["kind"] n
 
 @pytest.fixture(scope="module")
 def objects():
-    return adapt([*PLATFORM, *manifests.support_objects()], INSTALLATION)
+    return adapt_objects([*PLATFORM, *manifests.support_objects()], INSTALLATION)
 
 
 def test_nothing_reaches_beyond_the_namespace_or_uses_fixed_addresses(objects):
-    text = json.dumps([item for item in objects if item["metadata"]["name"] not in manifests.PROGRAMS or item["kind"] != "ConfigMap"])
+    text = json.dumps([item for item in objects if item["metadata"]["name"] not in manifests.CODE_FOLDERS or item["kind"] != "ConfigMap"])
     assert [word for word in ("198.19.", "NodePort", "nodePort", "hostPort", "hostNetwork") if word in text] == []
     assert all(word in text for word in ("-retry-join=consul-2:8301", "consul-$(NUMBER):8500", r"retry_join     = [\"consul-0:8301\"]\n"))
     assert {(item["metadata"]["namespace"], item["metadata"]["labels"][RUN_LABEL]) for item in objects} == {("lab", "today")}
@@ -42,7 +42,7 @@ def test_every_pod_stays_on_the_labs_nodes_without_a_token_and_pulls_from_the_re
 
 def test_a_users_pod_is_confined_to_the_app_nodes():
     mine = {"kind": "Pod", "metadata": {"name": "mine"}, "spec": {"containers": [{"name": "a", "image": "host:5000/mine"}]}}
-    (pod,) = adapt([mine], INSTALLATION)
+    (pod,) = adapt_objects([mine], INSTALLATION)
     assert pod["spec"]["nodeSelector"] == {"lab.role": "app"}
     assert pod["spec"]["containers"][0]["image"] == "registry.example/team/host-5000/mine:latest"
 
@@ -52,20 +52,20 @@ def test_a_users_pod_is_confined_to_the_app_nodes():
 )
 def test_an_object_outside_the_namespace_is_refused(item):
     with pytest.raises(Refused, match="only in the namespace lab"):
-        adapt([item], INSTALLATION)
+        adapt_objects([item], INSTALLATION)
 
 
 @pytest.mark.parametrize("image", ["mine:1@sha256:" + "a" * 64, "registry.example/team/mine:1"])
 def test_a_digest_or_an_image_in_the_registry_keeps_its_name_and_its_pull_secret(image):
     spec = {"imagePullSecrets": [{"name": "company"}], "containers": [{"name": "a", "image": image}]}
-    (pod,) = adapt([{"kind": "Pod", "metadata": {"name": "mine"}, "spec": spec}], INSTALLATION)
+    (pod,) = adapt_objects([{"kind": "Pod", "metadata": {"name": "mine"}, "spec": spec}], INSTALLATION)
     assert pod["spec"]["containers"][0]["image"] == image
     assert pod["spec"]["imagePullSecrets"] == [{"name": "company"}, {"name": "pull"}]
 
 
 @pytest.mark.parametrize(("selinux", "expected"), [(False, []), (True, ["app"])])
 def test_only_pods_with_a_host_path_on_selinux_nodes_get_spc_t(selinux, expected):
-    adapted = adapt(PLATFORM, replace(INSTALLATION, selinux=selinux))
+    adapted = adapt_objects(PLATFORM, replace(INSTALLATION, selinux=selinux))
     assert [item["metadata"]["name"] for item in adapted if "spc_t" in json.dumps(item)] == expected
 
 

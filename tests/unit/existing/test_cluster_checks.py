@@ -34,7 +34,7 @@ def check_capacity(replicas, theirs, app_nodes="a", **requests):
     template = pod("", **requests)
     template["spec"]["nodeSelector"] = {"lab.role": "app"}
     wanted = {"kind": "Deployment", "metadata": {"name": "app"}, "spec": {"replicas": replicas, "template": template}}
-    return checks.capacity(
+    return checks.check_capacity(
         [node("c", "core"), *map(node, app_nodes)], {"c": []} | {name: [theirs] for name in app_nodes}, [wanted], "kubectl"
     )
 
@@ -42,27 +42,30 @@ def check_capacity(replicas, theirs, app_nodes="a", **requests):
 @pytest.mark.parametrize(
     ("check", "fix"),
     [
-        (checks.labels([node("c", "core"), node("a")], "kubectl"), None),
-        (checks.labels([node("c", "core"), node("d", "core"), node("a")], "kubectl"), "lab.role=core"),
-        (checks.taints([node("a")], (), "kubectl"), None),
-        (checks.taints([node("a"), node("b", taints=())], (), "kubectl"), "kubectl taint node b lab.role:NoSchedule"),
+        (checks.check_labels([node("c", "core"), node("a")], "kubectl"), None),
+        (checks.check_labels([node("c", "core"), node("d", "core"), node("a")], "kubectl"), "lab.role=core"),
+        (checks.check_taints([node("a")], (), "kubectl"), None),
+        (checks.check_taints([node("a"), node("b", taints=())], (), "kubectl"), "kubectl taint node b lab.role:NoSchedule"),
         (
-            checks.taints([node("a", taints=(LAB_TAINT, {"key": "lab.role", "effect": "NoExecute"}))], (), "kubectl"),
+            checks.check_taints([node("a", taints=(LAB_TAINT, {"key": "lab.role", "effect": "NoExecute"}))], (), "kubectl"),
             "a lab.role:NoExecute-",
         ),
-        (checks.health([node("a", ready="Unknown")], None, "kubectl"), "describe node a"),
-        (checks.health([node("a", architecture="arm64")], "amd64", "kubectl"), "on a machine with arm64"),
-        (checks.health([node("a", architecture="arm64")], None, "kubectl"), None),
-        (checks.foreign_pods({"a": [pod("DaemonSet")]}, "kubectl"), None),
-        (checks.foreign_pods({"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"), "drain --ignore-daemonsets b &&"),
-        (checks.health([node("a", taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}])], None, "k"), "node a"),
-        (checks.taints(SPOT_NODES, (), "kubectl"), "annotate --overwrite node a b cascade-lab/tolerate=spot"),
-        (checks.taints(SPOT_NODES, ("spot",), "kubectl"), None),
-        (checks.ip_family(["10.0.0.0/24", ""]), None),
-        (checks.ip_family(["fd00::/64"]), "IPv4"),
+        (checks.check_health([node("a", ready="Unknown")], None, "kubectl"), "describe node a"),
+        (checks.check_health([node("a", architecture="arm64")], "amd64", "kubectl"), "on a machine with arm64"),
+        (checks.check_health([node("a", architecture="arm64")], None, "kubectl"), None),
+        (checks.check_foreign_pods({"a": [pod("DaemonSet")]}, "kubectl"), None),
+        (checks.check_foreign_pods({"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"), "drain --ignore-daemonsets b &&"),
+        (
+            checks.check_health([node("a", taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}])], None, "k"),
+            "node a",
+        ),
+        (checks.check_taints(SPOT_NODES, (), "kubectl"), "annotate --overwrite node a b cascade-lab/tolerate=spot"),
+        (checks.check_taints(SPOT_NODES, ("spot",), "kubectl"), None),
+        (checks.check_ip_family(["10.0.0.0/24", ""]), None),
+        (checks.check_ip_family(["fd00::/64"]), "IPv4"),
         (check_capacity(2, pod("DaemonSet"), "ab", cpu="1200m"), None),
         (check_capacity(3, pod("DaemonSet"), "ab", cpu="1200m"), "smaller requests"),
-        (checks.namespace({"metadata": {}}, "kubectl"), "label namespace lab"),
+        (checks.check_namespace({"metadata": {}}, "kubectl"), "label namespace lab"),
         (check_capacity(5, pod("DaemonSet", cpu="1500m"), cpu="100m"), None),
         (check_capacity(6, pod("DaemonSet", cpu="1500m"), cpu="100m"), "workload.pods=N"),
         (check_capacity(3, pod("DaemonSet", memory="2Gi"), memory="1G"), "workload.pods=N"),
@@ -104,7 +107,7 @@ def test_a_taint_is_tolerated_only_by_an_annotation_or_a_component():
 @pytest.mark.parametrize(("lab_nodes", "total", "passes"), [(33, 60, False), (33, 61, True), (11, 20, False), (4, 7, False), (4, 8, True)])
 def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, total, passes):
     kube = SimpleNamespace(get=lambda path, query: {"items": [{}] * min(total, int(query["limit"]))})
-    assert (checks.zones(kube, [node("a")] * lab_nodes, "kubectl").fix is None) == passes
+    assert (checks.check_zones(kube, [node("a")] * lab_nodes, "kubectl").fix is None) == passes
 
 
 @pytest.mark.parametrize(

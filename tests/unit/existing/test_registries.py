@@ -54,7 +54,7 @@ def test_only_docker_hub_gets_flat_repository_names(registry, name):
 @pytest.mark.parametrize(("host", "advice"), [(ECR, "aws ecr create-repository --region eu-west-1"), ("host:5000", "on host:5000")])
 def test_a_registry_that_creates_no_repositories_gets_all_of_them_named(host, advice, monkeypatch):
     failure = shell.ExitResult(1, "", "name unknown: The repository with name 'team/cascade-lab/kafka' does not exist in the registry")
-    monkeypatch.setattr(shell, "attempt", lambda argv, **_: failure if argv[1] == "push" else shell.ExitResult(0, "", ""))
+    monkeypatch.setattr(shell, "run_unchecked", lambda argv, **_: failure if argv[1] == "push" else shell.ExitResult(0, "", ""))
     with pytest.raises(Refused) as raised:
         push.push_tags(FakeProgress(), f"{host}/team", ["cascade-lab/kafka:4", "cascade-lab/consul:1", "cascade-lab/consul:2", "mine:1"])
     assert "team/cascade-lab/kafka team/cascade-lab/consul team/mine" in raised.value.next_step

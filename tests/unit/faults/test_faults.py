@@ -12,7 +12,7 @@ import pytest
 from lab.core.ledger import Entry, Ledger
 from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
-from lab.runner.heal import heal_open
+from lab.runner.heal import heal_open_faults
 from lab.runner.injector import undo_commands
 from tests.fakes import FakeAgent, FakeClock, FakeCluster
 
@@ -137,7 +137,7 @@ def test_a_fault_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_
     ledger = Ledger(tmp_path / "ledger.jsonl")
     record = chosen.model_dump(mode="json", exclude=set(Fault.model_fields))
     ledger.open(Entry("run/0", name, {**record, "target": chosen.target}, 0.0))
-    assert heal_open(ledger, cluster) == [name]
+    assert heal_open_faults(ledger, cluster) == [name]
     assert not chosen.is_active(cluster)
 
 

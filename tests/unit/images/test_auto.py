@@ -169,7 +169,7 @@ class Engine:
 )
 def test_a_replaced_image_is_removed_unless_it_has_another_tag(monkeypatch, before, after):
     engine = Engine(before)
-    monkeypatch.setattr(shell, "attempt", engine.attempt)
+    monkeypatch.setattr(shell, "run_unchecked", engine.attempt)
     stamp("kafka", tag="kafka:1", image="old")
     containers.removing_old_image("kafka", lambda _: {"tag": "kafka:1", "image": "new"})(None)
     assert engine.tags == after
@@ -177,7 +177,7 @@ def test_a_replaced_image_is_removed_unless_it_has_another_tag(monkeypatch, befo
 
 def test_a_clean_build_removes_what_the_lab_made_under_any_name_and_nothing_else(tmp_path, monkeypatch):
     engine = Engine({"kafka:1": "ours", "debian:bookworm-slim": "ours too", "consul:1.2.2": "theirs", "<none>": "theirs"})
-    monkeypatch.setattr(shell, "attempt", engine.attempt)
+    monkeypatch.setattr(shell, "run_unchecked", engine.attempt)
     monkeypatch.setattr(containers, "image_id", engine.tags.get)
     for name, tag, image in (("a", "kafka:1", "ours"), ("b", "debian:bookworm-slim", "ours too"), ("c", "consul:1.2.2", "ours once")):
         stamp(name, tag=tag, image=image)
@@ -200,5 +200,5 @@ def test_the_stamp_gives_the_origin_of_an_image(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(("said", "minor"), [("go1.26.3", 26), ("go1.9", 9), ("devel +abc", 0)])
 def test_the_go_version_is_parsed(monkeypatch, said, minor):
-    monkeypatch.setattr(shell, "attempt", lambda argv, **_: shell.ExitResult(0, said, ""))
+    monkeypatch.setattr(shell, "run_unchecked", lambda argv, **_: shell.ExitResult(0, said, ""))
     assert golang._go_minor_version("go") == minor

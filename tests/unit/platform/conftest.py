@@ -12,7 +12,7 @@ from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.platform import gossip_key, overlays
 from lab.platform.cluster import ManagedCluster
-from lab.platform.redeploy import APP
+from lab.platform.redeploy import APP_PATH
 from tests.fakes import FakeAgent, FakeClock
 
 NAMESPACE = "/api/v1/namespaces/lab"
@@ -40,7 +40,7 @@ class FakeKube:
     def __init__(self, clock):
         self.clock = clock
         app = {"spec": {"replicas": 20, "strategy": {"type": "Recreate"}, "template": {"metadata": {"annotations": {}}}}}
-        self.objects = {APP: app, NAMESPACE: {"metadata": {"annotations": overlays.annotations(overlays.Overlay())}}}
+        self.objects = {APP_PATH: app, NAMESPACE: {"metadata": {"annotations": overlays.annotations(overlays.Overlay())}}}
         self.sets, self.status, self.secrets = {}, {}, {}
         self.busy = self.largest_step = self.lost_until_s = self.counting_until_s = 0
         for name, replicas in {"app": 1, **CORE}.items():
@@ -147,7 +147,7 @@ def cluster(tmp_path, monkeypatch):
     cluster = FakePlatform()
     cluster.state = tmp_path
     monkeypatch.setattr(overlays, "FOLDER", tmp_path / "arm")
-    monkeypatch.setattr(gossip_key, "FOLDER", tmp_path / "secrets")
+    monkeypatch.setattr(gossip_key, "KEYS_DIR", tmp_path / "secrets")
     monkeypatch.setattr(shell, "run", cluster.api.kubectl)
     return cluster
 

@@ -4,7 +4,7 @@ import pytest
 
 from lab.core.errors import Aborted
 from lab.core.nodes import CpuCounters
-from lab.platform.calibrate import SETTLE_ALLOWED_S, await_idle, measure
+from lab.platform.calibrate import SETTLE_ALLOWED_S, await_idle, measure_steady_cpu
 from lab.platform.caps import CpuCaps
 from tests.fakes import FakeClock, FakeProgress
 
@@ -30,12 +30,12 @@ class Cluster:
 
 @pytest.mark.parametrize("cluster", [Cluster(), Cluster(reply_s=1), Cluster(starting_s=20)], ids=["steady", "slow replies", "starting"])
 def test_only_the_steady_use_is_measured(cluster):
-    found = measure(cluster)
+    found = measure_steady_cpu(cluster)
     assert (found.use_cores, found.use_cores_max, found.core_use_cores, found.system_cores) == pytest.approx((0.2, 0.3, 0.25, 0.05))
 
 
 def test_steady_nodes_are_measured_in_40_seconds():
-    measure(cluster := Cluster())
+    measure_steady_cpu(cluster := Cluster())
     assert cluster.elapsed_s == 40
 
 

@@ -11,7 +11,7 @@ from lab.core.errors import LabError
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
-from lab.platform.redeploy import APP, REDEPLOYED_ANNOTATION
+from lab.platform.redeploy import APP_PATH, REDEPLOYED_ANNOTATION
 from lab.platform.reset import reset_platform
 from tests.fakes import FakeProgress, silent
 
@@ -51,7 +51,7 @@ def test_the_servers_restart_once_and_the_pods_follow_a_share_at_a_time(cluster,
     for _ in range(2):
         RedeployAgents(remedy="redeploy-agents", key=key).inject(cluster)
     assert (restarts, bool(kube.secrets)) == ([(["core"], "consul", signal.SIGTERM)], key == "new")
-    assert kube.get(APP)["spec"]["strategy"]["rollingUpdate"] == {"maxUnavailable": "25%", "maxSurge": 0}
+    assert kube.get(APP_PATH)["spec"]["strategy"]["rollingUpdate"] == {"maxUnavailable": "25%", "maxSurge": 0}
 
 
 @pytest.mark.parametrize(
@@ -67,15 +67,15 @@ def test_nothing_is_replaced_unless_the_servers_have_the_key(cluster, restarts, 
 
 @pytest.mark.parametrize(("new", "active"), [(0, True), (5, True), (20, False)])
 def test_a_rollout_lasts_until_all_pods_are_new_or_it_is_stopped_and_can_be_undone(cluster, kube, new, active):
-    before = kube.get(APP)["spec"]
+    before = kube.get(APP_PATH)["spec"]
     REDEPLOY.heal(cluster)
-    assert kube.get(APP)["spec"] == before
+    assert kube.get(APP_PATH)["spec"] == before
     REDEPLOY.inject(cluster)
-    kube.merge(APP, {"status": {"observedGeneration": 2, "replicas": 20, "updatedReplicas": new, "availableReplicas": 20}})
+    kube.merge(APP_PATH, {"status": {"observedGeneration": 2, "replicas": 20, "updatedReplicas": new, "availableReplicas": 20}})
     marked = {"annotations": {REDEPLOYED_ANNOTATION: "1"}}
     kube.sets["app"] += [{"annotations": {REDEPLOYED_ANNOTATION: "0"}}, {**marked, "deletionTimestamp": "soon"}, *[marked] * new]
     assert (REDEPLOY.is_active(cluster), cluster.redeployment().count_replaced_pods()) == (active, new)
     REDEPLOY.heal(cluster)
-    assert (REDEPLOY.is_active(cluster), kube.get(APP)["spec"]["paused"]) == (False, active)
+    assert (REDEPLOY.is_active(cluster), kube.get(APP_PATH)["spec"]["paused"]) == (False, active)
     reset_platform(cluster, kube, FakeProgress(), 1, overlays.Overlay())
-    assert kube.get(APP)["spec"] == before
+    assert kube.get(APP_PATH)["spec"] == before

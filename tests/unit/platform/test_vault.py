@@ -52,7 +52,7 @@ def vaults():
 
 
 def ensure(vaults, folder):
-    operator.ensure(FakeProgress(), FakeClock(), vaults, folder / "vault.json")
+    operator.ensure_unsealed(FakeProgress(), FakeClock(), vaults, folder / "vault.json")
     keys = VaultKeys.load(folder / "vault.json")
     assert {(vault.sealed, vault.key) for vault in vaults} == {(False, keys.unseal_key)}
     return keys

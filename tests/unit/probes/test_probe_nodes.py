@@ -84,13 +84,13 @@ def test_pods_are_stuck_half_a_minute_late_and_a_runtime_is_asked_for_one_that_s
     watch = listed(PodWatch, pod("running", creationTimestamp=LONG_AGO), *stopping, *starting)
     stuck = sampled(runtime.stuck_pods(["n1", "n2"], watch, clock))
     assert stuck == {"pods_not_stopped n1": 1, "pods_not_started n1": 0, "pods_not_stopped n2": 0, "pods_not_started n2": 1}
-    probe = runtime.status_latency(["n1", "n2"], watch, lambda node, timeout_s, container: {"of-a": 0.5}[container])
+    probe = runtime.container_status_latency(["n1", "n2"], watch, lambda node, timeout_s, container: {"of-a": 0.5}[container])
     assert [sampled(probe), sampled(probe)] == [{"container_status_ms n1": 500}, {}]
 
 
 def test_the_age_of_the_last_list_is_in_the_kubelets_metrics(clock):
     kube = SimpleNamespace(text=answers("# HELP\nkubelet_pleg_last_seen_seconds 1.5475104e+09\nother 1\n", "other 0\n", silent))
-    assert over_time(runtime.list_age(["n1"], kube, clock), clock, 3, "kubelet_list_age_s n1") == [
+    assert over_time(runtime.kubelet_relist_age(["n1"], kube, clock), clock, 3, "kubelet_list_age_s n1") == [
         102,
         "its metrics do not say it",
         "timed out",

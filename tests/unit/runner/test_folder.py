@@ -27,7 +27,7 @@ def test_runs_that_start_in_the_same_second_get_a_folder_each(tmp_path: Path) ->
 def test_a_run_that_loses_the_race_for_a_folder_takes_the_next(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     seemed_free = iter([tmp_path / "taken", tmp_path / "free"])
     (tmp_path / "taken").mkdir()
-    monkeypatch.setattr("lab.runner.folder._unused_name", lambda _: next(seemed_free))
+    monkeypatch.setattr("lab.runner.folder._unused_folder_path", lambda _: next(seemed_free))
     with run_folder("cascade", None, tmp_path, FakeClock()) as folder:
         assert folder.name == "free"
     assert (tmp_path / "taken").is_dir()

@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.errors import NotHealed
 from lab.core.ledger import Entry, Ledger
-from lab.runner.heal import heal_open
+from lab.runner.heal import heal_open_faults
 from tests.fakes import FakeClock, FakeCluster, silent
 
 
@@ -26,13 +26,13 @@ def cluster() -> Any:
 
 def test_an_empty_ledger_needs_no_cluster(ledger: Ledger) -> None:
     nobody: Any = None
-    assert heal_open(ledger, nobody) == []
+    assert heal_open_faults(ledger, nobody) == []
 
 
 def test_an_open_fault_is_healed_closed_and_cleared_from_the_agent(ledger: Ledger, cluster: Any) -> None:
     cluster.agent.held = {"a": [], "b": []}
     ledger.open(Entry("a", "pause-broker", {}, 0))
-    assert heal_open(ledger, cluster) == ["pause-broker"]
+    assert heal_open_faults(ledger, cluster) == ["pause-broker"]
     assert (cluster.agent.frozen, cluster.agent.held) == (set(), {"b": []})
     assert ledger.open_entries() == []
 
@@ -42,7 +42,7 @@ def test_a_fault_that_stays_active_is_reported_after_the_timeout(ledger: Ledger,
     cluster.agent.held = {"a": []}
     ledger.open(Entry("a", "pause-broker", {}, 0))
     with pytest.raises(NotHealed, match="it is still active, after 30 s"):
-        heal_open(ledger, cluster)
+        heal_open_faults(ledger, cluster)
     assert cluster.agent.held == {"a": []}
     assert len(ledger.open_entries()) == 1
 
@@ -51,7 +51,7 @@ def test_a_fault_that_cannot_be_healed_does_not_block_the_others(ledger: Ledger,
     for entry in (Entry("a", "pause-broker", {}, 0), Entry("b", "unknown-fault", {}, 0)):
         ledger.open(entry)
     with pytest.raises(NotHealed, match="unknown-fault") as caught:
-        heal_open(ledger, cluster)
+        heal_open_faults(ledger, cluster)
     assert caught.value.exit_code == 5
     assert [entry.id for entry in ledger.open_entries()] == ["b"]
     assert not cluster.agent.frozen
@@ -63,5 +63,5 @@ def test_healing_is_retried_after_any_error(ledger: Ledger, cluster: Any, fails:
     cluster.agent.send_signal = lambda **words: fails() if cluster.clock.now < back_s else send(**words)
     ledger.open(Entry("a", "pause-broker", {}, 0))
     with pytest.raises(NotHealed, match=r"timed out|ZeroDivisionError"):
-        heal_open(ledger, cluster)
-    assert heal_open(ledger, cluster) == ["pause-broker"]
+        heal_open_faults(ledger, cluster)
+    assert heal_open_faults(ledger, cluster) == ["pause-broker"]

@@ -48,7 +48,7 @@ def test_only_the_first_signal_is_raised(interrupts: Interrupts) -> None:
 def test_once_the_run_is_ending_signals_change_nothing(interrupts: Interrupts) -> None:
     interrupts.stop_raising()
     press_ctrl_c()
-    interrupts.check()
+    interrupts.raise_if_interrupted()
     assert interrupts.received == "SIGINT"
 
 

@@ -113,7 +113,7 @@ def test_the_load_is_steady_then_flood_then_steady_then_stopped(done: Harness) -
 
 
 def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.runner.phases.WAIT_S", 0.1)
+    monkeypatch.setattr("lab.runner.phases.SETTLE_TIMEOUT_S", 0.1)
     harness.world.pods_missing = 1
     outcome = harness.run()
     assert outcome.status == "aborted"
@@ -126,7 +126,7 @@ def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(ha
     ("phase", "damage", "reason", "opened"),
     [
         ("prepare", lambda harness: setattr(harness.world, "reset", silent), "could not ask a silent service: timed out", False),
-        ("outage", lambda harness: setattr(harness.watchdog, "ensure", silent), "timed out", False),
+        ("outage", lambda harness: setattr(harness.watchdog, "ensure_ready", silent), "timed out", False),
         ("outage", lambda harness: setattr(harness.world.agent, "immune", True), "applied but is not active", True),
         ("outage", lambda harness: setattr(harness.world.cluster, "broker_answers", lambda _: 1 / 0), "ZeroDivisionError", True),
         ("outage", lambda harness: setattr(harness.world.generator, "died", "exit code 1"), "exit code 1", True),
@@ -169,7 +169,7 @@ def test_the_next_run_heals_what_an_earlier_one_left(harness: Harness) -> None:
     harness.ledger.open(Entry("old/0", "pause-broker", {}, 0.0))
     harness.world.agent.frozen = {"java"}
     seen: list[bool] = []
-    harness.world.provide = lambda: seen.append(harness.world.frozen)
+    harness.world.prepare_machine = lambda: seen.append(harness.world.frozen)
     harness.at("run", lambda: seen.append(harness.world.frozen))
     harness.run()
     assert seen == [False, False], "healed before anything is provided, and before the history begins"
@@ -261,7 +261,7 @@ def test_a_nearly_full_disk_is_refused_before_anything_is_made(harness: Harness,
 
 
 def test_a_failure_to_count_log_lines_does_not_fail_the_run(harness: Harness) -> None:
-    harness.world.accounting = lambda: 1 / 0
+    harness.world.count_log_lines = lambda: 1 / 0
     outcome = harness.run()
     assert (outcome.status, outcome.error) == ("completed", None)
     assert harness.history.events[-1]["reason"] == "log lines were not counted: division by zero"

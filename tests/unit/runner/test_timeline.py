@@ -3,7 +3,7 @@
 from short import experiment
 
 from lab.experiments.load import load_experiment
-from lab.runner.timeline import end_s, timeline
+from lab.runner.timeline import timeline, timeline_end_s
 
 
 def test_the_log_burst_starts_when_the_broker_is_back() -> None:
@@ -22,7 +22,7 @@ def test_baseline_passes_through_the_same_phases_and_does_nothing() -> None:
     baseline, cascade = load_experiment("baseline"), load_experiment("cascade")
     phases = [(step.at_s, step.name) for step in timeline(cascade) if step.action == "begin-phase"]
     assert [(step.at_s, step.action, step.name) for step in timeline(baseline)] == [(at_s, "begin-phase", name) for at_s, name in phases]
-    assert end_s(baseline) == end_s(cascade)
+    assert timeline_end_s(baseline) == timeline_end_s(cascade)
 
 
 def test_empty_phases_are_skipped_except_recovery() -> None:

@@ -86,7 +86,7 @@ def test_after_a_signal_the_runner_heals_and_exits_4(broker, tmp_path, number):
 @pytest.mark.parametrize("overdue", [True, False])
 def test_an_overdue_or_leftover_fault_is_healed_despite_connection_errors(broker, tmp_path, overdue):
     client = new_client(tmp_path, "process_cluster:open_flaky_cluster")
-    client.ensure()
+    client.ensure_ready()
     broker.suspend()
     Ledger(tmp_path / "ledger.jsonl").open(Entry("x/0", "pause-broker", {}, SystemClock().now_s() + (0.3 if overdue else 1000)))
     client.ledger_changed()
@@ -101,7 +101,7 @@ def test_a_killed_watchdog_is_restarted_and_exits_silently_with_the_run(tmp_path
     first = client.start()
     watchdog_of(os.getpid()).kill()
     eventually(lambda: first.code)
-    client.ensure()
+    client.ensure_ready()
     second = watchdog_of(os.getpid())
     client.end()
     assert (has_ended(second), logged_events(tmp_path)) == (True, [])
@@ -111,6 +111,6 @@ def test_a_killed_watchdog_is_restarted_and_exits_silently_with_the_run(tmp_path
 def test_a_watchdog_that_cannot_start_aborts_the_run_and_logs_if_its_folder_exists(tmp_path, state, files):
     client = new_client(tmp_path / state, "nowhere:open")
     with pytest.raises(Aborted, match="not ready"):
-        client.ensure()
+        client.ensure_ready()
     client.end()
     assert [file.name for file in tmp_path.iterdir()] == files
