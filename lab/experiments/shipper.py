@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 from lab.core import paths
 from lab.core.image_names import with_default_tag
 from lab.shippers import table
-from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
+from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 __all__ = ["DEFAULT_SHIPPER", "ComparedShipper", "Shipper", "select_shippers"]
 
@@ -26,7 +26,7 @@ def select_shippers(name: str, config: str, image: str, command: Sequence[str], 
     if config or image or command:
         first = replace(
             first,
-            name=OWN,
+            name=OWN_SHIPPER,
             config=str(Path(paths.resolve_in_project(config)).resolve()) if config else first.config,
             image=with_default_tag(image) if image else first.image,
             command=tuple(command) or first.command,

@@ -142,7 +142,7 @@ class TopicFollower:
         if not self.checkpoints or self._clock.now_s() - self.checkpoints[-1][0] >= CHECKPOINT_INTERVAL_S:
             self.checkpoints.append((self._clock.now_s(), written))
 
-    def lines(self) -> int:
+    def count_lines(self) -> int:
         """Return the number of lines that arrived in all topics, with duplicates."""
         return sum(arrivals.counted_lines() + arrivals.unread_lines() for arrivals in self.arrivals.values())
 

@@ -12,7 +12,7 @@ from lab.platform.shipped import Arrivals
 from lab.shippers.objects import COLLECTOR_NAME, SHIPPER_NAME_VARIABLE
 from lab.shippers.table import DEFAULT_SHIPPER, Shipper
 
-SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
+SHIPPER_POD_SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 """This label selector matches all pods that can have a shipper."""
 LOG_TAIL_LINES = 12
 _IMAGE_IS_MISSING = re.compile(r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)", re.IGNORECASE)
@@ -85,7 +85,7 @@ def nothing_shipped_error(kube: Kube, shipper: Shipper, arrivals: Arrivals, wait
             "keep the field `message` of each line, and do not encode, encrypt or compress it inside the record",
         )
     log = ""
-    for container in shipper_containers(kube.pods(SELECTOR)):
+    for container in shipper_containers(kube.pods(SHIPPER_POD_SELECTOR)):
         if container.shipper == shipper.name:
             log = container.last_exit.get("message") or _log_tail(kube, container)
             break

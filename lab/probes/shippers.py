@@ -117,7 +117,7 @@ class BacklogProbe:
 
 
 @dataclass(slots=True)
-class UsageProbe:
+class ShipperUsageProbe:
     """Measures the CPU of each shipper over all its containers, and the memory and disk of its largest container."""
 
     shippers: Sequence[Shipper]

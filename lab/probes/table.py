@@ -19,7 +19,7 @@ from lab.core.protocols import Probe, Watch
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS, Storage
 from lab.platform.shipped import TopicFollower
-from lab.platform.shipper_pods import SELECTOR
+from lab.platform.shipper_pods import SHIPPER_POD_SELECTOR
 from lab.probes import consul, runtime
 from lab.probes.deploys import DeployProbe
 from lab.probes.gossip import MemberWatch, health_scores, member_counts
@@ -31,7 +31,7 @@ from lab.probes.lab import LabCpu
 from lab.probes.lb import balancer_answers, balancer_config
 from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, node_pressure, runtime_latency
 from lab.probes.pods import PodWatch, pod_counts
-from lab.probes.shippers import BacklogProbe, ShipperWatch, UsageProbe
+from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
 from lab.probes.stolen import StolenProbe
 from lab.probes.tallies import TalliesProbe
 from lab.probes.vault import vault_health, vault_logins
@@ -74,7 +74,7 @@ class ProbeContext:
         self.pods = PodWatch(self.kube.pods_collection())
         self.ready = NodeWatch(self.kube.nodes_collection())
         self.leases = [LeaseWatch(source) for source in self.kube.lease_collections()]
-        self.shippers = ShipperWatch(KubeCollection(self.kube, PODS, {"labelSelector": SELECTOR}))
+        self.shippers = ShipperWatch(KubeCollection(self.kube, PODS, {"labelSelector": SHIPPER_POD_SELECTOR}))
         self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.running_agents)
 
 
@@ -89,7 +89,11 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
     """Return the probes of links 0 to 9, and those of the lab itself."""
     nodes, clock, topics = context.nodes, context.clock, context.topics
     return [
-        *([KafkaProbe(Broker(clock, port=context.endpoints.kafka), clock, topics.lines if topics else None)] if context.logging else []),
+        *(
+            [KafkaProbe(Broker(clock, port=context.endpoints.kafka), clock, topics.count_lines if topics else None)]
+            if context.logging
+            else []
+        ),
         node_health(context.ready, context.leases, clock),
         pod_counts(context.pods),
         *(_consul_and_vault_probes(context) if context.consul_and_vault else []),
@@ -154,6 +158,6 @@ def _log_probes(context: ProbeContext) -> list[Probe]:
         return [TalliesProbe(context.app_nodes, context.pods, context.nodes, context.clock)]
     return [
         BacklogProbe(context.app_nodes, context.pods, context.nodes, context.topics),
-        UsageProbe(context.topics.shippers, context.app_nodes, context.shippers, context.nodes, context.clock),
+        ShipperUsageProbe(context.topics.shippers, context.app_nodes, context.shippers, context.nodes, context.clock),
         node_pressure(context.ready),
     ]

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 TOPIC = "logs"
 """The first shipper of a run writes to this topic. Shippers that run next to it each get their own."""
 DEFAULT_SHIPPER = "kafka-python"
-OWN = "own"
+OWN_SHIPPER = "own"
 """A shipper with the user's image or config has this name."""
 
 
@@ -38,7 +38,7 @@ _FILEBEAT_OPTIONS = ("-e", "--strict.perms=false", "--path.data=$(STATE_DIR)", "
 """Filebeat logs to stderr, accepts a config file of any owner, and writes only to its state folder, so it runs as any user."""
 
 STOCK_SHIPPERS = (
-    Shipper(OWN),
+    Shipper(OWN_SHIPPER),
     Shipper("rsyslog", "cascade-lab/rsyslog:1", ("/bin/sh", "/etc/shipper/ship.sh")),
     Shipper(
         "filebeat",

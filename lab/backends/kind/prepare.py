@@ -25,7 +25,7 @@ from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.platform.shipper_pods import block_egress
 from lab.runner.lock import run_lock
-from lab.shippers.table import DEFAULT_SHIPPER, OWN, SHIPPERS
+from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 
 def runtime_of(experiment: Experiment) -> NodeRuntime:
@@ -95,7 +95,7 @@ def reset_cluster(
         for tag, roles in images.items():
             for target in (cluster, *neighbours):
                 target.load_image(progress, tag, roles, partial(_image_id, tag))
-        if overlay.shippers[0].name == OWN:
+        if overlay.shippers[0].name == OWN_SHIPPER:
             block_egress(cluster.nodes, cluster.app_nodes)
         cluster.set_housekeeping(experiment.shape.kubelet_housekeeping_s)
         evictions.set_eviction_flags(progress, cluster, experiment.kubernetes)

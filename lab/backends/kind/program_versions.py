@@ -9,7 +9,7 @@ from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import versions
 from lab.images.linked import linked_modules_of_image
 from lab.images.table import image_of_part
-from lab.shippers.table import OWN
+from lab.shippers.table import OWN_SHIPPER
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 
@@ -31,5 +31,5 @@ def of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
         **{name: version(name) for name in PACKAGES},
         "runtime of the app nodes": runtime,
         **({"rsyslog": versions.RSYSLOG} if any("rsyslog" in shipper.image for shipper in shippers) else {}),
-        **{shipper.name: shipper.image for shipper in shippers if shipper.config or shipper.name == OWN},
+        **{shipper.name: shipper.image for shipper in shippers if shipper.config or shipper.name == OWN_SHIPPER},
     }

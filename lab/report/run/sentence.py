@@ -14,7 +14,7 @@ from lab.core.formatting import join_with_and, number, pluralize
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
-from lab.shippers.table import OWN
+from lab.shippers.table import OWN_SHIPPER
 
 WORDS_MAX = 30
 REASON_WORDS_MAX = 23
@@ -36,12 +36,12 @@ def _lost_lines(verdict: Verdict) -> str:
     if not (results := verdict.shippers):
         return ""
     worst, losers = max(results, key=lambda result: result.lost), sum(result.lost > 0 for result in results)
-    name = "Your shipper" if worst.shipper == OWN else f"The shipper {worst.shipper}"
+    name = "Your shipper" if worst.shipper == OWN_SHIPPER else f"The shipper {worst.shipper}"
     lost = f"{f'{worst.lost:,}' if worst.lost else 'none'} of {worst.written:,} log lines"
     waiting = f"; {pluralize(backlog, 'line')} had not arrived yet" if (backlog := sum(result.backlog for result in results)) else ""
     if len(results) == 1:
         return f"{name} lost {lost}{waiting}. "
-    own = f"; yours lost {f'{results[0].lost:,}' if results[0].lost else 'none'}" if results[0].shipper == OWN else ""
+    own = f"; yours lost {f'{results[0].lost:,}' if results[0].lost else 'none'}" if results[0].shipper == OWN_SHIPPER else ""
     if not losers:
         return f"None of the {len(results)} shippers lost any of the {worst.written:,} log lines{waiting}. "
     return f"{losers} of {len(results)} shippers lost lines, up to {lost} ({worst.shipper}){own}{waiting}. "

@@ -93,7 +93,7 @@ def test_follower_reads_each_record_once_and_resumes_after_an_error(monkeypatch)
         with pytest.raises(Unavailable, match="at offset 1"):
             follower.poll(1.0)
     follower.poll(1.0)
-    assert (follower.lines(), follower.arrivals["rsyslog"].duplicates) == (3, 0)
+    assert (follower.count_lines(), follower.arrivals["rsyslog"].duplicates) == (3, 0)
 
 
 def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_read(monkeypatch):

@@ -12,7 +12,7 @@ from lab.experiments.load import load_experiment
 from lab.platform.shipped import TopicFollower
 from lab.platform.shipper_pods import refuse_crashing_shipper
 from lab.probes.pods import PodWatch
-from lab.probes.shippers import BacklogProbe, ShipperWatch, UsageProbe
+from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
 from tests.fakes import FakeCluster, silent
 from tests.topics import FakeTopics, line, tally_file
 
@@ -54,12 +54,12 @@ def test_lines_in_kafka_count_as_delivered_while_the_lab_is_still_reading_them(c
     monkeypatch.setattr(reader, "fetch", lambda topic, offset: next(fetches)(topic, offset=offset))
     topics = TopicFollower(SHIPPERS[:1], reader, clock)
     probe = BacklogProbe(cluster.app_nodes, listed(PodWatch, pod("a", "one")), cluster.nodes, topics)
-    assert (sampled(probe)["shipper_undelivered_lines syslog-ng"], topics.lines()) == (2, 8)
+    assert (sampled(probe)["shipper_undelivered_lines syslog-ng"], topics.count_lines()) == (2, 8)
 
 
 def test_usage_adds_cpu_takes_the_largest_container_and_survives_an_oom_kill(clock):
     cluster, watch = FakeCluster(clock=clock), listed(ShipperWatch, shipper_pod("a", "c1"), shipper_pod("b", "c2"))
-    probe = UsageProbe(SHIPPERS, ["one"], watch, cluster.nodes, clock)
+    probe = ShipperUsageProbe(SHIPPERS, ["one"], watch, cluster.nodes, clock)
 
     def after_2_s(**usage):
         cluster.agent.cgroup_usage = lambda node, names: {name: usage[name] for name in names}
