@@ -31,7 +31,7 @@ def test_log_loss_gives_each_shipper_its_own_topic_state_and_config_and_has_no_c
     objects = render("log-loss")
     everything = list(components.all_containers([objects["Deployment", "app"], objects["DaemonSet", "collector"]]))
     found = {variables(one)["LAB_SHIPPER"]: one for one in everything if "LAB_SHIPPER" in variables(one)}
-    assert len(found) == len({variables(one)["KAFKA_TOPIC"] for one in found.values()}) == 17
+    assert len(found) == len({variables(one)["KAFKA_TOPIC"] for one in found.values()}) == 18
     for name, container in found.items():
         assert {"name": f"state-{name}", "mountPath": variables(container)["STATE_DIR"]} in container["volumeMounts"]
         if config := SHIPPERS[name].config:
