@@ -45,7 +45,7 @@ def test_a_deploy_is_timed_to_its_first_answer_and_leaves_nothing(clock, lag_s, 
     assert sampled(platform.probe) == {"deploy_ms canary": NO_CREDENTIALS}
 
 
-@pytest.mark.parametrize(("step", "call"), list(zip(STEPS, ("login", "register", "serves", "deregister", "revoke"), strict=True)))
+@pytest.mark.parametrize(("step", "call"), list(zip(STEPS, ("login", "register", "serves_canary", "deregister", "revoke"), strict=True)))
 def test_a_failure_is_counted_for_its_step_and_the_next_deploy_cleans_up(clock, step, call):
     platform = Platform(clock)
     setattr(platform, call, silent)

@@ -27,7 +27,7 @@ def test_only_an_answer_of_the_broker_counts_and_the_rate_is_the_mean_over_a_fre
         (consul.server_reads, "read", "consul_read_ms servers", 500),
         (consul.server_writes, "write", "consul_write_ms servers", 250),
         (consul.agent_reads, "read", "agent_read_ms agents", 250),
-        (lb.balancer_answers, "page", "lb_answer_ms balancer", 250),
+        (lb.balancer_answers, "request_page", "lb_answer_ms balancer", 250),
     ],
 )
 def test_each_kind_of_request_is_timed_under_its_own_name(clock, make, call, key, took_ms):

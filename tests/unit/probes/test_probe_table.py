@@ -45,7 +45,14 @@ def test_probes_depend_on_the_settings(cluster):
     assert usual.keys() ^ probes(cluster, topics=follower("rsyslog")).keys() == {"tallies", "backlog", "shippers", "pressure"}
     assert "stuck_pods" in probes(cluster, topics=follower("rsyslog-daemonset")).keys() - usual.keys()
     assert {"vault", "deploys", "gossip"} <= usual.keys() - probes(cluster, consul_and_vault=False).keys()
-    assert len(raft["vault"].instances) == len(raft["vault_login"].instances) == len(raft["deploys"].vaults) == 3
+    assert len(raft["deploys"].vaults) == 3
+
+
+def test_with_raft_storage_all_three_vault_instances_are_measured(cluster, monkeypatch):
+    monkeypatch.setattr("lab.adapters.vault.Vault.health", silent)
+    raft = probes(cluster, storage="raft")
+    logins = {reading.target for _ in range(3) for reading in raft["vault_login"].sample()}
+    assert {reading.target for reading in raft["vault"].sample()} == logins == {"vault-0", "vault-1", "vault-2"}
 
 
 def test_probes_have_no_values_before_their_watches_start(cluster):

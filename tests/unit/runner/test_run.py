@@ -276,7 +276,12 @@ def test_a_load_that_cannot_be_stopped_does_not_stop_the_healing(harness: Harnes
 
 def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_is(harness: Harness) -> None:
     going: list[str] = []
-    done = {"begin": lambda *_, **__: going.append("it"), "stop": going.clear, "is_under_way": lambda: bool(going), "replaced": lambda: 7}
+    done = {
+        "begin": lambda *_, **__: going.append("it"),
+        "stop": going.clear,
+        "is_under_way": lambda: bool(going),
+        "count_replaced_pods": lambda: 7,
+    }
     harness.world.cluster.redeployment = lambda: SimpleNamespace(**done)
     remedy = RedeployAgents(remedy="redeploy-agents", inject_at_s=0.25, heal_at_s=0.5)
     opened: list[list[str]] = []
