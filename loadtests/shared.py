@@ -8,6 +8,7 @@ Locust rounds its percentiles to two digits, so each request is written to a CSV
     LOAD_LINES_EACH     log lines per request (flood)
     LOAD_DURATION_S     seconds to run
     LOAD_ZERO_S         monotonic clock at the start of the run; `at_s` counts from there
+    LOAD_FURTHER_HOSTS  URLs of further clusters, separated by spaces; each host gets an equal share of the load
     LOAD_LEASH_FD       file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits
 
 In pods, Locust runs as a master and workers:
@@ -29,8 +30,10 @@ from gevent.os import tp_read
 from locust import FastHttpUser, constant_pacing, runners, task
 from locust.env import Environment
 
-REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10"))
-LINES_PER_S = float(os.environ.get("LOAD_LINES", "0"))
+FURTHER_HOSTS = os.environ.get("LOAD_FURTHER_HOSTS", "").split()
+REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10")) / (1 + len(FURTHER_HOSTS))
+LINES_PER_S = float(os.environ.get("LOAD_LINES", "0")) / (1 + len(FURTHER_HOSTS))
+"""Both rates are per host."""
 LINES_EACH = int(os.environ.get("LOAD_LINES_EACH", "200"))
 """Larger bursts would load the pods unevenly, and smaller ones would cost more CPU."""
 DURATION_S = float(os.environ.get("LOAD_DURATION_S", "60"))
@@ -89,7 +92,10 @@ def run(profile: str, *users: type[Paced]) -> None:
 
     This avoids Locust's own command, which would also read the user's locust.conf, pyproject.toml and LOCUST_* variables.
     """
-    environment = Environment(user_classes=list(users), host=sys.argv[1])
+    if FURTHER_HOSTS:  # Each host has its own users, so that a cluster that hangs does not delay the requests to the others.
+        hosts = list(enumerate([sys.argv[1], *FURTHER_HOSTS]))
+        users = tuple(type(f"{user.__name__}{index}", (user,), {"host": host}) for user in users for index, host in hosts)
+    environment = Environment(user_classes=list(users), host=None if FURTHER_HOSTS else sys.argv[1])
     _record(profile, environment)
     runners.HEARTBEAT_LIVENESS = 60  # The default drops a worker after 3 s, which a busy node can exceed.
     if ROLE == "worker":

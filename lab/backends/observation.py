@@ -1,5 +1,6 @@
 """Connects the probes and the log accounting to a cluster. Both back ends with real containers use it."""
 
+from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any
 
@@ -27,7 +28,7 @@ FIRST_LINE_ALLOWED_S = 45.0
 def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
     """Return what the standard probes of this experiment need."""
     workload = experiment.workload
-    running_agents, _ = by_pool(cluster.nodes.consul_agents, experiment.neighbour)
+    running_agents, _ = by_pool(cluster.nodes.consul_agents, experiment)
     return ProbeContext(
         cluster.clock,
         kube,
@@ -76,9 +77,11 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
     return not silent
 
 
-def accounting(experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None) -> dict[str, Any]:
-    """Implement `World.count_log_lines`. `topics` is the follower that the probes have used, if any."""
-    running = {pod["metadata"]["name"] for pod in kube.pods(label_selector("app"))}
+def accounting(
+    experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None, further: Sequence[Kube] = ()
+) -> dict[str, Any]:
+    """Implement `World.count_log_lines`. `topics` is the follower that the probes have used, and `further` reaches further clusters."""
+    running = {pod["metadata"]["name"] for client in (kube, *further) for pod in client.pods(label_selector("app"))}
     counted = parse_tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
         return asdict(account(counted, Arrivals(), running, acks=True, settled=False))

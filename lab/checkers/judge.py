@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.checkers import limits, trust
+from lab.checkers import blast_radius, limits, trust
 from lab.checkers.claims import compute_claims
 from lab.checkers.links import metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
@@ -37,10 +37,13 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     times = RunTimes.from_history(history)
     links = check_all_links(history, times)
     limited = limits.check_limits(history, times, requests)
-    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited)]
+    radius_doubts = blast_radius.unknown_reasons(history, times) if times else []
+    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *radius_doubts]
     broken = limits.broken_reasons(limited)
     wrong_order = out_of_order_reasons(links)
-    answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts, conclusive=not trust.why_inconclusive(history))
+    answer = merge_verdicts(
+        hypothesis_links(links, header["experiment"]), doubts, conclusive=not (radius_doubts or trust.why_inconclusive(history))
+    )
     cost = trust.lab_cost(history)
     status, _ = trust.end(history)
     neighbour = judge_neighbour(history, times) if times else None
@@ -73,6 +76,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
                 out_of_order=wrong_order,
                 pool=measure_pool_recovery(history, times) if times else None,
                 neighbour=neighbour,
+                blast_radius=blast_radius.measure_blast_radius(history, times) if times else None,
             ),
         }
     )

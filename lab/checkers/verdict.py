@@ -5,6 +5,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
+from lab.checkers.blast_radius import BlastRadius
 from lab.checkers.claims import Claims
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.table import LINKS
@@ -47,6 +48,9 @@ class Evidence(VerdictPart):
     out_of_order: list[str]
     pool: Pool | None = Field(None, description="recovery of the gossip pool after agents were killed; null if none were")
     neighbour: NeighbourVerdict | None = Field(None, description="verdict on the second cluster; null if there was none")
+    blast_radius: BlastRadius | None = Field(
+        None, exclude_if=lambda found: found is None, description="pods that stopped answering; only in runs with several clusters"
+    )
 
 
 class Verdict(VerdictPart):

@@ -17,6 +17,7 @@ class Endpoints:
         balancer_stats: reaches the load balancer's status pages.
         vaults: reach the Vault instances. The third instance exists only with Raft storage.
         kafka: reaches the broker's external listener.
+        further_apps: reach the app's pods in further clusters, which get an equal share of the users' requests.
     """
 
     consul_servers: int = 18500
@@ -26,6 +27,7 @@ class Endpoints:
     balancer_stats: int = 18404
     vaults: tuple[int, ...] = (18200, 18201, 18202)
     kafka: int = 19092
+    further_apps: tuple[int, ...] = ()
 
     @property
     def services(self) -> dict[int, str]:

@@ -19,6 +19,8 @@ LOCK = STATE / "run.lock"
 KUBECONFIG = STATE / "kubeconfig"
 VAULT_KEYS = STATE / "vault.json"
 """This file holds Vault's unseal key, root token and deployer credentials, with mode 0600."""
+CLUSTER_GROUP_MARKER = STATE / "cluster-group"
+"""This file exists from before the first cluster of a run with several clusters is created until the last one is removed."""
 CLUSTER_STAMP = STATE / "whole"
 """This file records the nodes' configuration, container ids and start times after a complete bring-up. If it does not match, the cluster
 is incomplete, restarted or outdated."""

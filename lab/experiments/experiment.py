@@ -11,13 +11,14 @@ from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, RUNTIME_SERIES, SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.core.strict import Strict
+from lab.experiments.clusters import FIXED_FIELDS, STRESSED_NODES_MAX, SUPPORTED_FAULTS, Clusters
 from lab.experiments.consul import Consul
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.neighbour import ExpectedState, Neighbour
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, select_shippers
-from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
+from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settings
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
@@ -222,6 +223,7 @@ class Experiment(Strict):
     consul: Consul = Consul()
     vault: Vault = Vault()
     neighbour: Neighbour = Neighbour()
+    clusters: Clusters = Clusters()
     faults: Annotated[list[Annotated[AnyFault, Field(discriminator="fault")]], SIMULATED] = Field(default_factory=list)
     remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(default_factory=list, description="remedies to apply during the run")
     components: Annotated[list[str], SIMULATED] = Field(
@@ -256,6 +258,7 @@ class Experiment(Strict):
             self._check_without_kafka()
         self._check_without_consul()
         self._check_neighbour()
+        self._check_clusters()
         self._check_limit_times()
         if self.recovery_s < self.metastable_after_s:
             raise ValueError(f"recovery_s ({self.recovery_s:g}) must be at least metastable_after_s ({self.metastable_after_s:g})")
@@ -313,6 +316,24 @@ class Experiment(Strict):
             raise ValueError("neighbour.pool (shared) needs consul.encryption off and no remedies: its agents do not have the key")
         if self.neighbour.shares_the_pool and self.workload.gossip_slowdown > 1:
             raise ValueError("neighbour.pool (shared) needs workload.gossip_slowdown 1: its agents gossip at normal speed")
+
+    def _check_clusters(self) -> None:
+        count = self.clusters.count
+        if count == 1:
+            if self.clusters != Clusters():
+                raise ValueError("clusters.count (1) must be at least 2 for clusters.split and clusters.app_nodes")
+            return
+        for path, total in (("clusters.app_nodes", self.clusters.app_nodes), ("workload.pods", self.workload.pods)):
+            if total % count:
+                raise ValueError(f"{path} ({total}) must be a multiple of clusters.count ({count})")
+        for number, spec in enumerate(self.faults):
+            if spec.fault not in SUPPORTED_FAULTS:
+                raise ValueError(f"faults.{number}.fault ({spec.fault}) must be {' or '.join(SUPPORTED_FAULTS)} with several clusters")
+            if spec.fault == "stress-node" and spec.nodes > (most := min(STRESSED_NODES_MAX, self.clusters.app_nodes // count)):
+                raise ValueError(f"faults.{number}.nodes ({spec.nodes}) must be at most {most}, to stay within the first cluster")
+        for setting in iter_settings(self):
+            if setting.path in FIXED_FIELDS and not setting.is_default:
+                raise ValueError(f"{setting.path} must keep its default with several clusters, because it would change only the first")
 
     def _check_limit_times(self) -> None:
         lasts_s = {"outage": self.outage_s, "flood": self.flood_s, "recovery": self.recovery_s}

@@ -63,6 +63,10 @@ def _is_shipper_row(row: object) -> bool:
     return False
 
 
+def _is_list_of_names(value: object) -> bool:
+    return isinstance(value, list) and all(type(name) is str for name in value)
+
+
 def _is_request_row(row: object) -> bool:
     match row:
         case [at_s, str(), str(), latency_ms, bool()]:
@@ -83,4 +87,14 @@ def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
         return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
     if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request_row, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
+    return _cluster_group_error(kind, fields)
+
+
+def _cluster_group_error(kind: str, fields: Mapping[str, Any]) -> str | None:
+    """Check the fields that only runs with several clusters have."""
+    layout = fields["settings"].get("app_nodes_by_cluster", []) if kind == "run" and isinstance(fields.get("settings"), dict) else []
+    if not (isinstance(layout, list) and all(map(_is_list_of_names, layout))):
+        return "settings.app_nodes_by_cluster of a run must have a list of names for each cluster"
+    if kind == "answers" and not _is_list_of_names(fields.get("pods")):
+        return "the pods of an answers event must be a list of names"
     return None

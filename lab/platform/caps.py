@@ -42,12 +42,14 @@ class CpuCaps:
     core_cap_cores: float
     app_nodes: int
     neighbour_cap_cores: float = 0.0
+    further_control_planes: int = 0
 
     @property
     def total_cores(self) -> float:
         """Return the sum of all caps, the control planes and the lab itself."""
         neighbour_cores = self.neighbour_cap_cores + NEIGHBOUR_CONTROL_USE_CORES if self.neighbour_cap_cores else 0.0
-        return self.app_cap_cores * self.app_nodes + self.core_cap_cores + CONTROL_PLANE_USE_CORES + LAB_USE_CORES + neighbour_cores
+        control_cores = CONTROL_PLANE_USE_CORES + self.further_control_planes * NEIGHBOUR_CONTROL_USE_CORES
+        return self.app_cap_cores * self.app_nodes + self.core_cap_cores + control_cores + LAB_USE_CORES + neighbour_cores
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +60,9 @@ class SteadyCpuUse:
     core_cores: float = 0.0
 
 
-def plan(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, neighbour: Neighbour | None = None) -> CpuCaps:
+def plan(
+    use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, neighbour: Neighbour | None = None, *, clusters: int = 1
+) -> CpuCaps:
     """Compute the CPU caps from the measured steady use.
 
     Args:
@@ -67,12 +71,13 @@ def plan(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, neigh
         app_nodes: number of app nodes.
         host_cores: number of cores of the host.
         neighbour: the second cluster, if any.
+        clusters: number of clusters that the app nodes are divided among, or whose control planes idle.
 
     Raises:
         Refused: the host has not enough cores for all caps.
     """
     neighbour_cores = neighbour.cap_cores if neighbour is not None and neighbour.pods else 0.0
-    planned = CpuCaps(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, neighbour_cores)
+    planned = CpuCaps(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, neighbour_cores, clusters - 1)
     left_cores = host_cores - planned.total_cores
     if (more_cores := min(left_cores, CORE_ROOM * use.core_cores - planned.core_cap_cores)) > 0:
         planned = replace(planned, core_cap_cores=math.floor(1000 * (planned.core_cap_cores + more_cores) + 1e-6) / 1000)
@@ -86,9 +91,9 @@ def plan(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, neigh
     return planned
 
 
-def pods_that_fit(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, pods: int) -> int:
+def pods_that_fit(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, pods: int, *, clusters: int = 1) -> int:
     """Return `pods` if their caps fit this host, or else the largest multiple of `app_nodes` that is expected to fit."""
-    room_cores = host_cores - CpuCaps(0.0, shape.core_cap_cores, app_nodes).total_cores
+    room_cores = host_cores - CpuCaps(0.0, shape.core_cap_cores, app_nodes, further_control_planes=clusters - 1).total_cores
     needed_cores = app_nodes * round(use.app_cores * shape.cap_multiple, 3)
     if needed_cores <= room_cores:
         return pods

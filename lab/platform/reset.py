@@ -100,7 +100,9 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
     # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
     for count in [*_scale_up_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
         kube.scale("app", count)
-        wait_until(progress, cluster.clock, f"{count} of {pods} workload pods", partial(_missing_pods, kube, count), SETTLE_ALLOWED_S)
+        wait_until(
+            progress, cluster.clock, f"{count} of {pods} workload pods", partial(describe_missing_pods, kube, count), SETTLE_ALLOWED_S
+        )
         _await_idle_pool(cluster, kube, progress, count * overlay.agents_per_pod)
     kube.scale("app", pods)
     await_steady(cluster, kube, progress, pods, overlay)
@@ -160,7 +162,7 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
             progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S
         )
         cluster.open_vault(progress, overlay.vault)
-    wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: _missing_pods(kube, pods), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: describe_missing_pods(kube, pods), SETTLE_ALLOWED_S)
     if not overlay.consul_and_vault:
         return
     stale: list[str] = []
@@ -285,7 +287,8 @@ def waiting_reasons(pods: Sequence[Object]) -> str:
     return f" ({', '.join(sorted(reasons))})" if reasons else ""
 
 
-def _missing_pods(kube: Kube, pods: int) -> str | None:
+def describe_missing_pods(kube: Kube, pods: int) -> str | None:
+    """Describe the workload pods, or return None if exactly this many exist and are ready."""
     existing = kube.pods(label_selector("app"))
     refuse_crashing_shipper(existing)
     ready = sum(pod_ready(pod) for pod in existing)

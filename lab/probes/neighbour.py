@@ -12,7 +12,8 @@ from lab.adapters.consul import Consul
 from lab.adapters.kube import Kube
 from lab.core.cluster import Cluster
 from lab.core.protocols import Emit, Probe, Reading, Watch
-from lab.experiments.neighbour import Neighbour, is_neighbour, series_prefix
+from lab.experiments.experiment import Experiment
+from lab.experiments.neighbour import is_neighbour, series_prefix
 from lab.probes import consul
 from lab.probes.gossip import MemberWatch, member_counts
 from lab.probes.gossip_views import agent_views
@@ -22,9 +23,9 @@ from lab.probes.polling import SimpleProbe
 RunningAgents = Callable[[], set[str]]
 
 
-def by_pool(running_agents: RunningAgents, wanted: Neighbour) -> tuple[RunningAgents, RunningAgents]:
+def by_pool(running_agents: RunningAgents, experiment: Experiment) -> tuple[RunningAgents, RunningAgents]:
     """Return functions that list the running agents in the main gossip pool and in the neighbour's. A shared pool has all agents."""
-    if not wanted.pods or wanted.shares_the_pool:
+    if experiment.clusters.count == 1 and (not experiment.neighbour.pods or experiment.neighbour.shares_the_pool):
         return running_agents, running_agents
     return lambda: {name for name in running_agents() if not is_neighbour(name)}, lambda: {
         name for name in running_agents() if is_neighbour(name)

@@ -54,6 +54,7 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "kube_event": "Kubernetes about {0[object]}: {0[reason]}, {0[message]}".format,
     "member_change": lambda event: f"gossip member {event['member']}: {event['state']}",
     "locust": lambda event: f"load generator: {event.get('profile', 'load')} {'starts' if event['change'] == 'start' else 'stops'}",
+    "answers": lambda event: f"pods that answered users: {len(event['pods'])}",
     "accounting": lambda event: f"log lines counted: {event.get('delivered') or 0:,} of {event.get('written') or 0:,} delivered",
     "lab": lambda event: f"the lab's own cost: {event.get('samples') or 0:,} samples",
     "end": lambda event: f"the run {event['status']}{': ' if event.get('reason') else ''}{event.get('reason') or ''}",

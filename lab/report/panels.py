@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -72,7 +73,7 @@ LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-ou
 
 def node_colour(node: str, nodes: Sequence[str]) -> str:
     """Return the colour of a node, which is the same in every chart."""
-    app = sorted(name for name in nodes if not name.endswith(("-control-plane", "-worker")))
+    app = sorted(name for name in nodes if not re.search(r"(-control-plane|(?<!neighbour)(?<!neighbour-\d)-worker)$", name))
     return NODE_COLOURS[app.index(node) % len(NODE_COLOURS)] if node in app else "grey"
 
 

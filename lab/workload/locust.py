@@ -33,6 +33,7 @@ class LoadSettings:
         lines_each: log lines per flood request. Larger requests load the pods unevenly, smaller ones cost more CPU.
         watches: blocking queries kept open at Consul's servers while the load runs.
         consul: address of Consul's servers.
+        further_hosts: URLs of the app in further clusters. Each host gets an equal share of the load.
     """
 
     csv: Path
@@ -43,13 +44,16 @@ class LoadSettings:
     lines_each: int = 200
     watches: int = 0
     consul: str = f"{HOST}:{DEFAULT_ENDPOINTS.consul_servers}"
+    further_hosts: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, workload: Workload, folder: Path, zero_s: float, endpoints: Endpoints = DEFAULT_ENDPOINTS) -> "LoadSettings":
         """Return the settings of an experiment's workload, with the requests recorded in `folder`."""
         host = f"http://{HOST}:{endpoints.balancer if workload.through == 'balancer' else endpoints.app}"
         file, consul = folder / REQUESTS_FILES[0], f"{HOST}:{endpoints.consul_servers}"
-        return cls(file, workload.requests_per_s, workload.flood_lines_per_s, zero_s, host, watches=workload.watches, consul=consul)
+        further_hosts = tuple(f"http://{HOST}:{port}" for port in endpoints.further_apps)
+        rates = workload.requests_per_s, workload.flood_lines_per_s
+        return cls(file, *rates, zero_s, host, watches=workload.watches, consul=consul, further_hosts=further_hosts)
 
 
 class Load:
@@ -124,4 +128,5 @@ def environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
         "LOAD_DURATION_S": f"{duration_s:g}",
         "LOAD_ZERO_S": f"{settings.zero_s:.6f}",
         "PYTHONDONTWRITEBYTECODE": "1",
+        **({"LOAD_FURTHER_HOSTS": " ".join(settings.further_hosts)} if settings.further_hosts else {}),
     }

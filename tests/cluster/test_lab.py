@@ -244,6 +244,28 @@ def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed
     assert seen == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
 
+@LONG
+def test_small_clusters_share_the_load_and_what_a_killed_run_leaves_of_them_is_removed(tmp_path: Path, up: Callable[[], None]) -> None:
+    up()
+    small = ["clusters.count=2", "clusters.app_nodes=2", "workload.pods=4", "shape.capped=false", "steady_s=15"]
+    short = ["faults=[]", "outage_s=0", "recovery_s=35", "metastable_after_s=30", "expected={verdict: held, links: []}"]
+    command = ["run", "small-clusters", *(word for setting in (*small, *short) for word in ("--set", setting))]
+    assert lab(*command, "--out", str(tmp_path / "whole")).code == 0
+    verdict = json.loads((tmp_path / "whole" / "verdict.json").read_text())
+    assert [(each["pods"], each["outcome"]) for each in verdict["evidence"]["blast_radius"]["clusters"]] == [(2, "unaffected")] * 2
+    assert verdict["logs"]["delivered"] > 0.9 * verdict["logs"]["written"], "the second cluster's loggers reach Kafka"
+    assert not Docker().nodes()
+
+    run = subprocess.Popen([*LAB, *command, "--out", str(tmp_path / "killed")], stdout=subprocess.DEVNULL)
+    try:
+        wait_for(lambda: run.poll() is not None or bool(Docker().nodes("cascade-lab-neighbour")), 300)
+    finally:
+        run.send_signal(signal.SIGKILL)
+    assert run.wait() == -signal.SIGKILL
+    assert lab("heal").code == 0
+    assert not Docker().nodes() + Docker().nodes("cascade-lab-neighbour")
+
+
 def test_the_cascade_really_happens(tmp_path: Path, up: Callable[[], None]) -> None:
     up()
     if engine.our_pid() is not None:

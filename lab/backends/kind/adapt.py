@@ -44,7 +44,14 @@ def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) ->
         sizing = Sizing(calibration=_calibrate(progress, cluster))
         if not may_correct(experiment):
             return sizing
-        pods = caps.pods_that_fit(sizing.calibration.use, shape, len(cluster.app_nodes), cluster.cores, experiment.workload.pods)
+        pods = caps.pods_that_fit(
+            sizing.calibration.use,
+            shape,
+            len(cluster.app_nodes),
+            cluster.cores,
+            experiment.workload.pods,
+            clusters=experiment.clusters.count,
+        )
         if pods == experiment.workload.pods:
             return _lower_core_cap(_reduce_system_share(progress, cluster, experiment, shape, sizing), shape)
     if "workload.pods" in experiment.user_set:

@@ -3,6 +3,7 @@
 import json
 import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -20,6 +21,7 @@ from lab.faults.fault import Fault
 from lab.platform import caps, components, overlays, sizing
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
+from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import OVERDUE_S, undo_commands
 from lab.runner.timeline import timeline, timeline_end_s
@@ -34,17 +36,22 @@ def lines(experiment: Experiment) -> Iterator[str]:
     Raises:
         Refused: this machine has not enough cores for the nodes' CPU caps.
     """
-    kind = config.main_config()
-    nodes = Nodes(_Offline().request, lambda: {name: name for name in kind.roles})
-    cluster = PlatformCluster(kind.name, paths.KUBECONFIG, kind.roles, nodes, SystemClock())
+    layout = experiment.clusters
+    configs = config.group_configs(layout) if layout.count > 1 else [config.main_config()]
+    roles = {node: role for each in configs for node, role in each.roles.items()}
+    nodes = Nodes(_Offline().request, lambda: {name: name for name in roles})
+    cluster = PlatformCluster(configs[0].name, paths.KUBECONFIG, roles, nodes, SystemClock())
+    further_apps = tuple(each.ports[config.APP_NODE_PORT] for each in configs[1 : layout.count_with_pods])
+    cluster.endpoints = replace(cluster.endpoints, further_apps=further_apps)
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
     yield from _platform(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
     context = observation.probe_context(unchanged, cluster, Kube(_Offline()))
-    for probe in standard_probes(context):
+    for probe in group_probes([context]) if layout.count > 1 else standard_probes(context):
         yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
-    yield f"watches: {', '.join(watch.name for watch in standard_watches(context))}"
+    watches = group_watches([context] * layout.count_with_pods) if layout.count > 1 else standard_watches(context)
+    yield f"watches: {', '.join(watch.name for watch in watches)}"
     yield from _phases(experiment, cluster)
     yield f"heal everything, and check it; write history, verdict and report in {FOLDER}"
 
@@ -60,13 +67,18 @@ class _Offline:
 
 
 def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
-    overlay, neighbour = Overlay.of(experiment), experiment.neighbour
+    overlay, neighbour, layout = Overlay.of(experiment), experiment.neighbour, experiment.clusters
+    pods_each = experiment.workload.pods // layout.count_with_pods
+    if layout.count > 1:
+        yield f"remove the lab's cluster, and create {layout.count} clusters until the run is over, each with its own gossip pool:"
+        for number, app_nodes in enumerate(layout.app_nodes_per_cluster, 1):
+            yield f"    cluster {number}: {f'{app_nodes} app nodes, {pods_each} pods' if app_nodes else 'only a control plane'}"
     if neighbour.pods:
         each = f"{neighbour.pods} pods each, {neighbour.pool} gossip pool"
         yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {each}"
     yield from _images(overlay)
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
-    manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, experiment.workload.pods)
+    manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, pods_each)
     yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
     if overlay.cpu_request_share:
         yield f"also let each pod request {overlay.cpu_request_share * len(cluster.app_nodes):.1%} of a node's allocatable CPU"
@@ -81,7 +93,9 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
         yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
         return
     yield from (f"adapt to this machine: {reason}" for reason in known.reasons)
-    planned = caps.plan(known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.usable_cores(), neighbour)
+    planned = caps.plan(
+        known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.usable_cores(), neighbour, clusters=layout.count
+    )
     yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
 
 
@@ -107,13 +121,13 @@ def _images(overlay: Overlay) -> Iterator[str]:
 def _phases(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
-    yield f"    {_load(experiment, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
+    yield f"    {_load(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
     for step in timeline(experiment):
         at = f"{experiment.steady_s + step.at_s:g} s:"
         if step.action == "begin-phase":
             yield f"{at} phase {step.name}"
         elif step.action == "flood":
-            yield f"{at} {_load(experiment, 'flood', experiment.flood_s)}"
+            yield f"{at} {_load(experiment, cluster, 'flood', experiment.flood_s)}"
         elif step.fault is not None:
             action = experiment.actions[step.fault]
             if step.action == "heal":
@@ -125,9 +139,9 @@ def _phases(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
                 yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
 
 
-def _load(experiment: Experiment, profile: str, duration_s: float) -> str:
+def _load(experiment: Experiment, cluster: PlatformCluster, profile: str, duration_s: float) -> str:
     """Return the command that sends the load, without this machine's folders."""
-    settings = LoadSettings.of(experiment.workload, FOLDER, 0.0)
+    settings = LoadSettings.of(experiment.workload, FOLDER, 0.0, cluster.endpoints)
     variables = [f"{name}={shlex.quote(value)}" for name, value in environment(settings, duration_s).items()]
     _, program, *rest = argv(profile, settings.host)
     return " ".join([*variables, shlex.join(["python", program.removeprefix(f"{paths.project()}/"), *rest])])

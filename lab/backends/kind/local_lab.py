@@ -56,15 +56,7 @@ def bring_lab_up(
         Refused: this machine does not meet the requirements.
         LabError: a part did not start.
     """
-    missing = [finding for finding in doctor.check_host(host()) if finding.level == "missing"]
-    if missing:
-        raise Refused(
-            "start the lab on this machine",
-            "; ".join(f"{f.subject}: {f.saw}" for f in missing),
-            "\n        ".join(f.fix for f in missing),
-        )
-    engine.ensure(console)
-    auto.ensure_images(console, mode, registry)
+    _ensure_engine_and_images(console, mode, registry)
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
@@ -74,6 +66,18 @@ def bring_lab_up(
         return bring_up.up(console, clusters[0], runtime, first)
 
 
+def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registry: str) -> None:
+    missing = [finding for finding in doctor.check_host(host()) if finding.level == "missing"]
+    if missing:
+        raise Refused(
+            "start the lab on this machine",
+            "; ".join(f"{f.subject}: {f.saw}" for f in missing),
+            "\n        ".join(f.fix for f in missing),
+        )
+    engine.ensure(console)
+    auto.ensure_images(console, mode, registry)
+
+
 def ensure_up(console: LabConsole, experiment: Experiment) -> None:
     """Start the lab for this experiment, unless it is running, complete and has current images.
 
@@ -81,11 +85,17 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
         LabError: the machine has too little memory for the experiment, or the lab does not start.
     """
     doctor.require_memory(experiment, engine.info(engine.find()))
+    registry = os.environ.get(REGISTRY_VARIABLE, "")
+    if experiment.clusters.count > 1:
+        console.line(
+            f"{experiment.clusters.count} clusters replace the lab's cluster, and are removed after the run. To remove the rest: lab down"
+        )
+        _ensure_engine_and_images(console, "auto", registry)
+        return
     if not bring_up.is_up():
         console.line(f"{startup_notice()}. To remove it later: lab down")
     elif not images.missing_image_share() and not bring_up.why_unusable(open_all()[0]):
         return
-    registry = os.environ.get(REGISTRY_VARIABLE, "")
     bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
 
 

@@ -9,6 +9,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters.clock import SystemClock
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster, open_all
+from lab.clusters.kind.group import ClusterGroup, remove_group
 from lab.core import paths
 from lab.core.errors import LabError, Refused
 from lab.core.progress import Progress
@@ -38,6 +39,11 @@ def first_workload(experiment: Experiment) -> bring_up.FirstWorkload:
     workload = experiment.workload
     overlay = Overlay(lines_per_request=workload.lines_per_request)
     return bring_up.FirstWorkload(overlay, workload.pods if overlay == Overlay.of(experiment) else 1)
+
+
+def cluster_for(experiment: Experiment, clusters: Sequence[KindCluster]) -> KindCluster:
+    """Return the lab's cluster from the result of `open_all`, or the group that replaces it if the experiment has several clusters."""
+    return ClusterGroup(clusters, experiment.clusters) if experiment.clusters.count > 1 else clusters[0]
 
 
 def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> None:
@@ -78,6 +84,9 @@ def reset_cluster(
     A damaged cluster is recreated, also in a second attempt if its services do not restart. Neighbours are created before the pods start,
     because that needs CPU.
     """
+    if isinstance(cluster, ClusterGroup):
+        cluster.start(progress, experiment.workload.pods, overlay, experiment.shape.kubelet_housekeeping_s)
+        return
     runtime = runtime_of(experiment)
     with contextlib.closing(cluster.kube()) as kube:
         why = bring_up.runtime_mismatch(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False)
@@ -104,8 +113,10 @@ def reset_cluster(
 
 
 def remove_neighbours(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
-    """Remove the neighbour clusters that a run has left, and return whether there were any."""
+    """Remove the neighbours that a run has left, or all clusters of a run with several, and return whether there were any."""
     main, *neighbours = clusters or open_all()
+    if remove_group(progress, [main, *neighbours]):
+        return True
     left = [cluster for cluster in neighbours if cluster.exists() or cluster.creating_pids()]
     for cluster in left:
         with progress.step(f"Removing {cluster.name}"):

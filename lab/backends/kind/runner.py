@@ -51,8 +51,8 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
         with live_view(console.rich) as view:
             outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, priority))
     finally:
-        if experiment.neighbour.pods:
-            _remove_neighbours(console)
+        if experiment.neighbour.pods or experiment.clusters.count > 1:
+            _remove_neighbours(console, is_group=experiment.clusters.count > 1)
     return judge_outcome(outcome, console)
 
 
@@ -68,7 +68,7 @@ def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
         claim_and_heal(Ledger(paths.LEDGER), clusters[0])
         prepare.build_images(console, clusters[0], experiment)
         prepare.remove_neighbours(console, clusters)
-        measured = adapt.measure(console, clusters[0], experiment)
+        measured = adapt.measure(console, prepare.cluster_for(experiment, clusters), experiment)
     save_to_cache(experiment, measured)
     return measured
 
@@ -95,10 +95,11 @@ def _report_incomplete(console: LabConsole, folder: Path) -> None:
         console.line(f"report of the incomplete run: {folder / 'report.html'}")
 
 
-def _remove_neighbours(console: LabConsole) -> None:
+def _remove_neighbours(console: LabConsole, *, is_group: bool) -> None:
     """Remove the neighbour, unless another run has started, which then does. Errors here must not hide the run's result."""
     try:
         with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
-            prepare.remove_neighbours(console)
+            if not (is_group and Ledger(paths.LEDGER).open_entries()):  # `lab heal` needs the nodes of a fault that is not healed.
+                prepare.remove_neighbours(console)
     except LabError as error:
         console.line(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")

@@ -1,7 +1,7 @@
 """Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import cached_property
 from pathlib import Path
 from statistics import fmean
@@ -16,6 +16,7 @@ from lab.checkers import trust
 from lab.checkers.links import nodes_not_ready
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_all
+from lab.clusters.kind.group import ClusterGroup
 from lab.core.errors import Aborted, Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
@@ -24,6 +25,7 @@ from lab.live.console import LabConsole
 from lab.platform import calibrate, caps, evictions, fidelity, neighbour, node_check, sizing
 from lab.platform.overlays import Overlay
 from lab.platform.sizing import Sizing
+from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.neighbour import NeighbourContext, by_pool, neighbour_probes, neighbour_watches
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
@@ -52,9 +54,10 @@ class KindWorld:
         self._requested = self._experiment = experiment
         self._given = given
         self._clusters = clusters or open_all()
-        self.cluster, *others = self._clusters
-        self._neighbours = others[: experiment.neighbour.clusters] if experiment.neighbour.pods else []
-        if not self.cluster.exists():
+        self.cluster = prepare.cluster_for(experiment, self._clusters)
+        self._group = self.cluster if isinstance(self.cluster, ClusterGroup) else None
+        self._neighbours = self._clusters[1 : 1 + experiment.neighbour.clusters] if experiment.neighbour.pods else []
+        if not self._group and not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
         self._measured_now = False
         self._checked: dict[str, Any] = {}
@@ -71,7 +74,8 @@ class KindWorld:
             self._console.line(line)
         with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
             prepare.build_images(self._console, self.cluster, self._requested)
-            prepare.remove_neighbours(self._console, self._clusters)
+            if not self._group:  # A group removes all other clusters when it starts.
+                prepare.remove_neighbours(self._console, self._clusters)
             if not self._requested.shape.capped:
                 return self._requested
             known = self._given or sizing.load_cached(self._requested, self.cluster.clock.utc())
@@ -83,7 +87,9 @@ class KindWorld:
         if kept := sorted(self._sizing.corrections.keys() & self._requested.user_set):
             self._console.line(f"Not adapted, because you set it: {', '.join(kept)}.")
         use = self._sizing.calibration.use
-        self._plan = caps.plan(use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour)
+        self._plan = caps.plan(
+            use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour, clusters=experiment.clusters.count
+        )
         if self._measured_now:  # A calibration that does not fit is not cached, because the host may have been busy.
             sizing.save_to_cache(self._requested, self._sizing)
         return experiment
@@ -125,10 +131,14 @@ class KindWorld:
         """Return the standard probes, that of the machine's idle CPU, and those of the neighbours."""
         nodes = self._checked.get("machine_check", {}).get("nodes", {}).values()
         idle = idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {node["cpus"][0] for node in nodes if len(node["cpus"]) == 1})
+        if self._group:
+            return [*group_probes([self._context, *self._further_contexts]), idle]
         return [*standard_probes(self._context), idle, *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other))]
 
     def watches(self) -> Sequence[Watch]:
         """Return the standard watches, and those of the neighbours."""
+        if self._group:
+            return group_watches([self._context, *self._further_contexts])
         return [*standard_watches(self._context), *(watch for other in self._neighbour_contexts for watch in neighbour_watches(other))]
 
     def load_generator(self, folder: Path) -> LoadGenerator:
@@ -141,6 +151,7 @@ class KindWorld:
         settings = {
             **({"caps": asdict(self._plan), **self._sizing.as_facts()} if experiment.shape.capped else {}),
             **self._checked,
+            **({"app_nodes_by_cluster": [member.app_nodes for member in self._group.members]} if self._group else {}),
             "timers": fidelity.timers_of(experiment),
             "workload": experiment.workload.model_dump(),
         }
@@ -158,15 +169,20 @@ class KindWorld:
 
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""
-        return observation.accounting(self._experiment, self.cluster, self._context.kube, self._context.topics)
+        further = [context.kube for context in self._further_contexts]
+        return observation.accounting(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
 
     @cached_property
     def _context(self) -> ProbeContext:
         return observation.probe_context(self._experiment, self.cluster, self.cluster.kube())
 
     @cached_property
+    def _further_contexts(self) -> list[ProbeContext]:
+        return [replace(self._context, kube=member.kube()) for member in self._group.members_with_pods[1:]] if self._group else []
+
+    @cached_property
     def _neighbour_contexts(self) -> list[NeighbourContext]:
-        _, running = by_pool(self.cluster.nodes.consul_agents, self._experiment.neighbour)
+        _, running = by_pool(self.cluster.nodes.consul_agents, self._experiment)
         return [
             NeighbourContext(number, other, other.kube(), other.agents_port, running) for number, other in enumerate(self._neighbours, 1)
         ]

@@ -79,11 +79,11 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         return False
     cluster.delete_tallies()  # They belong to an earlier cluster.
     first = first or FirstWorkload(overlays.Overlay.of(load_experiment("cascade")))
-    _create(progress, cluster, runtime or CONTAINERD, first)
-    with contextlib.closing(cluster.kube()) as kube, _with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
+    create_with_manifests(progress, cluster, runtime or CONTAINERD, first)
+    with contextlib.closing(cluster.kube()) as kube, with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
         wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
         kube.scale("app", first.pods)  # Pods that are scheduled earlier would crowd the nodes that are Ready first.
-        with _with_higher_cpu_weight(cluster.docker, _first_pod_node(progress, cluster, kube)):
+        with with_higher_cpu_weight(cluster.docker, _first_pod_node(progress, cluster, kube)):
             await_steady(cluster, kube, progress, first.pods, first.overlay)
         overlays.record_applied(kube, first.overlay.annotation)
     write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
@@ -150,7 +150,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: FirstWorkload) -> None:
+def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: FirstWorkload) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way pods are already scheduled when the nodes become ready.
@@ -177,7 +177,7 @@ def _create(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, firs
 
 
 @contextlib.contextmanager
-def _with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
+def with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
     """Give these nodes a higher CPU weight, and restore it on exit."""
     for node in nodes:
         docker.set_cpu_weight(node, PRIORITY_SHARES)

@@ -12,6 +12,7 @@ from ruamel.yaml import YAML
 from lab.adapters.docker import CLUSTER
 from lab.core import paths
 from lab.core.errors import Refused
+from lab.experiments.clusters import Clusters
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform.cluster import Role
 
@@ -20,6 +21,8 @@ COUNTERS = "/var/lib/docker/volumes/cascade-lab-node-agent/_data/tally"
 """kind-config.yaml mounts this folder for the pods' counters. The path is right for an engine with default settings."""
 NEIGHBOURS_MAX = 3
 """The lab's address ranges have room for this many neighbour clusters."""
+APP_NODE_PORT = 30080
+"""This is the NodePort of the app's service (manifests/workload)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +116,23 @@ def neighbour_config(number: int = 0) -> Config:
         for port in (port for node in document["nodes"] for port in node.get("extraPortMappings", ())):
             port["hostPort"] += number
     return Config(document)
+
+
+def group_configs(layout: Clusters) -> list[Config]:
+    """Return the configurations of a run with several clusters. All have the main cluster's timers and its kind of app node."""
+    main = main_config()
+    nodes_by_role = dict(zip(main.roles.values(), main.document["nodes"], strict=True))
+    control, core, app = (nodes_by_role[role] for role in ("control-plane", "core", "app"))
+    first, *further = layout.app_nodes_per_cluster
+    configs = [Config({**main.document, "nodes": [control, core, *[app] * first]})]
+    for index, app_nodes in enumerate(further):
+        neighbour = neighbour_config(index)
+        # The control plane forwards the ports, because it has no CPU cap and no fault.
+        ports = {**neighbour.ports, APP_NODE_PORT: main.ports[APP_NODE_PORT] + 1 + index}
+        mappings = [{"listenAddress": "127.0.0.1", "hostPort": port, "containerPort": node_port} for node_port, port in ports.items()]
+        nodes = [{**control, "extraPortMappings": mappings}, *[app] * app_nodes]
+        configs.append(Config({**main.document, "name": neighbour.name, "networking": neighbour.networking, "nodes": nodes}))
+    return configs
 
 
 def _with(runtime: NodeRuntime, node: dict[str, Any]) -> dict[str, Any]:

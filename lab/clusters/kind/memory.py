@@ -32,7 +32,8 @@ def needed_bytes_for(experiment: Experiment) -> int:
     """Return the memory that a run of this experiment needs."""
     workload, neighbour = experiment.workload, experiment.neighbour
     containers = sum(APP_NODES if shipper.per_node else workload.pods for shipper in workload.shippers[1:])
-    base_bytes = needed_bytes(workload.pods, workload.agents_per_pod, neighbour.clusters if neighbour.pods else 0, neighbour.pods)
+    further_clusters = neighbour.clusters if neighbour.pods else experiment.clusters.count - 1
+    base_bytes = needed_bytes(workload.pods, workload.agents_per_pod, further_clusters, neighbour.pods)
     return base_bytes + round(containers * COMPARED_SHIPPER_GIB * GIB)
 
 

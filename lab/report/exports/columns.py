@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from importlib import import_module
 from typing import Any
 
+from lab.checkers.blast_radius import ClusterResult
 from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
 from lab.core.paths import package_install_command
@@ -19,6 +20,7 @@ LINK_COLUMNS = ("world", "link", "title", "status", "fired_at_s", "after", "lag_
 
 LIMIT_COLUMNS = ("world", "name", "status", "series", "value", "max", "min", "reason")
 SHIPPER_COLUMNS = ("world", *(name for name in ShipperResult.model_fields if name != "missing_periods"))
+CLUSTER_COLUMNS = ("world", *(name for name in ClusterResult.model_fields if name != "pod_results"))
 
 PARQUET_COLUMN_TYPES = {
     "at_s": "float64",
@@ -52,7 +54,9 @@ def _result_rows(run: StoredRun, results: Iterable[object], names: Sequence[str]
 
 def export_csv(run: StoredRun) -> ExportedFiles:
     """Return the tables as CSV files (RFC 4180). A missing value is an empty field."""
+    radius = run.verdict.evidence.blast_radius
     return {
+        **({"clusters.csv": _csv_bytes(CLUSTER_COLUMNS, _result_rows(run, radius.clusters, CLUSTER_COLUMNS))} if radius else {}),
         "series.csv": _csv_bytes(SERIES_COLUMNS, series_rows(run)),
         "events.csv": _csv_bytes(EVENT_COLUMNS, event_rows(run)),
         "links.csv": _csv_bytes(LINK_COLUMNS, _result_rows(run, run.verdict.links, LINK_COLUMNS)),

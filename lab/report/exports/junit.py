@@ -129,6 +129,8 @@ def _suite_properties(run: StoredRun) -> dict[str, str]:
     git = header.get("git") or {}
     facts = {"run": run.name, "world": run.world, "seed": str(run.experiment.get("seed", "")), "commit": str(git.get("commit", "unknown"))}
     facts |= {f"lost_lines.{result.shipper}": str(result.lost) for result in run.verdict.shippers}
+    if radius := run.verdict.evidence.blast_radius:
+        facts |= {name: str(value) for name, value in radius.model_dump(exclude={"clusters"}, exclude_none=True).items()}
     return {**facts, "status": run.verdict.status, "verdict": run.verdict.verdict, **versions}
 
 

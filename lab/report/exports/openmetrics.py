@@ -79,6 +79,17 @@ def summary_metrics(run: StoredRun) -> Iterator[Metric]:
         yield build_gauge("shipper_lines", "Where the log lines of each shipper went.", fates)
         times = [({**run_labels, "shipper": result.shipper}, result.catch_up_s) for result in verdict.shippers]
         yield build_gauge("shipper_catch_up_seconds", "Time from Kafka's return until the shipper's backlog had arrived.", times)
+    if radius := verdict.evidence.blast_radius:
+        shares = {"all": radius.pods_down_share, "not_hit": radius.pods_not_hit_down_share}
+        down = [({**run_labels, "among": among}, share) for among, share in shares.items()]
+        yield build_gauge("pods_down_ratio", "Share of the pods that did not answer users for over 30 s.", down)
+        clusters = [({**run_labels, "cluster": str(result.cluster)}, result) for result in radius.clusters]
+        for name, field, meaning in (
+            ("nodes_lost", "nodes_lost", "App nodes of a cluster that were not Ready at some time."),
+            ("pods_down", "pods_down", "Pods of a cluster that did not answer users for over 30 s."),
+            ("recovered_after_seconds", "recovered_after_s", "Time from the end of the steady phase until a cluster had recovered."),
+        ):
+            yield build_gauge(f"cluster_{name}", meaning, [(labels, getattr(result, field)) for labels, result in clusters])
     yield from _request_metrics(run, run_labels)
 
 

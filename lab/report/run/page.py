@@ -14,8 +14,8 @@ from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe_event
-from lab.report.panels import NODE_COLOURS, ChartLine, Panel, build_panels, legend_rows
-from lab.report.run import chain, kube_log, machine, shippers
+from lab.report.panels import Panel, build_panels, legend_rows
+from lab.report.run import chain, clusters, kube_log, machine, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import status_board_context
 from lab.report.run.control import ControlRun
@@ -59,6 +59,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
             "figures": list(zip((tile[0] for tile in key_figures), SHORT_KEY_FIGURE_LABELS, strict=False)),
         },
         shippers=shippers.shipper_rows(verdict.shippers, time),
+        clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
         moves=pod_moves_context(history, time),
         timeline=timeline,
@@ -130,7 +131,7 @@ def render_live_report(run: PartialRun, version: str) -> str:
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
-        **dict.fromkeys(("result", "tiles", "shippers", "control", "moves", "log", "event_marks")),
+        **dict.fromkeys(("result", "tiles", "shippers", "clusters", "control", "moves", "log", "event_marks")),
         **run.template_variables,
     )
 
@@ -163,16 +164,8 @@ def _final_state(history: History, end_s: float) -> RunState:
 
 
 def _neighbour_panels(history: History) -> list[Panel]:
-    """Return the charts of the second cluster.
-
-    Its app node is named like the first cluster's core node, so it needs a colour other than grey.
-    """
-
-    def coloured(line: ChartLine) -> ChartLine:
-        return replace(line, tone=NODE_COLOURS[0]) if line.label.endswith("-worker") else line
-
-    charts = build_panels(neighbour_history(history))
-    return [replace(panel, id=f"neighbour-{panel.id}", lines=[coloured(line) for line in panel.lines]) for panel in charts]
+    """Return the charts of the second cluster."""
+    return [replace(panel, id=f"neighbour-{panel.id}") for panel in build_panels(neighbour_history(history))]
 
 
 def key_figure_tiles(verdict: Verdict) -> list[tuple[str, str, str]]:

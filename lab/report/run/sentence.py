@@ -13,6 +13,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, number, pluralize
 from lab.faults.table import ACTIONS
 from lab.history.history import History
+from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
 from lab.shippers.table import OWN_SHIPPER
 
@@ -24,6 +25,8 @@ LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
 
 def summarize_run(history: History, verdict: Verdict) -> str:
     """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
+    if verdict.evidence.blast_radius and verdict.verdict != "unknown":
+        return f"{describe_blast_radius(verdict.evidence.blast_radius)} {_describe_events(history, verdict)}"
     return f"{'Simulated: ' if is_simulated(history) else ''}{_lost_lines(verdict)}{_describe_events(history, verdict)}"
 
 

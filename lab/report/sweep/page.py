@@ -9,6 +9,7 @@ from typing import Any
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
+from lab.report.sweep.cluster_table import BLAST_RADIUS_FIGURES
 from lab.report.sweep.link_table import (
     count_runs_breaking_limit,
     count_runs_firing_link,
@@ -70,9 +71,9 @@ def render_page(
 
 
 def all_figures() -> list[Figure]:
-    """Return the figures of the chain, followed by the figures of the gossip pool."""
+    """Return the figures of the blast radius, the chain and the gossip pool."""
     pool_figures = [Figure(title, name, "", functools.partial(_pool_figure, path)) for title, name, path in COLUMNS]
-    return [*FIGURES, *pool_figures]
+    return [*BLAST_RADIUS_FIGURES, *FIGURES, *pool_figures]
 
 
 def lay_out_plot(figure: Figure, runs: PlottedRunsByVariant) -> dict[str, Any] | None:

@@ -7,7 +7,7 @@ from typing import Any
 
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
-from lab.report.sweep import link_table, pool_table
+from lab.report.sweep import cluster_table, link_table, pool_table
 
 SIMULATED_NOTICE = "SIMULATED: all figures are from a model, no containers ran."
 
@@ -28,7 +28,14 @@ def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVa
         fields: names of the varied fields.
         runs: the verdicts of each variant, keyed by its values.
     """
-    parts = ["**The chain**", "", *link_table.markdown_table(fields, runs), "", link_table.CAPTION]
+    parts = [
+        *cluster_table.markdown_section(fields, runs),
+        "**The chain**",
+        "",
+        *link_table.markdown_table(fields, runs),
+        "",
+        link_table.CAPTION,
+    ]
     measured = {values: [run.evidence for run in link_table.conclusive_verdicts(arm) if run.evidence.pool] for values, arm in runs.items()}
     if any(measured.values()):
         parts += ["", "**The gossip pool**, after the last kill", "", *pool_table.markdown_tables(fields, measured), "", pool_table.CAPTION]
@@ -43,7 +50,11 @@ def simulated_runs_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...]
 
 def container_runs_csv(fields: Sequence[str], runs: link_table.VerdictsByVariant) -> str:
     """Return CSV text with one line per run on containers."""
-    return _render_csv(fields, runs, lambda verdict: _run_csv_columns(verdict, pool_table.csv_columns(verdict.evidence)))
+    return _render_csv(
+        fields,
+        runs,
+        lambda verdict: _run_csv_columns(verdict, pool_table.csv_columns(verdict.evidence) | cluster_table.csv_columns(verdict)),
+    )
 
 
 def simulated_runs_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:

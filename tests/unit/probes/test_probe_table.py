@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from probe_fakes import Events, ignore, over_time, pod, sampled
 
-from lab.experiments.neighbour import Neighbour
+from lab.experiments.load import load_experiment
 from lab.platform.shipped import TopicFollower
 from lab.probes.neighbour import NeighbourContext, NeighbourWatch, by_pool, neighbour_probes, neighbour_watches
 from lab.probes.polling import FIRST_READING
@@ -102,8 +102,9 @@ def test_neighbour_probes_and_events_have_a_prefix(cluster, number, mark):
 
 def test_agents_are_expected_only_in_their_own_pool():
     everybody = {"app-1", "neighbour-app-1"}
-    assert [running_agents() for running_agents in by_pool(lambda: everybody, Neighbour(pods=5, pool="own"))] == [
-        {"app-1"},
-        {"neighbour-app-1"},
-    ]
-    assert [running_agents() for running_agents in by_pool(lambda: everybody, Neighbour(pods=5))] == [everybody, everybody]
+
+    def pools(*experiment):
+        return [running_agents() for running_agents in by_pool(lambda: everybody, load_experiment(*experiment))]
+
+    assert pools("shared-gossip", ["neighbour.pool=own"]) == pools("small-clusters") == [{"app-1"}, {"neighbour-app-1"}]
+    assert pools("shared-gossip") == pools("cascade") == [everybody, everybody]

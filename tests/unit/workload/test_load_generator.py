@@ -80,6 +80,17 @@ def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, s
     assert 0 < float(row["at_s"]) < time.monotonic()
 
 
+def test_a_host_that_hangs_does_not_take_the_requests_of_a_further_host(tmp_path, server, request):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        hanging, answering = (f"http://127.0.0.1:{port}" for port in (silent.getsockname()[1], server.server_port))
+        load = Load(LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_hosts=(answering,)))
+        request.addfinalizer(load.stop)
+        load.start("steady", 120)
+        eventually(lambda: len(rows(tmp_path)) >= 10)
+        first = rows(tmp_path)[:10]
+    assert {row["status"] for row in first} == {"200"}
+
+
 def test_unanswered_request_is_recorded_with_an_error(tmp_path, start):
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))

@@ -1,0 +1,42 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: small-clusters
+title: Several small clusters against one large cluster
+hypothesis: >-
+  Nodes stay Ready and pods stay where they are. The expectation, written before the first run: small clusters contain a local cause,
+  although a lost node raises the load of its neighbours more, and they do not help against a common cause.
+hypothesis_links: [3, 4]
+seed: 20190115
+
+# This file has the small clusters and the common cause. The local cause is the lost node of domino. All four combinations:
+#   lab sweep small-clusters --repeat 3 --vary clusters.split=false,true \
+#     --arm kafka --arm 'node: faults.0.fault=stress-node faults.0.freeze_kubelet=true'
+steady_s: 20
+outage_s: 75      # Kafka is away for as long as in cascade.
+recovery_s: 90
+metastable_after_s: 60
+
+clusters:
+  count: 3
+  app_nodes: 6
+  split: true
+
+# Each node has the pods and the load of a node in cascade.
+workload:
+  pods: 30
+  requests_per_s: 12
+  lines_per_request: 150
+
+shape:
+  cap_multiple: 1.25
+  cap_period_s: 0.5
+  pinned: true
+  core_cap_cores: 0.3
+
+faults:
+  - fault: pause-broker
+    inject_at_s: 0
+    heal_at_s: 75
+
+expected:
+  verdict: deviated
+  links: [3, 4]

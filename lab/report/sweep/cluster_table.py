@@ -1,0 +1,58 @@
+"""Builds the blast radius table of a sweep whose runs have several clusters."""
+
+import math
+from collections.abc import Sequence
+from functools import partial
+
+from lab.checkers.verdict import Verdict
+from lab.report.chain_figures import Figure, field_at_path, format_median
+from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, markdown_lines
+from lab.report.sweep.order_statistics import median_with_interval
+
+CLUSTERS_MAX = 4
+"""This is the upper limit of `clusters.count`."""
+CAPTION = (
+    "Each figure: median over the runs, with its interval. A pod is down if it and its replacements answer no request for over 30 s. "
+    "Recovery counts from the end of the steady phase; it is 0 s for an unaffected cluster, and `not seen` if the run ended first."
+)
+
+
+def _cluster_figure(index: int, field: str, verdict: Verdict) -> float | None:
+    clusters = verdict.evidence.blast_radius.clusters if verdict.evidence.blast_radius else []
+    if index >= len(clusters):
+        return None
+    value: float | None = getattr(clusters[index], field)
+    return {"unaffected": 0.0, "not recovered": math.inf}[clusters[index].outcome] if value is None else value
+
+
+BLAST_RADIUS_FIGURES = (
+    *(
+        Figure(title, name, "share", partial(field_at_path, path=f"evidence.blast_radius.{name}"))
+        for title, name in (("pods down", "pods_down_share"), ("pods down that no fault hit", "pods_not_hit_down_share"))
+    ),
+    *(
+        Figure(f"cluster {index + 1}: {title}", f"cluster{index + 1}_{field}", unit, partial(_cluster_figure, index, field))
+        for index in range(CLUSTERS_MAX)
+        for title, field, unit in (("nodes lost", "nodes_lost", ""), ("recovered after", "recovered_after_s", "s"))
+    ),
+)
+
+
+def markdown_section(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
+    """Return the lines of the table with its heading and caption, or none if no run has a blast radius."""
+    counted = {values: conclusive_verdicts(arm) for values, arm in runs.items()}
+    figures = [figure for figure in BLAST_RADIUS_FIGURES if any(figure.of(run) is not None for arm in counted.values() for run in arm)]
+    if not figures:
+        return []
+    titles = [*fields, "runs", *(figure.title for figure in figures)]
+    rows = [[*values, str(len(arm)), *(_format_cell(figure, arm) for figure in figures)] for values, arm in counted.items()]
+    return ["**The blast radius**", "", *markdown_lines(titles, rows), "", CAPTION, ""]
+
+
+def csv_columns(verdict: Verdict) -> dict[str, str]:
+    """Return the CSV columns of the figures that this run has."""
+    return {figure.name: f"{value:g}" for figure in BLAST_RADIUS_FIGURES if (value := figure.of(verdict)) is not None}
+
+
+def _format_cell(figure: Figure, runs: Sequence[Verdict]) -> str:
+    return format_median(median_with_interval([value for run in runs if (value := figure.of(run)) is not None]), figure.unit)
