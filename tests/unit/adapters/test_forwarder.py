@@ -19,7 +19,7 @@ def ends():
             here, there = spare.getsockname()[1], server.getsockname()[1]
         server.settimeout(30)
         far_end = [sys.executable, "-S", tunnel.__file__, str(there)]
-        script = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward({far_end}, {{{here}: {there}}}))"
+        script = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward_ports({far_end}, {{{here}: {there}}}))"
         patiently = Retrying(stop=stop_after_delay(30), wait=wait_fixed(0.05))
         with subprocess.Popen([sys.executable, "-c", script]) as near_end:
             yield server, lambda: patiently(socket.create_connection, ("127.0.0.1", here), 30)

@@ -13,14 +13,14 @@ from lab.core.paths import project
 ALONE = ["unshare", "--user", "--map-root-user", "--net"]
 ROUTE = """
 from agent import machine
-from agent.machine import blackhole, has_blackhole
+from agent.machine import set_blackhole_route, has_blackhole
 for present in (True, True, False, False):
-    blackhole("198.18.0.0/15", present=present)
+    set_blackhole_route("198.18.0.0/15", present=present)
     print(has_blackhole("198.18.0.0/15"), has_blackhole("198.20.0.0/15"))
 machine._PROTO_STATIC = 3  # Released versions created routes with this protocol.
-blackhole("198.18.0.0/15", present=True)
+set_blackhole_route("198.18.0.0/15", present=True)
 machine._PROTO_STATIC = 4
-blackhole("198.18.0.0/15", present=False)
+set_blackhole_route("198.18.0.0/15", present=False)
 print(has_blackhole("198.18.0.0/15"), False)
 """
 

@@ -83,7 +83,7 @@ blackhole 10.0.0.0/8
 
 
 def test_only_routes_into_the_range_count(monkeypatch):
-    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, attempt=lambda *_, **__: shell.ExitResult(0, ROUTES, "")))
+    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, ROUTES, "")))
     assert [line.split(" dev ")[1].split()[0] for line in firewall.routes(host.RANGE)] == ["fakeip", "tun0"]
 
 
