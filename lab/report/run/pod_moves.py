@@ -106,7 +106,12 @@ def find_node_losses(history: History) -> list[NodeLoss]:
 
 def describe_losses(losses: Sequence[NodeLoss], origin_s: float) -> list[str]:
     """Return one line for each loss, with what happened to the node's pods. Times count from `origin_s`."""
-    lines = [f"{_describe_loss(loss, origin_s)} {_describe_evictions(loss, origin_s)}" for loss in losses[:LOSSES_DESCRIBED_MAX]]
+    untracked = (pod.created_at_s for loss in losses for pod in loss.replacements if not pod.node and not pod.was_unschedulable)
+    complete_until_s = min(untracked, default=math.inf)
+    lines = [
+        f"{_describe_loss(loss, origin_s, complete_until_s)} {_describe_evictions(loss, origin_s)}"
+        for loss in losses[:LOSSES_DESCRIBED_MAX]
+    ]
     if later := losses[LOSSES_DESCRIBED_MAX:]:
         lines.append(f"From {_format_time(later[0].at_s - origin_s)} on, a node was lost {pluralize(len(later), 'more time')}.")
     return lines
@@ -133,10 +138,13 @@ def summarize_injected_loss(losses: Sequence[NodeLoss]) -> str:
     return f"{opening}; {short_node(others[0].node)}, which had been given {given}, was lost {when}{more}"
 
 
-def _describe_loss(loss: NodeLoss, origin_s: float) -> str:
+def _describe_loss(loss: NodeLoss, origin_s: float, complete_until_s: float) -> str:
+    """Say when a node was lost and what it had been given. After `complete_until_s`, the history may lack some of its pods."""
     opening = f"At {_format_time(loss.at_s - origin_s)}, {short_node(loss.node)} was lost{' again' if loss.is_repeat else ''}"
     if loss.is_injected:
         return f"{opening}; that was the fault."
+    if not loss.received and loss.at_s > complete_until_s:
+        return f"{opening}."
     if not loss.received:
         return f"{opening}; it had been given no replacement pod{' since its return' if loss.is_repeat else ''}."
     lag_s = loss.at_s - max(replacement.scheduled_at_s for replacement in loss.received)

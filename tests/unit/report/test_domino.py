@@ -89,6 +89,8 @@ def test_a_history_without_scheduling_events_shows_a_pod_that_started_after_its_
     first, second = describe_losses(find_node_losses(story.add(200, "pod", pod="new-0", node=SECOND, change="running").history()), STEADY)
     assert first.endswith("scheduled 1 to worker3; 3 not seen on a node.")
     assert "after it had been given a replacement pod" in second
+    unseen = domino().drop_kind("pod", change="scheduled").history()
+    assert "given" not in describe_losses(find_node_losses(unseen), STEADY)[1]
 
 
 def test_the_picture_has_an_arrow_for_each_wave():
