@@ -139,4 +139,4 @@ def _refuse_on_containers(experiment: Experiment) -> None:
         from lab.platform import components, overlays  # noqa: PLC0415  # They load the Kubernetes client.
 
         if components.can_render():  # Otherwise the run validates them, once it has fetched kubectl.
-            components.validate(overlays.Overlay.of(experiment))
+            components.validate(overlays.Overlay.from_experiment(experiment))

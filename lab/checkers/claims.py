@@ -4,8 +4,8 @@ from pydantic import Field
 
 from lab.checkers.links.consul_slow import read_ms_p99
 from lab.checkers.links.gossip_churn import gone_members, gone_share, steady_pool_size
-from lab.checkers.links.nodes_not_ready import lost_since
-from lab.checkers.links.pods_evicted import evicted_share
+from lab.checkers.links.nodes_not_ready import nodes_not_ready_since
+from lab.checkers.links.pods_evicted import evicted_pods_share
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import timed_values
@@ -42,8 +42,8 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     at_once = max((share - before for at_s, share in shares if times.is_judged(at_s)), default=None)
     pool = steady_pool_size(history, times)
     gone = len(gone_members(history, times)) / pool if pool else None
-    nodes = len(lost_since(history, times, times.from_release_s))
-    evicted = evicted_share(history, times)
+    nodes = len(nodes_not_ready_since(history, times, times.from_release_s))
+    evicted = evicted_pods_share(history, times)
     return Claims(
         nodes_not_ready_after_release=nodes,
         pods_evicted_share=evicted,

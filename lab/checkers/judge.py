@@ -44,8 +44,8 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     answer = merge_verdicts(
         hypothesis_links(links, header["experiment"]), doubts, conclusive=not (radius_doubts or trust.why_inconclusive(history))
     )
-    cost = trust.lab_cost(history)
-    status, _ = trust.end(history)
+    cost = trust.measure_lab_cost(history)
+    status, _ = trust.read_end_status(history)
     neighbour = judge_neighbour(history, times) if times else None
     sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
     findings = (
@@ -61,11 +61,11 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
             "reasons": [*doubts, *broken, *findings],
-            "warnings": trust.warnings(history, times, cost),
+            "warnings": trust.collect_warnings(history, times, cost),
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(links),
-            "logs": trust.logs(history),
+            "logs": trust.read_log_accounting(history),
             "shippers": shipper_results(history, times),
             "requests": None if requests is None else summarize_requests(requests, history, times),
             "fidelity": header.get("fidelity"),

@@ -21,11 +21,11 @@ from lab.history.history import History
 
 LATE_SHARE_MAX = 0.01
 """A larger share of late samples causes a warning. Late samples are marked but still valid."""
-LATE_SHARE_BUSY = 0.1
+LATE_SHARE_OF_BUSY_MACHINE = 0.1
 """A larger share of late samples means that the machine was busy with other work, because the nodes' caps normally leave enough CPU for
 the probes.
 """
-CPU_CORES_MAX = 0.05
+LAB_CPU_CORES_MAX = 0.05
 """If samples were late and the lab's own processes used more cores than this, the lab may have delayed them itself."""
 
 STOLEN_SHARE_MAX = 0.1
@@ -37,14 +37,14 @@ CAP_FACTOR_MAX = 6 / 5
 SYSTEM_SHARE_MAX, SYSTEM_SHARE_SURVIVED = 0.2, 1 / 3
 """Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
 
-PODS_WEIGHT = 96.0
+DEFAULT_PODS_WEIGHT = 96.0
 """This is the default for histories without `shape.pods_weight`."""
 WEIGHT_SHARE_MIN = 0.5
 """The pods must have this share of their intended weight. With the kubelet's default for 2 cores, no node is lost."""
 
 SATURATED_REASON = "the machine itself was saturated, so this run proves nothing about nodes"
 
-CORE_THROTTLED_MAX = 0.4
+CORE_NODE_THROTTLED_RATIO_MAX = 0.4
 """The core node may be throttled in this share of the steady phase's periods. Above it, Vault and Consul can fail before any app node is
 starved.
 """
@@ -72,7 +72,7 @@ class LabCost(VerdictPart):
     late_share: float = Field(ge=0, le=1)
 
 
-def logs(history: History) -> Logs | None:
+def read_log_accounting(history: History) -> Logs | None:
     """Return the log accounting of the run, if it has one."""
     if (event := history.last_event("accounting")) is None:
         return None
@@ -80,7 +80,7 @@ def logs(history: History) -> Logs | None:
     return Logs(lost=lines["dropped"] + lines["gone_with_pod"] + lines["unaccounted"], **lines)
 
 
-def lab_cost(history: History) -> LabCost:
+def measure_lab_cost(history: History) -> LabCost:
     """Return the lab's CPU use and its late samples. The counts come from the `lab` event, or from the samples if it is missing."""
     event = history.last_event("lab")
     samples = list(history.events_of("sample"))
@@ -101,20 +101,20 @@ def unknown_reasons(history: History, times: RunTimes | None, requests: Sequence
         reasons.append("no samples were taken")
     if requests is not None and not requests:
         reasons.append("no user requests were recorded")
-    return [*reasons, *_accounting_problems(logs(history))]
+    return [*reasons, *_accounting_problems(read_log_accounting(history))]
 
 
 def why_inconclusive(history: History) -> list[str]:
     """Return the reasons why the run proves nothing about the experiment, one sentence each."""
     missing = history.events_missing
     gap = [f"{missing:,} events are missing from the history: restore the file"] if missing else []
-    cost = lab_cost(history)
+    cost = measure_lab_cost(history)
     busy = (
         [f"this machine was busy with other work: {_describe_late_samples(cost)}; stop it, then run again"]
-        if cost.late_share > LATE_SHARE_BUSY
+        if cost.late_share > LATE_SHARE_OF_BUSY_MACHINE
         else []
     )
-    return [*gap, *without_effect(history), *busy, *_wrong_weights(history), *_node_loss_doubts(history)]
+    return [*gap, *_no_effect_reasons(history), *busy, *_wrong_weight_reasons(history), *_node_loss_doubts(history)]
 
 
 def _node_loss_doubts(history: History) -> list[str]:
@@ -160,13 +160,13 @@ def why_not_starved(history: History) -> list[str]:
     return [explain_surviving_nodes(share)] if share > SYSTEM_SHARE_MAX else []
 
 
-def _wrong_weights(history: History) -> list[str]:
+def _wrong_weight_reasons(history: History) -> list[str]:
     """Check the pods' CPU weight. Unless it is much larger than the kubelet's, a flood of logs starves the pods and not the node."""
     weights = _prepared_settings(history).get("cpu_weights")
     if weights is None:
         return []
     ratio = weights[PODS] / weights[KUBELET]
-    wanted = history.header["experiment"]["shape"].get("pods_weight", PODS_WEIGHT)
+    wanted = history.header["experiment"]["shape"].get("pods_weight", DEFAULT_PODS_WEIGHT)
     if ratio >= WEIGHT_SHARE_MIN * wanted:
         return []
     return [
@@ -177,7 +177,7 @@ def _wrong_weights(history: History) -> list[str]:
     ]
 
 
-def without_effect(history: History) -> list[str]:
+def _no_effect_reasons(history: History) -> list[str]:
     """Return a sentence for each fault or remedy that had no visible effect."""
     experiment = history.header["experiment"]
     faults = Counter(fault["fault"] for fault in experiment.get("faults", []))
@@ -189,12 +189,16 @@ def without_effect(history: History) -> list[str]:
     ]
 
 
-def warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
+def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
     """Return the warnings, which do not affect the verdict."""
-    sentences = [*_wrong_cap(history, times), *_core_throttled(history, times), *_saturation_warnings(history, times)] if times else []
-    if LATE_SHARE_MAX < cost.late_share <= LATE_SHARE_BUSY:
+    sentences = (
+        [*_wrong_cap_warnings(history, times), *_core_node_throttled_warnings(history, times), *_saturation_warnings(history, times)]
+        if times
+        else []
+    )
+    if LATE_SHARE_MAX < cost.late_share <= LATE_SHARE_OF_BUSY_MACHINE:
         sentences.append(_describe_late_samples(cost))
-        if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > CPU_CORES_MAX:
+        if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
             sentences.append(f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core")
     return [*sentences, *_steal_time_warnings(history)]
 
@@ -211,7 +215,7 @@ def _describe_late_samples(cost: LabCost) -> str:
     return f"{100 * cost.late_share:.1f} % of the samples were late ({cost.samples_late} of {cost.samples})"
 
 
-def _wrong_cap(history: History, times: RunTimes) -> list[str]:
+def _wrong_cap_warnings(history: History, times: RunTimes) -> list[str]:
     """Warn if the app nodes' cap is not the intended multiple of their use, which means that the machine changed after the calibration.
 
     A cap that is too high can only save nodes, so it does not endanger a run that lost some.
@@ -241,16 +245,16 @@ def _prepared_settings(history: History) -> dict[str, Any]:
     return next((dict(event["settings"]) for event in reversed(list(history.events_of("phase"))) if event.get("settings")), {})
 
 
-def _core_throttled(history: History, times: RunTimes) -> list[str]:
+def _core_node_throttled_warnings(history: History, times: RunTimes) -> list[str]:
     """Warn if the core node is already throttled in the steady phase, because Consul or Vault may then fail for that reason."""
     apps = history.targets("sidecar_cpu_cores")
     throttled = by_target(steady_samples(read_series(history, "node_throttled_ratio"), times))
     share = max((fmean(present_values(points) or [0.0]) for node, points in throttled.items() if node not in apps), default=0.0)
     why = f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods; Consul or Vault may have failed because of it"
-    return [f"{why}: use fewer pods, or raise shape.core_cap_cores"] if share > CORE_THROTTLED_MAX else []
+    return [f"{why}: use fewer pods, or raise shape.core_cap_cores"] if share > CORE_NODE_THROTTLED_RATIO_MAX else []
 
 
-def end(history: History) -> tuple[str, str]:
+def read_end_status(history: History) -> tuple[str, str]:
     """Return the status and reason of the last `end` event, or "interrupted" if there is none."""
     event = history.last_event("end")
     if event is None or event.get("status") not in {"completed", "aborted", "interrupted"}:
@@ -259,7 +263,7 @@ def end(history: History) -> tuple[str, str]:
 
 
 def _unfinished_reasons(history: History) -> list[str]:
-    status, reason = end(history)
+    status, reason = read_end_status(history)
     return [] if status == "completed" else [f"the run was {status}{': ' + reason if reason else ''}"]
 
 

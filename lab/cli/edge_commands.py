@@ -20,8 +20,8 @@ from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
 from lab.studies.edge.estimate import RUNS_MAX
-from lab.studies.edge.page import render_page
-from lab.studies.edge.result import Search
+from lab.studies.edge.page import render_edge_page
+from lab.studies.edge.result import SearchResult
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan
@@ -76,8 +76,8 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     study = Study("edge search", out or Path("runs") / f"edge-{name}{suffix}", spec.plan, experiments)
     console = terminal(on_stderr=as_json)
 
-    def publish(searches: Sequence[Search]) -> None:
-        write_atomically(study.folder / "edge.html", render_page(name, plan.changes, searches))
+    def publish(searches: Sequence[SearchResult]) -> None:
+        write_atomically(study.folder / "edge.html", render_edge_page(name, plan.changes, searches))
         write_atomically(study.folder / "edge.json", json.dumps(answer.as_json(name, where, searches), indent=1, ensure_ascii=False) + "\n")
         write_atomically(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
 
@@ -94,18 +94,18 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
         return
     if runner:
         with runner:
-            searches = search.on_containers(spec, study, runner, console, publish)
+            searches = search.search_on_containers(spec, study, runner, console, publish)
     else:
-        searches = search.in_simulator(spec, study, study.folder, console, publish)
+        searches = search.search_in_simulator(spec, study, study.folder, console, publish)
     _print_search_results(searches, study.folder, console, as_json=as_json)
     results = {answer.check_result(result, spec.at_least) for result in searches}
     if results != {"passed"}:
         raise typer.Exit(NOT_AS_EXPECTED_EXIT_CODE if "failure" in results else UNKNOWN_VERDICT_EXIT_CODE)
 
 
-def _print_search_results(searches: Sequence[Search], folder: Path, console: LabConsole, *, as_json: bool) -> None:
+def _print_search_results(searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:
     for result in searches:
-        console.line(f"{result.arm}: {answer.answer(result)}" if result.arm else answer.answer(result))
+        console.line(f"{result.arm}: {answer.describe_result(result)}" if result.arm else answer.describe_result(result))
         if hint := answer.describe_hint(result):
             console.line(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")

@@ -54,14 +54,14 @@ def why(
     history, verdict = read_and_judge(run)
     say = terminal().line
     if event is not None:
-        answers = [causes.why(history, verdict, event)]
+        answers = [causes.answer_question(history, verdict, event)]
     else:
         answers = [causes.explain_link(history, verdict, result.link) for result in verdict.links if result.status == "fired"]
     if is_simulated(history):
         say("simulated: figures from a model")
     for answer in answers:
-        say(*causes.lines(answer, history.origin_s))
-    say(causes.CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
+        say(*causes.explanation_lines(answer, history.origin_s))
+    say(causes.CAUSE_CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
     say(*causes.pod_move_lines(history, event))
 
 

@@ -30,14 +30,14 @@ LINES_PER_REQUEST = 20
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
 
 
-def _existing_link(link: int, info: ValidationInfo) -> int:
+def _require_existing_link(link: int, info: ValidationInfo) -> int:
     """Refuse a link that is not among the `links` of the context. Stored runs are read without them."""
     if info.context and link not in info.context["links"]:
         raise PydanticCustomError("unknown_link", "there is no such link")
     return link
 
 
-Link = Annotated[int, AfterValidator(_existing_link)]
+Link = Annotated[int, AfterValidator(_require_existing_link)]
 """A link is given by its number. `lab.experiments.load` passes the valid numbers as the context."""
 
 
@@ -177,7 +177,7 @@ class Expected(Strict):
 
 
 @dataclass(frozen=True, slots=True)
-class _Origin:
+class _ValueOrigin:
     """Records where the values of an experiment came from. Experiments with equal values are equal whatever their origin."""
 
     user_set: frozenset[str] = field(default=frozenset(), compare=False)
@@ -235,7 +235,7 @@ class Experiment(Strict):
         description="thresholds on measured series, such as SLOs; a broken limit fails the run, whatever the verdict",
     )
     expected: Expected
-    _origin: _Origin = PrivateAttr(_Origin())
+    _origin: _ValueOrigin = PrivateAttr(_ValueOrigin())
 
     @model_validator(mode="after")
     def _check_consistency(self) -> "Experiment":
@@ -244,7 +244,7 @@ class Experiment(Strict):
                 raise ValueError(f"faults.{number}.heal_at_s ({spec.heal_at_s:g}) must not be after outage_s ({self.outage_s:g})")
             if spec.fault == "churn-pods" and spec.pods_high != self.workload.pods:
                 raise ValueError(f"faults.{number}.pods_high ({spec.pods_high}) must be workload.pods ({self.workload.pods})")
-        for number, (earlier, later) in _overlapping(self.faults):
+        for number, (earlier, later) in _overlapping_faults(self.faults):
             raise ValueError(
                 f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before "
                 f"the heal of the {later.fault} before it ({earlier.heal_at_s:g})"
@@ -377,7 +377,7 @@ class Experiment(Strict):
     def with_user_set(self, paths: Iterable[str]) -> "Experiment":
         """Return a copy in which `user_set` has these paths."""
         copy = self.model_copy()
-        copy._origin = _Origin(frozenset(paths))
+        copy._origin = _ValueOrigin(frozenset(paths))
         return copy
 
     @property
@@ -386,7 +386,7 @@ class Experiment(Strict):
         return [*self.faults, *self.remedies]
 
 
-def _overlapping(faults: Sequence[Fault]) -> Iterator[tuple[int, tuple[Fault, Fault]]]:
+def _overlapping_faults(faults: Sequence[Fault]) -> Iterator[tuple[int, tuple[Fault, Fault]]]:
     """Yield the index and pair of faults of the same kind that overlap, because healing one would end both."""
     numbered = sorted(enumerate(faults), key=lambda item: item[1].inject_at_s)
     last: dict[str, Fault] = {}

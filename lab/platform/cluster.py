@@ -100,7 +100,8 @@ class PlatformCluster(Cluster):
         """
         kubectl = [str(cache() / "bin" / "kubectl"), "--kubeconfig", str(self.kubeconfig)]
         shell.run(
-            [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write(overlay, pods=0))], timeout_s=APPLY_ALLOWED_S
+            [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write_kustomization(overlay, pods=0))],
+            timeout_s=APPLY_ALLOWED_S,
         )
 
     def kube(self) -> Kube:

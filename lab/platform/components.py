@@ -48,7 +48,7 @@ def render(overlay: Overlay, pods: int = 0) -> list[Object]:
     Raises:
         Refused: kubectl is not installed, or kustomize rejects a component.
     """
-    objects = copy.deepcopy(_render_cached(overlay, overlays.fingerprint(overlay, paths.project() / "manifests")))
+    objects = copy.deepcopy(_render_cached(overlay, overlays.hash_overlay_files(overlay, paths.project() / "manifests")))
     for item in objects:
         if (item["kind"], item["metadata"]["name"]) == ("Deployment", "app"):
             item["spec"]["replicas"] = pods
@@ -156,7 +156,9 @@ def _require_images(item: Object) -> None:
 def _render_cached(overlay: Overlay, _fingerprint: str) -> list[Object]:
     """Run kustomize. The fingerprint is part of the cache key, so that an edited component is rendered again."""
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        result = shell.run_unchecked([kubectl(), "kustomize", str(overlays.write(overlay, 0, Path(folder)))], timeout_s=RENDER_TIMEOUT_S)
+        result = shell.run_unchecked(
+            [kubectl(), "kustomize", str(overlays.write_kustomization(overlay, 0, Path(folder)))], timeout_s=RENDER_TIMEOUT_S
+        )
     if result.code:
         cause = KUSTOMIZE_NOISE.sub("", result.err).strip()
         advice = next(

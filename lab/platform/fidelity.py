@@ -30,7 +30,7 @@ _CONSUL_NOTES = {
     "1.2.3": "what Target moved to after the incident",
     "1.22.3": "newer than the incident",
 }
-_FIDELITY = (
+_COMMON_NOTES = (
     "Real programs: Kubernetes 1.34.3 in kind, {runtime}, Kafka 4.3.1, Consul {consul} ({which}), {shipper} shippers, Locust.",
     (
         "Scaled down: 5 app nodes and some dozens of pods on one machine; Target had about 2,000 workloads in its largest "
@@ -55,24 +55,24 @@ _VAULT_NOTES: Mapping[Storage, str] = {
     "raft": "Vault 1.4.3, of 2020, stores its data on three instances with raft, without Consul",
 }
 
-_NO_KAFKA = "This run has no Kafka, no shipper and no logs, unlike described above."
-_DAEMONSET = "In this run pods write their lines to stdout, and a DaemonSet ships them from the node's log files."
-_LOGGING_DRIVER = (
+_NO_KAFKA_NOTE = "This run has no Kafka, no shipper and no logs, unlike described above."
+_DAEMONSET_NOTE = "In this run pods write their lines to stdout, and a DaemonSet ships them from the node's log files."
+_LOGGING_DRIVER_NOTE = (
     "In this run pods have no logging sidecar: they write their lines to stdout, and Docker's logging driver fluentd sends them to a "
     "collector on the node, which stands in for fluentd. Its buffer and the socket's are small, so that they fill within seconds."
 )
 _COMPARED_SHIPPERS_NOTE = (
     "In this run {count} shippers ship the same lines side by side. They share the machine, which lengthens their time to catch up."
 )
-_UNCAPPED = "In this run the nodes have no CPU caps and keep their default weights, unlike described above."
-_NO_CONSUL = "This run has no Consul, no Vault and no load balancer, unlike described above."
-_SHARED_POD = "In this run each pod has {agents} Consul agents in one container. Each is a member with its own name and port."
-_SLOW_GOSSIP = (
+_UNCAPPED_NOTE = "In this run the nodes have no CPU caps and keep their default weights, unlike described above."
+_NO_CONSUL_NOTE = "This run has no Consul, no Vault and no load balancer, unlike described above."
+_MANY_AGENTS_NOTE = "In this run each pod has {agents} Consul agents in one container. Each is a member with its own name and port."
+_SLOW_GOSSIP_NOTE = (
     "In this run gossip is slowed down: its intervals and time-outs are {times:g} times their defaults (0.2, 1 and 0.5 s), so "
     "that a small machine can "
     "carry a large pool; push/pull keeps its interval of 30 s or more."
 )
-_LOG_BURST = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
+_LOG_BURST_NOTE = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
 _BLOCKING_QUERIES_NOTE = (
     "In this run clients outside the cluster keep {watches} blocking queries for the app's instances open at the Consul servers."
 )
@@ -86,7 +86,7 @@ _EVICTION_FLAGS_NOTE = (
     "count as nodes of the zone."
 )
 _FROZEN_KUBELET_NOTE = "In this run a node is lost because its kubelet is frozen and busy processes use up its CPU; its pods keep running."
-_NEIGHBOUR = (
+_NEIGHBOUR_NOTE = (
     "In this run a second cluster with one control plane and one app node runs on the same machine. It has {pods} pods with the app and "
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
 )
@@ -94,7 +94,10 @@ _CLUSTERS = (
     "In this run {count} clusters share the machine, with {nodes} app nodes instead of 5. Kafka and the Consul servers of all gossip pools "
     "run on the first cluster's core node. Only the first pool is measured; Vault, the balancer and deploys are not."
 )
-_POOLS = {"shared": "the gossip pool of the first cluster and ask its Consul servers", "own": "their own pool, with one Consul server"}
+_POOL_DESCRIPTIONS = {
+    "shared": "the gossip pool of the first cluster and ask its Consul servers",
+    "own": "their own pool, with one Consul server",
+}
 _EXISTING_CLUSTER_NOTES = (
     (
         "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is "
@@ -129,17 +132,17 @@ def _eviction_notes(experiment: Experiment) -> list[str]:
     return [note for note, is_true in applies.items() if is_true]
 
 
-def on_existing(experiment: Experiment, app_nodes: int) -> list[str]:
+def notes_for_existing_cluster(experiment: Experiment, app_nodes: int) -> list[str]:
     """Return the fidelity statement of a run on an existing cluster."""
     workload, consul = experiment.workload, experiment.consul.version
     own = [
         sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul)
         for sentence in _EXISTING_CLUSTER_NOTES
     ]
-    return [*own, *on_kind(experiment)[len(_FIDELITY) :]]
+    return [*own, *notes_for_kind(experiment)[len(_COMMON_NOTES) :]]
 
 
-def on_kind(experiment: Experiment) -> list[str]:
+def notes_for_kind(experiment: Experiment) -> list[str]:
     """Return the fidelity statement of a run on kind, for histories and reports."""
     workload, consul, storage, neighbour = experiment.workload, experiment.consul.version, experiment.vault.storage, experiment.neighbour
     runtime, pods_weight = runtime_for(experiment.shape.runtime, workload.shipper), experiment.shape.pods_weight
@@ -153,15 +156,15 @@ def on_kind(experiment: Experiment) -> list[str]:
         "pods_weight": pods_weight,
         "cores_v2": pods_weight / WEIGHT_PER_CORE_V2,
     }
-    common = [sentence.format(**values) for sentence in _FIDELITY]
-    shared = [_SHARED_POD.format(agents=workload.agents_per_pod)] if workload.agents_per_pod > 1 else []
-    slow = [_SLOW_GOSSIP.format(times=workload.gossip_slowdown)] if workload.gossip_slowdown > 1 else []
-    collected = [_LOGGING_DRIVER if shipper.service else _DAEMONSET for shipper in workload.shippers if shipper.per_node][:1]
+    common = [sentence.format(**values) for sentence in _COMMON_NOTES]
+    shared = [_MANY_AGENTS_NOTE.format(agents=workload.agents_per_pod)] if workload.agents_per_pod > 1 else []
+    slow = [_SLOW_GOSSIP_NOTE.format(times=workload.gossip_slowdown)] if workload.gossip_slowdown > 1 else []
+    collected = [_LOGGING_DRIVER_NOTE if shipper.service else _DAEMONSET_NOTE for shipper in workload.shippers if shipper.per_node][:1]
     collected += [_COMPARED_SHIPPERS_NOTE.format(count=len(workload.shippers))] if len(workload.shippers) > 1 else []
-    absent = {_NO_KAFKA: workload.logging, _NO_CONSUL: workload.consul_and_vault, _UNCAPPED: experiment.shape.capped}
-    burst = [_LOG_BURST.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
+    absent = {_NO_KAFKA_NOTE: workload.logging, _NO_CONSUL_NOTE: workload.consul_and_vault, _UNCAPPED_NOTE: experiment.shape.capped}
+    burst = [_LOG_BURST_NOTE.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
     watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches)] if workload.watches else []
-    second = [_NEIGHBOUR.format(pods=neighbour.pods, pool=_POOLS[neighbour.pool])] if neighbour.pods else []
+    second = [_NEIGHBOUR_NOTE.format(pods=neighbour.pods, pool=_POOL_DESCRIPTIONS[neighbour.pool])] if neighbour.pods else []
     if (layout := experiment.clusters).count > 1:
         second.append(_CLUSTERS.format(count=layout.count, nodes=" + ".join(map(str, layout.app_nodes_per_cluster))))
     missing = [text for text, present in absent.items() if not present]

@@ -21,15 +21,15 @@ from lab.platform.gossip_key import gossip_file, gossip_key
 from lab.shippers import objects as shipper_objects
 from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, Shipper
 
-ANNOTATION = "cascade-lab/arm"
-MADE_FROM = "cascade-lab/manifests"
+OVERLAY_ANNOTATION = "cascade-lab/arm"
+FINGERPRINT_ANNOTATION = "cascade-lab/manifests"
 NOT_IN_OVERLAYS = ("coredns-patch.yaml", "existing", "neighbour")
 """These parts of manifests/ are only applied by `lab up`, on an existing cluster, or by runs with a neighbour."""
-UNFINISHED = "unfinished"
+CHANGE_UNFINISHED = "unfinished"
 """The annotation has this value during a change. No overlay has this name, so an interrupted change is repeated."""
-SECRET, SECRET_FILE = "gossip", "gossip.json"
+GOSSIP_SECRET, GOSSIP_SECRET_FILE = "gossip", "gossip.json"
 """This Secret and file hold the gossip key of servers and agents (manifests/mitigations/gossip-encryption)."""
-GOSSIP_MS = {"GOSSIP_INTERVAL": 200, "PROBE_INTERVAL": 1000, "PROBE_TIMEOUT": 500}
+GOSSIP_TIMER_DEFAULTS_MS = {"GOSSIP_INTERVAL": 200, "PROBE_INTERVAL": 1000, "PROBE_TIMEOUT": 500}
 """These are the defaults of the variables in manifests/factors/slow-gossip. Source: hashicorp/memberlist config.go, DefaultLANConfig."""
 FOLDER = paths.STATE / "arm"
 _DEFAULT_SHIPPERS = (SHIPPERS[DEFAULT_SHIPPER],)
@@ -65,12 +65,12 @@ class Overlay:
     cpu_request_millicores: int = 0
 
     @classmethod
-    def of(cls, experiment: Experiment) -> "Overlay":
+    def from_experiment(cls, experiment: Experiment) -> "Overlay":
         """Return the overlay of an experiment."""
         uses_key = experiment.consul.encryption != "off" or experiment.remedies
         is_honest = experiment.kubernetes.cpu_requests == "honest"
         return replace(
-            cls.of_workload(experiment.workload),
+            cls.from_workload(experiment.workload),
             consul=experiment.consul.version,
             encryption=experiment.consul.encryption if uses_key else "",
             shippers=experiment.workload.shippers,
@@ -82,7 +82,7 @@ class Overlay:
         )
 
     @classmethod
-    def of_workload(cls, workload: Workload) -> "Overlay":
+    def from_workload(cls, workload: Workload) -> "Overlay":
         """Return the overlay for calibrating the nodes: this workload with the default Consul and Vault.
 
         A shipper that is part of the node image is replaced by the default, so that the calibration works with any container runtime.
@@ -96,7 +96,7 @@ class Overlay:
         return () if self.shippers == _DEFAULT_SHIPPERS else tuple(shipper for shipper in self.shippers if not shipper.service)
 
     @property
-    def collects(self) -> bool:
+    def has_log_collectors(self) -> bool:
         """Return whether each app node has a pod that collects logs."""
         return any(shipper.per_node for shipper in self.shipper_pods)
 
@@ -110,22 +110,24 @@ class Overlay:
         return json.dumps(changed, sort_keys=True) if changed else ""
 
 
-def applied(kube: Kube) -> str:
+def read_applied_annotation(kube: Kube) -> str:
     """Return the annotation of the applied overlay."""
-    return _annotations_in(kube).get(ANNOTATION, "")
+    return _read_namespace_annotations(kube).get(OVERLAY_ANNOTATION, "")
 
 
 def is_applied(kube: Kube, overlay: Overlay) -> bool:
     """Return whether this overlay is applied, with the current content of its files."""
-    return {ANNOTATION: "", MADE_FROM: "", **_annotations_in(kube)}.items() >= annotations(overlay).items()
+    return {OVERLAY_ANNOTATION: "", FINGERPRINT_ANNOTATION: "", **_read_namespace_annotations(kube)}.items() >= namespace_annotations(
+        overlay
+    ).items()
 
 
-def annotations(overlay: Overlay) -> dict[str, str]:
+def namespace_annotations(overlay: Overlay) -> dict[str, str]:
     """Return the annotations of the namespace for this overlay."""
-    return {ANNOTATION: overlay.annotation, MADE_FROM: fingerprint(overlay, paths.project() / "manifests")}
+    return {OVERLAY_ANNOTATION: overlay.annotation, FINGERPRINT_ANNOTATION: hash_overlay_files(overlay, paths.project() / "manifests")}
 
 
-def fingerprint(overlay: Overlay, manifests: Path) -> str:
+def hash_overlay_files(overlay: Overlay, manifests: Path) -> str:
     """Return a hash of all files of an overlay, including the shippers' configs."""
     digest = hashlib.sha256()
     for folder in (manifests, *map(Path, overlay.components)):
@@ -139,11 +141,11 @@ def fingerprint(overlay: Overlay, manifests: Path) -> str:
     return digest.hexdigest()[:16]
 
 
-def _annotations_in(kube: Kube) -> dict[str, str]:
+def _read_namespace_annotations(kube: Kube) -> dict[str, str]:
     return dict(kube.get(f"{NAMESPACES}/{NAMESPACE}")["metadata"].get("annotations") or {})
 
 
-def storage(annotation: str) -> Storage:
+def vault_storage_of(annotation: str) -> Storage:
     """Return Vault's storage in the overlay with this annotation."""
     chosen: Storage = json.loads(annotation).get("vault", DEFAULT_STORAGE) if annotation else DEFAULT_STORAGE
     return chosen
@@ -151,24 +153,24 @@ def storage(annotation: str) -> Storage:
 
 def record_applied(kube: Kube, annotation: str) -> None:
     """Record the applied overlay in the cluster; "" stands for the default manifests."""
-    kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {ANNOTATION: annotation or None}}})
+    kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {OVERLAY_ANNOTATION: annotation or None}}})
 
 
-def apply(overlay: Overlay, kube: Kube, apply_objects: Callable[[Overlay], None]) -> None:
+def apply_overlay(overlay: Overlay, kube: Kube, apply_objects: Callable[[Overlay], None]) -> None:
     """Apply this overlay with 0 workload pods, through `apply_objects`. The caller restarts the pods of stateful sets.
 
     Raises:
         LabError: kubectl failed; the message has its output.
     """
-    record_applied(kube, UNFINISHED)
+    record_applied(kube, CHANGE_UNFINISHED)
     if overlay.encryption:  # The key comes before the servers, so that all of them start with the same key
         key = None if overlay.encryption == "off" else gossip_key(1)
-        kube.apply_secret(SECRET, {SECRET_FILE: gossip_file(key, verify=overlay.encryption != "on-without-verify")})
+        kube.apply_secret(GOSSIP_SECRET, {GOSSIP_SECRET_FILE: gossip_file(key, verify=overlay.encryption != "on-without-verify")})
     apply_objects(overlay)
     record_applied(kube, overlay.annotation)
 
 
-def write(overlay: Overlay, pods: int, folder: Path | None = None) -> Path:
+def write_kustomization(overlay: Overlay, pods: int, folder: Path | None = None) -> Path:
     """Write the overlay for `kubectl apply -k` with this number of workload pods, and return its folder."""
     folder = folder or FOLDER
     folder.mkdir(parents=True, exist_ok=True)
@@ -210,17 +212,17 @@ def kustomization(overlay: Overlay, manifests: Path, folder: Path, pods: int = 0
         ],
         "images": [{"name": "cascade-lab/consul", "newTag": overlay.consul}],
         "replicas": [{"name": "app", "count": pods}],
-        "patches": [_fingerprint_patch(overlay, manifests), *_number_patches(overlay)],
+        "patches": [_fingerprint_patch(overlay, manifests), *_workload_setting_patches(overlay)],
     }
 
 
 def _fingerprint_patch(overlay: Overlay, manifests: Path) -> dict[str, str]:
     """Return the patch that annotates the namespace with the overlay's hash."""
-    metadata = {"name": NAMESPACE, "annotations": {MADE_FROM: fingerprint(overlay, manifests)}}
+    metadata = {"name": NAMESPACE, "annotations": {FINGERPRINT_ANNOTATION: hash_overlay_files(overlay, manifests)}}
     return {"patch": json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})}
 
 
-def _number_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
+def _workload_setting_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
     """Yield the patches that pass the workload's numbers to its pods."""
     if overlay.cpu_request_millicores:
         # A request of the whole pod leaves its containers' weights as they are. It only moves weight within the cgroup of all pods, so
@@ -232,7 +234,7 @@ def _number_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
     if overlay.agents_per_pod > 1:
         yield env_patch("Deployment", "app", "consul", {"AGENTS": f"{overlay.agents_per_pod}"})
     if overlay.gossip_slowdown > 1:
-        times = {name: f"{usual_ms * overlay.gossip_slowdown:.0f}ms" for name, usual_ms in GOSSIP_MS.items()}
+        times = {name: f"{usual_ms * overlay.gossip_slowdown:.0f}ms" for name, usual_ms in GOSSIP_TIMER_DEFAULTS_MS.items()}
         yield from (env_patch(kind, name, "consul", times) for kind, name in (("Deployment", "app"), ("StatefulSet", "consul")))
 
 

@@ -86,11 +86,11 @@ class RollingRedeployment:
     def _distribute_key(self, kube: Kube, encryption: str, mark: str, *, verify: bool) -> None:
         """Put the key into the Secret, and wait until the servers' files have it."""
         text = gossip_file(gossip_key(1 if encryption == "same-key-everywhere" else 2), verify=verify)
-        kube.apply_secret(overlays.SECRET, {overlays.SECRET_FILE: text})
+        kube.apply_secret(overlays.GOSSIP_SECRET, {overlays.GOSSIP_SECRET_FILE: text})
         servers = kube.pods(label_selector("consul"))
         wanted = hashlib.sha256(text.get_secret_value().encode()).hexdigest()
         files = [
-            f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.SECRET}/{overlays.SECRET_FILE}"
+            f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.GOSSIP_SECRET}/{overlays.GOSSIP_SECRET_FILE}"
             for pod in servers
         ]
         began_s, attempts = self._cluster.clock.now_s(), 0
@@ -119,7 +119,7 @@ class RollingRedeployment:
 
 def _mark_changed(kube: Kube, mark: str) -> str:
     """Mark the cluster as changed, so that the next run applies its overlay again, and return the overlay's encryption."""
-    annotation = overlays.applied(kube)
+    annotation = overlays.read_applied_annotation(kube)
     overlay: dict[str, Any] = json.loads(annotation) if annotation else {}
     overlays.record_applied(kube, json.dumps({**overlay, "redeployed": mark}))
     return str(overlay.get("encryption", "off"))

@@ -239,7 +239,7 @@ def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]
     core = {**CORE_PODS, "vault": INSTANCE_COUNTS[overlay.vault]} if overlay.consul_and_vault else {"kafka": 1}
     if not overlay.logging:
         del core["kafka"]
-    return {COLLECTOR_NAME: len(cluster.app_nodes), **core} if overlay.collects else core
+    return {COLLECTOR_NAME: len(cluster.app_nodes), **core} if overlay.has_log_collectors else core
 
 
 @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
@@ -259,7 +259,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
         pods = _describe_remaining([pod for name in (COLLECTOR_NAME, *CORE_PODS) for pod in kube.pods(label_selector(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
 
-    overlays.record_applied(kube, overlays.UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
+    overlays.record_applied(kube, overlays.CHANGE_UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
     kube.delete(COLLECTORS)  # applying an overlay does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
@@ -267,7 +267,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
     wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
     with progress.step(f"Applying the overlay {overlay.annotation or 'with the default manifests'}"):
         restore_deployment(kube)
-        overlays.apply(overlay, kube, cluster.apply)
+        overlays.apply_overlay(overlay, kube, cluster.apply)
 
 
 def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str | None:

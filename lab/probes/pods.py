@@ -8,7 +8,7 @@ from lab.core.protocols import Emit, Probe, Reading
 from lab.probes.polling import SimpleProbe, missing
 from lab.probes.reflector import Reflector
 
-_SERIES = ("pods_running", "pods_pending", "pods_terminating", "evictions_total")
+_POD_COUNT_SERIES = ("pods_running", "pods_pending", "pods_terminating", "evictions_total")
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ def parse_pod(item: Object) -> Pod:
     )
 
 
-def changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
+def pod_state_changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
     """Return the changes between two states of a pod as (change, reason), in the order in which they happened."""
     happened = [("created", "")] if old is None else []
     if new.unschedulable and not (old and old.unschedulable):
@@ -113,7 +113,7 @@ class PodWatch(Reflector):
 
     def _update(self, item: Object, emit: Emit) -> None:
         uid, pod = item["metadata"]["uid"], parse_pod(item)
-        happened = changes(self._pods.get(uid), pod)
+        happened = pod_state_changes(self._pods.get(uid), pod)
         self._pods[uid] = pod
         self.evictions += any(change == "evicting" or (change, reason) == ("failed", "Evicted") for change, reason in happened)
         for change, reason in happened:
@@ -129,12 +129,12 @@ def _emit_change(emit: Emit, pod: Pod, change: str, reason: str) -> None:
     emit("pod", {"pod": pod.name, "node": pod.node, "change": change, "reason": reason})
 
 
-def pod_counts(watch: PodWatch) -> Probe:
+def pod_count_probe(watch: PodWatch) -> Probe:
     """Return a probe that counts pods by state, and evictions by a taint or a kubelet. Evictions come in waves, seconds apart."""
 
     def sample() -> list[Reading]:
         if watch.problem:
-            return missing(_SERIES, "lab", watch.problem)
+            return missing(_POD_COUNT_SERIES, "lab", watch.problem)
         pods = watch.pods()
         active = [pod for pod in pods if not pod.terminating]
         counts = (
@@ -143,6 +143,6 @@ def pod_counts(watch: PodWatch) -> Probe:
             len(pods) - len(active),
             watch.evictions,
         )
-        return [Reading(series, "lab", count) for series, count in zip(_SERIES, counts, strict=True)]
+        return [Reading(series, "lab", count) for series, count in zip(_POD_COUNT_SERIES, counts, strict=True)]
 
     return SimpleProbe("pods", interval_s=1.0, timeout_s=1.0, sample=sample)

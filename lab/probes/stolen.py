@@ -10,7 +10,7 @@ from lab.probes.polling import FIRST_READING, reason
 
 
 @dataclass(slots=True)
-class StolenProbe:
+class StealTimeProbe:
     """Measures `host_stolen_ratio`, the stolen share of all CPU time since the last reading. It is 0 on a physical machine.
 
     Args:

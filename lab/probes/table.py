@@ -30,9 +30,9 @@ from lab.probes.kube_events import EventWatch
 from lab.probes.lab import LabCpu
 from lab.probes.lb import balancer_answers, balancer_config
 from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, node_pressure, runtime_latency
-from lab.probes.pods import PodWatch, pod_counts
+from lab.probes.pods import PodWatch, pod_count_probe
 from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
-from lab.probes.stolen import StolenProbe
+from lab.probes.stolen import StealTimeProbe
 from lab.probes.tallies import TalliesProbe
 from lab.probes.vault import vault_health, vault_logins
 
@@ -95,14 +95,14 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
             else []
         ),
         node_health(context.ready, context.leases, clock),
-        pod_counts(context.pods),
+        pod_count_probe(context.pods),
         *(_consul_and_vault_probes(context) if context.consul_and_vault else []),
         CpuProbe(context.all_nodes, nodes.cpu, clock),
         runtime_latency(context.app_nodes, partial(_runtime_latency_s, context)),
         *_runtime_probes(context),
         *_log_probes(context),
         LabCpu(lambda: {**process_tree(os.getpid()), **nodes.agent_process_tree()}, clock),
-        StolenProbe(nodes.machine_cpu),
+        StealTimeProbe(nodes.machine_cpu),
     ]
 
 

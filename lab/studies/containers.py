@@ -132,7 +132,7 @@ class ContainerRunner:
     def _verify_inputs(self) -> None:
         tags = {image.tag for image in IMAGES if image.on != "build"} | ({image_of_part("locust").tag} if self._target else set())
         if components.can_render():  # a new machine gets kubectl and its images together
-            tags.update(*(prepare.images_to_load(Overlay.of(experiment)) for experiment in self._study.experiments.values()))
+            tags.update(*(prepare.images_to_load(Overlay.from_experiment(experiment)) for experiment in self._study.experiments.values()))
         local = containers.image_ids() if engine.find() else {}
         pushed = self._cluster.installation.digests if self._cluster else {}
         sources = {"the image": local, "the pushed image": pushed}

@@ -75,7 +75,7 @@ def test_all_members_join_the_encrypted_pool(guarded: WatchedRun) -> None:
     alive = [line["value"] for line in lines if line.get("series") == "members_alive"]
     assert max(value for value in alive if value is not None) == 2 + 3
     kube = Kube()
-    assert '"encryption": "on"' in overlays.applied(kube)
+    assert '"encryption": "on"' in overlays.read_applied_annotation(kube)
     kube.close()
 
 
@@ -158,8 +158,8 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
 
 
 def _key_file(cluster: Cluster, pod: Object) -> str:
-    folder = f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.SECRET}"
-    return cluster.nodes.read(pod["spec"]["nodeName"], f"{folder}/{overlays.SECRET_FILE}")
+    folder = f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.GOSSIP_SECRET}"
+    return cluster.nodes.read(pod["spec"]["nodeName"], f"{folder}/{overlays.GOSSIP_SECRET_FILE}")
 
 
 def _alive() -> int:

@@ -88,7 +88,7 @@ def test_up_starts_everything_and_a_second_call_changes_nothing(before: dict[str
     assert again.code == 0
     assert "was already running" in again.text
     with contextlib.closing(open_main().kube()) as kube:
-        assert overlays.is_applied(kube, overlays.Overlay.of(load_experiment("cascade")))  # `cascade` then needs no restart.
+        assert overlays.is_applied(kube, overlays.Overlay.from_experiment(load_experiment("cascade")))  # `cascade` then needs no restart.
     nodes.remove_build_leftovers()  # Every image build starts with this cleanup, which must not remove the nodes.
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 

@@ -123,7 +123,7 @@ def print_checks(console: LabConsole, results: Iterable[checks.Check]) -> None:
 
 def _experiment_objects(experiment: Experiment) -> list[Object]:
     """Return all objects of an experiment, with as many workload and Locust pods as it will run."""
-    overlay, support = Overlay.of(experiment), manifests.support_objects()
+    overlay, support = Overlay.from_experiment(experiment), manifests.support_objects()
     components.validate(overlay)
     for item in support:
         if (item["kind"], item["metadata"]["name"]) == ("Deployment", "load"):

@@ -82,10 +82,10 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
             if install.find_installation(kube) is None:
                 cleanup.callback(_uninstall, cluster, console)
             _install(cluster, kube, plan, console)
-            overlay = Overlay.of(experiments[0]) if experiments else Overlay()
+            overlay = Overlay.from_experiment(experiments[0]) if experiments else Overlay()
             if not install.has_platform(kube):  # A reset expects the platform's objects to exist.
                 cluster.delete_tallies()
-                overlays.apply(overlay, kube, cluster.apply)
+                overlays.apply_overlay(overlay, kube, cluster.apply)
                 cluster.mark_pristine(0)
             with cluster.forward_ports():
                 if not experiments:

@@ -74,7 +74,7 @@ class ExistingWorld:
         if cluster.pristine_pods() is None:
             reset.remove_workload(cluster, self._kube, self._progress)
             wait_until(self._progress, cluster.clock, "deleted pods to stop", self._describe_orphans, reset.SETTLE_ALLOWED_S)
-        reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.of(self._experiment))
+        reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.from_experiment(self._experiment))
         ready = f"{workers} pods for Locust"
         wait_until(
             self._progress,
@@ -118,7 +118,7 @@ class ExistingWorld:
             "Kafka": versions.KAFKA,
         }
         settings = {"cpu_left": cluster.cpu_left(), "registry": cluster.installation.registry, "workload": experiment.workload.model_dump()}
-        differences = fidelity.on_existing(experiment, len(cluster.app_nodes))
+        differences = fidelity.notes_for_existing_cluster(experiment, len(cluster.app_nodes))
         return {"host": host, "versions": programs, "settings": settings, "fidelity": differences}
 
     def logs_arrive(self, waited_s: float) -> bool:

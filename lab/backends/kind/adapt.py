@@ -110,7 +110,7 @@ def _share(progress: Progress, cluster: KindCluster, shape: Shape, calibration: 
 
 def _start(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
     """Start the workload without the changes that are compared under the same caps, such as components or Consul's version."""
-    prepare.reset_cluster(progress, cluster, experiment, Overlay.of_workload(experiment.workload))
+    prepare.reset_cluster(progress, cluster, experiment, Overlay.from_workload(experiment.workload))
     if experiment.workload.agents_per_pod > 1:
         calibrate.await_idle(cluster, progress)
 

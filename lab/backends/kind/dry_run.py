@@ -67,7 +67,7 @@ class _Offline:
 
 
 def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
-    overlay, neighbour, layout = Overlay.of(experiment), experiment.neighbour, experiment.clusters
+    overlay, neighbour, layout = Overlay.from_experiment(experiment), experiment.neighbour, experiment.clusters
     pods_each = experiment.workload.pods // layout.count_with_pods
     if layout.count > 1:
         yield f"remove the lab's cluster, and create {layout.count} clusters until the run is over, each with its own gossip pool:"

@@ -38,7 +38,7 @@ def first_workload(experiment: Experiment) -> bring_up.FirstWorkload:
     """Return what a new cluster should start with, so that the experiment needs no restart."""
     workload = experiment.workload
     overlay = Overlay(lines_per_request=workload.lines_per_request)
-    return bring_up.FirstWorkload(overlay, workload.pods if overlay == Overlay.of(experiment) else 1)
+    return bring_up.FirstWorkload(overlay, workload.pods if overlay == Overlay.from_experiment(experiment) else 1)
 
 
 def cluster_for(experiment: Experiment, clusters: Sequence[KindCluster]) -> KindCluster:
@@ -60,7 +60,7 @@ def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> No
 
 def build_images(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
     """Build the experiment's images that are not part of the default set. The images of the user's components must exist."""
-    overlay = Overlay.of(experiment)
+    overlay = Overlay.from_experiment(experiment)
     components.require_local_images(overlay)
     for tag in components.user_images(overlay):
         if image_id(tag) is None:

@@ -96,13 +96,13 @@ class KindWorld:
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
         """Start the pods, limit the nodes, and check the limits."""
-        cluster, experiment, overlay = self.cluster, self._experiment, Overlay.of(self._experiment)
+        cluster, experiment, overlay = self.cluster, self._experiment, Overlay.from_experiment(self._experiment)
         prepare.reset_cluster(self._console, cluster, experiment, overlay, self._neighbours)
         self._start_neighbours()
         self._checked = evictions.read_kubernetes_settings(cluster, experiment.kubernetes)
         if not experiment.shape.capped:
             return
-        if not self._measured_now or self._neighbours or overlay != Overlay.of_workload(experiment.workload):
+        if not self._measured_now or self._neighbours or overlay != Overlay.from_workload(experiment.workload):
             calibrate.await_idle(cluster, self._console, self._plan)
         cluster.limit(self._plan, experiment.shape)
         for other in self._neighbours:
@@ -123,7 +123,7 @@ class KindWorld:
         self._checked_settings()
         uses = calibrate.cpu_use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
         drift = fmean(uses.values()) / self._sizing.calibration.use_cores
-        comparable = self._given is None and Overlay.of(self._experiment) == Overlay.of_workload(self._experiment.workload)
+        comparable = self._given is None and Overlay.from_experiment(self._experiment) == Overlay.from_workload(self._experiment.workload)
         if comparable and not 1 / DRIFT_MAX <= drift <= DRIFT_MAX:
             sizing.save_to_cache(self._requested, None)
 
@@ -160,7 +160,7 @@ class KindWorld:
             "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
             "versions": program_versions.of_run(experiment, runtime.display_name),
             "settings": settings,
-            "fidelity": fidelity.on_kind(experiment),
+            "fidelity": fidelity.notes_for_kind(experiment),
         }
 
     def logs_arrive(self, waited_s: float) -> bool:

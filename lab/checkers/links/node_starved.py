@@ -6,7 +6,7 @@ from statistics import fmean
 from typing import Any
 
 from lab.checkers.conditions import is_unanswered
-from lab.checkers.links.nodes_not_ready import count_of_nodes
+from lab.checkers.links.nodes_not_ready import describe_node_count
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -102,7 +102,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
 def _describe_node_count(history: History, starved: Collection[str], sampled: int) -> str:
     """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)" for a large simulated run, which samples only a few."""
     total = len({event["node"] for event in history.events_of("node")}) if history.header.get("world") == "simulated" else sampled
-    return f"{len(starved)} of {sampled} sampled nodes (of {total:,})" if total > sampled else count_of_nodes(history, starved, sampled)
+    return (
+        f"{len(starved)} of {sampled} sampled nodes (of {total:,})" if total > sampled else describe_node_count(history, starved, sampled)
+    )
 
 
 def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:

@@ -9,7 +9,7 @@ from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
 from lab.history.history import History
 
-NAMED_MAX = 10
+NAMED_NODES_MAX = 10
 """A sentence names at most this many nodes. That covers all nodes of the lab; a simulated cluster has thousands."""
 
 
@@ -35,14 +35,16 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if never_ready:
         return LINK.result("unknown", f"not Ready in the steady phase: {join_names(never_ready)}")
     injected = injected_nodes(history)
-    lost = {node: bad for node, states in by_node.items() if node not in injected and (bad := _lost(states, times.steady_end_s))}
-    evidence = _evidence(lost, times) | ({"injected_nodes": injected} if injected else {})
-    common = {"steady": SteadyRange(low=0, high=0, n=len(by_node)), "peak": _most_at_once(lost), "evidence": evidence}
+    lost = {
+        node: bad for node, states in by_node.items() if node not in injected and (bad := _not_ready_intervals(states, times.steady_end_s))
+    }
+    evidence = _collect_evidence(lost, times) | ({"injected_nodes": injected} if injected else {})
+    common = {"steady": SteadyRange(low=0, high=0, n=len(by_node)), "peak": _most_nodes_lost_at_once(lost), "evidence": evidence}
     besides = f" besides {join_names(injected)}, whose loss was injected" if injected else ""
     if not lost:
         return LINK.result("quiet", f"no node was lost{besides}" if injected else f"all {len(by_node)} nodes stayed Ready", **common)
     fired_at_s = min(bad[0].begin_s for bad in lost.values())
-    reason = f"{count_of_nodes(history, lost, len(by_node))} became not Ready{besides}: {join_names(list(lost))}"
+    reason = f"{describe_node_count(history, lost, len(by_node))} became not Ready{besides}: {join_names(list(lost))}"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(lost, times), **common)
 
 
@@ -62,7 +64,7 @@ def first_loss_times_s(history: History, times: RunTimes) -> dict[str, float]:
     return first
 
 
-def count_of_nodes(history: History, affected: Collection[str], total: int) -> str:
+def describe_node_count(history: History, affected: Collection[str], total: int) -> str:
     """Return "3 of 5 app nodes" if only app nodes are affected, and otherwise "3 of 7 nodes".
 
     The app nodes are those with a log backlog. The simulator has no other nodes, so both worlds give the same count.
@@ -73,7 +75,7 @@ def count_of_nodes(history: History, affected: Collection[str], total: int) -> s
     return f"{len(affected):,} of {total:,} nodes"
 
 
-def lost_since(history: History, times: RunTimes, since_s: float) -> list[str]:
+def nodes_not_ready_since(history: History, times: RunTimes, since_s: float) -> list[str]:
     """Return the nodes that were not Ready at any time since `since_s`."""
     return [
         node
@@ -86,17 +88,17 @@ def _ready_in_steady(states: list[ReadyInterval], times: RunTimes) -> bool:
     return any(interval.ready == "True" and interval.begin_s < times.steady_end_s for interval in states)
 
 
-def _lost(states: list[ReadyInterval], since_s: float) -> list[ReadyInterval]:
+def _not_ready_intervals(states: list[ReadyInterval], since_s: float) -> list[ReadyInterval]:
     return [interval for interval in states if interval.ready != "True" and interval.begin_s >= since_s]
 
 
-def _most_at_once(lost: dict[str, list[ReadyInterval]]) -> float:
+def _most_nodes_lost_at_once(lost: dict[str, list[ReadyInterval]]) -> float:
     bad = [interval for intervals in lost.values() for interval in intervals if interval.begin_s < interval.end_s]
     begins, ends = sorted(interval.begin_s for interval in bad), sorted(interval.end_s for interval in bad)
     return float(max((bisect.bisect_right(begins, at_s) - bisect.bisect_right(ends, at_s) for at_s in begins), default=0))
 
 
-def _evidence(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> dict[str, object]:
+def _collect_evidence(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> dict[str, object]:
     since_s = times.from_release_s
     after_release = [node for node, bad in lost.items() if any(interval.end_s > since_s for interval in bad)]
     return {"nodes": sorted(lost), "nodes_after_release": after_release}
@@ -114,16 +116,16 @@ def ready_intervals(history: History, end_s: float) -> dict[str, list[ReadyInter
         states = changes.setdefault(event["node"], [])
         if event.at_s < end_s and (not states or states[-1][1] != event["ready"]):
             states.append((event.at_s, event["ready"]))
-    return {node: _join(states, end_s) for node, states in sorted(changes.items())}
+    return {node: _changes_to_intervals(states, end_s) for node, states in sorted(changes.items())}
 
 
 def join_names(nodes: Sequence[str]) -> str:
-    """Join the names. A long list is cut after `NAMED_MAX` names, followed by the number of the others."""
-    more = len(nodes) - NAMED_MAX
-    return ", ".join([*nodes[:NAMED_MAX], *([f"and {more:,} more"] if more > 0 else [])])
+    """Join the names. A long list is cut after `NAMED_NODES_MAX` names, followed by the number of the others."""
+    more = len(nodes) - NAMED_NODES_MAX
+    return ", ".join([*nodes[:NAMED_NODES_MAX], *([f"and {more:,} more"] if more > 0 else [])])
 
 
-def _join(changes: list[tuple[float, str]], end_s: float) -> list[ReadyInterval]:
+def _changes_to_intervals(changes: list[tuple[float, str]], end_s: float) -> list[ReadyInterval]:
     ends = [at_s for at_s, _ in changes[1:]] + [end_s]
     return [ReadyInterval(begin_s, until_s, ready) for (begin_s, ready), until_s in zip(changes, ends, strict=True)]
 

@@ -16,7 +16,7 @@ from lab.checkers.series import (
 from lab.history.history import History
 
 EVICTION_REASONS = ("DeletionByTaintManager", "TaintManagerEviction", "Evicted", "NodeLost", "NodeControllerEviction")
-RECOVERED_SHARE = 0.95
+RECOVERED_PODS_SHARE = 0.95
 """The link has recovered when this share of the steady pods runs, because two of 50 pods may just be restarting."""
 
 
@@ -26,13 +26,13 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if not present_values(samples_after_steady(counted, times)) and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
     names = eviction_times_s(history, times)
-    total = max(len(names), _counted(history, times))
-    pods = pods_in_steady(history, times)
+    total = max(len(names), _evictions_by_counter(history, times))
+    pods = steady_pod_count(history, times)
     by_fault = {"faults": ["stress-node"]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
     common = {
         "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
         "peak": float(total),
-        "evidence": {"evicted": total, "pods": pods, "share": evicted_share(history, times), **by_fault},
+        "evidence": {"evicted": total, "pods": pods, "share": evicted_pods_share(history, times), **by_fault},
     }
     if not total:
         return LINK.result("quiet", "no pod was evicted", **common)
@@ -51,21 +51,21 @@ def eviction_times_s(history: History, times: RunTimes) -> dict[str, float]:
     return first
 
 
-def evicted_share(history: History, times: RunTimes) -> float:
+def evicted_pods_share(history: History, times: RunTimes) -> float:
     """Return the share of the pods of the steady phase that were evicted, without evicted replacements."""
     names = eviction_times_s(history, times)
     before = {event["pod"] for event in history.events_of("pod") if event.at_s < times.steady_end_s}
-    total = len(before & names.keys()) if before else max(len(names), _counted(history, times))
-    return min(1.0, total / max(1, pods_in_steady(history, times)))
+    total = len(before & names.keys()) if before else max(len(names), _evictions_by_counter(history, times))
+    return min(1.0, total / max(1, steady_pod_count(history, times)))
 
 
-def pods_in_steady(history: History, times: RunTimes) -> int:
+def steady_pod_count(history: History, times: RunTimes) -> int:
     """Return the number of pods in the steady phase: the median sample, or without samples the number in the experiment."""
     running = series_percentile(steady_samples(read_series(history, "pods_running"), times), 0.5)
     return int(history.header["experiment"]["workload"]["pods"] if running is None else running)
 
 
-def _counted(history: History, times: RunTimes) -> int:
+def _evictions_by_counter(history: History, times: RunTimes) -> int:
     series = read_series(history, "evictions_total")
     before, later = present_values(steady_samples(series, times)), present_values(samples_after_steady(series, times))
     return int(max(later) - max(before, default=0)) if later else 0
@@ -77,11 +77,11 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
     usual = steady_range(running, times)
     if usual is None:
         return None
-    back = trailing_samples(samples_after_steady(running, times), fired_at_s, lambda pods: pods >= RECOVERED_SHARE * usual.low)
+    back = trailing_samples(samples_after_steady(running, times), fired_at_s, lambda pods: pods >= RECOVERED_PODS_SHARE * usual.low)
     return max([back[0].at_s, *eviction_times_s(history, times).values()]) if back else None
 
 
-def _describe(result: LinkResult, _: RunTimes) -> str:
+def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
     share, total, pods = result.evidence["share"], result.evidence["evicted"], result.evidence["pods"]
     return f"{min(total, round(share * pods)):,} of {pods:,} pods were evicted"
 
@@ -95,5 +95,5 @@ LINK = Link(
     causes=(3,),
     shown_by=("pod",),
     check=check,
-    describe=_describe,
+    describe=_describe_evictions,
 )

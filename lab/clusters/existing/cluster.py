@@ -61,7 +61,13 @@ class ExistingCluster(PlatformCluster):
                 kube.apply(item)
             kube.merge(
                 f"{NAMESPACES}/{NAMESPACE}",
-                {"metadata": {"annotations": {overlays.MADE_FROM: overlays.annotations(overlay)[overlays.MADE_FROM]}}},
+                {
+                    "metadata": {
+                        "annotations": {
+                            overlays.FINGERPRINT_ANNOTATION: overlays.namespace_annotations(overlay)[overlays.FINGERPRINT_ANNOTATION]
+                        }
+                    }
+                },
             )
 
     def cpu_left(self) -> dict[str, dict[str, float]]:

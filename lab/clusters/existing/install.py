@@ -72,7 +72,7 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
     }
     with contextlib.closing(cluster.kube()) as kube:
         if (previous := kube.find(f"{PATH_BY_KIND['ConfigMap']}/{INSTALLATION_CONFIGMAP}")) and previous["data"] != record:
-            overlays.record_applied(kube, overlays.UNFINISHED)  # The next reset applies the platform again, with the new settings.
+            overlays.record_applied(kube, overlays.CHANGE_UNFINISHED)  # The next reset applies the platform again, with the new settings.
         objects = [manifests.v1_object("ConfigMap", INSTALLATION_CONFIGMAP, data=record)]
         if pull_secret:
             content = {".dockerconfigjson": pull_secret}
@@ -103,7 +103,7 @@ def await_agents(progress: Progress, cluster: ExistingCluster) -> None:
 def has_platform(kube: ScopedKube) -> bool:
     """Return whether the platform's manifests have been applied."""
     annotations = kube.get(NAMESPACE_PATH)["metadata"].get("annotations", {})
-    return overlays.MADE_FROM in annotations and kube.find(f"{PATH_BY_KIND['Deployment']}/app") is not None
+    return overlays.FINGERPRINT_ANNOTATION in annotations and kube.find(f"{PATH_BY_KIND['Deployment']}/app") is not None
 
 
 def owned_objects(kube: ScopedKube) -> list[str]:
@@ -140,7 +140,9 @@ def uninstall(progress: Progress, cluster: ExistingCluster) -> list[str]:
         if RUN_LABEL in namespace["metadata"]["labels"]:
             kube.delete(NAMESPACE_PATH)
         else:
-            kube.merge(NAMESPACE_PATH, {"metadata": {"annotations": dict.fromkeys((overlays.ANNOTATION, overlays.MADE_FROM))}})
+            kube.merge(
+                NAMESPACE_PATH, {"metadata": {"annotations": dict.fromkeys((overlays.OVERLAY_ANNOTATION, overlays.FINGERPRINT_ANNOTATION))}}
+            )
             for kind in PATH_BY_KIND:
                 kube.delete_collection(kind, RUN_LABEL)
         wait_until(progress, CLOCK, "the lab's objects to be gone", lambda: ", ".join(_remaining_objects(kube)) or None, DELETE_TIMEOUT_S)

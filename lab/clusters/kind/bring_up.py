@@ -72,13 +72,13 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
-            applied = "" if why else overlays.applied(kube)
-        if why or applied == overlays.UNFINISHED:
+            applied = "" if why else overlays.read_applied_annotation(kube)
+        if why or applied == overlays.CHANGE_UNFINISHED:
             return recreate(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
-        cluster.open_vault(progress, overlays.storage(applied))  # A restarted pod is sealed.
+        cluster.open_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
         return False
     cluster.delete_tallies()  # They belong to an earlier cluster.
-    first = first or FirstWorkload(overlays.Overlay.of(load_experiment("cascade")))
+    first = first or FirstWorkload(overlays.Overlay.from_experiment(load_experiment("cascade")))
     create_with_manifests(progress, cluster, runtime or CONTAINERD, first)
     with contextlib.closing(cluster.kube()) as kube, with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
         wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
@@ -206,7 +206,9 @@ def _apply(kubeconfig: Path, first: FirstWorkload) -> None:
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write(first.overlay, pods=1))], timeout_s=READY_ALLOWED_S)
+    shell.run(
+        [*kubectl, "apply", "--server-side", "-k", str(overlays.write_kustomization(first.overlay, pods=1))], timeout_s=READY_ALLOWED_S
+    )
 
 
 def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str:

@@ -74,7 +74,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
             _link_table_row(result, verdict.links, causes.explain_link(history, verdict, result.link).path, time)
             for result in verdict.links
         ],
-        caveat=causes.CAVEAT,
+        caveat=causes.CAUSE_CAVEAT,
         logs=log_accounting_shares(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
         settings=settings_by_group(history),

@@ -17,7 +17,7 @@ from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
 from lab.shippers.table import OWN_SHIPPER
 
-WORDS_MAX = 30
+SUMMARY_WORDS_MAX = 30
 REASON_WORDS_MAX = 23
 LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
 """The summary names as many links as fit, in this order of importance to operators. Links that a user has added come first."""
@@ -27,7 +27,7 @@ def summarize_run(history: History, verdict: Verdict) -> str:
     """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
     if verdict.evidence.blast_radius and verdict.verdict != "unknown":
         return f"{describe_blast_radius(verdict.evidence.blast_radius)} {_describe_events(history, verdict)}"
-    return f"{'Simulated: ' if is_simulated(history) else ''}{_lost_lines(verdict)}{_describe_events(history, verdict)}"
+    return f"{'Simulated: ' if is_simulated(history) else ''}{_describe_lost_lines(verdict)}{_describe_events(history, verdict)}"
 
 
 def is_simulated(history: History) -> bool:
@@ -35,7 +35,7 @@ def is_simulated(history: History) -> bool:
     return bool(history.header.get("world") == "simulated")
 
 
-def _lost_lines(verdict: Verdict) -> str:
+def _describe_lost_lines(verdict: Verdict) -> str:
     if not (results := verdict.shippers):
         return ""
     worst, losers = max(results, key=lambda result: result.lost), sum(result.lost > 0 for result in results)
@@ -55,17 +55,17 @@ def _describe_events(history: History, verdict: Verdict) -> str:
     losses = find_node_losses(history) if "injected_nodes" in verdict.link(3).evidence else None
     if any(reason.startswith(SATURATED_REASON) for reason in verdict.reasons):
         return f"This run cannot be judged: {SATURATED_REASON}."
-    if times is None or (verdict.verdict == "unknown" and (losses is not None or not _fired(verdict))):
+    if times is None or (verdict.verdict == "unknown" and (losses is not None or not _any_link_fired(verdict))):
         return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
     if losses and any(loss.is_injected for loss in losses):
         return f"{summarize_injected_loss(losses)}{_describe_recovery(verdict, losses[0].at_s)}."
-    if not _fired(verdict):
+    if not _any_link_fired(verdict):
         return _describe_no_effect(history, times, verdict)
     fired = [result for result in verdict.links if result.status == "fired"]
     first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in LINKS_THAT_MUST_RECOVER), default=times.end_s)
     opening, outcome = _describe_fault(history, verdict, times, first_s), _describe_recovery(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
-    room = WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
+    room = SUMMARY_WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
     return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or 'nothing else left its steady state'}{outcome}."
 
 
@@ -112,10 +112,10 @@ def extra_sentences(verdict: Verdict) -> list[str]:
     """Return further sentences on the CPU margin of an existing cluster, on the pool after kills and on a second cluster."""
     evidence = verdict.evidence
     pool = [] if evidence.pool is None else [describe_pool(evidence.pool)]
-    return [*_margin(verdict), *pool, *([] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)])]
+    return [*_cpu_margin_sentences(verdict), *pool, *([] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)])]
 
 
-def _margin(verdict: Verdict) -> list[str]:
+def _cpu_margin_sentences(verdict: Verdict) -> list[str]:
     starved = verdict.link(2)
     if not (margin := starved.evidence.get("margin")):
         return []
@@ -131,7 +131,7 @@ def _shorten_reason(reason: str) -> str:
     return " ".join(words) if len(words) <= REASON_WORDS_MAX else f"{' '.join(words[:REASON_WORDS_MAX])} ..."
 
 
-def _fired(verdict: Verdict) -> bool:
+def _any_link_fired(verdict: Verdict) -> bool:
     return any(result.status == "fired" for result in verdict.links)
 
 

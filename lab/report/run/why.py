@@ -26,11 +26,11 @@ REPORTED_WITHIN_S = 1.0
 BACKLOG_SERIES = "log_backlog_bytes"
 
 
-WITHIN_S = 30.0
+EVIDENCE_WITHIN_S = 30.0
 """The sample that shows a link comes at most this long after it fired, which is three intervals of the slowest probe."""
 
 
-SAME_S = 1e-3
+TIME_TOLERANCE_S = 1e-3
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,10 +48,10 @@ class Explanation:
     path: Sequence[Event]
 
 
-def path(history: History, event: Event) -> list[Event]:
+def cause_chain(history: History, event: Event) -> list[Event]:
     """Return `event` and its chain of causes, back to a step of the timeline or the start of the run."""
     events = [event]
-    while events[-1].cause is not None and not _is_step(events[-1]):
+    while events[-1].cause is not None and not _is_step_begin(events[-1]):
         earlier = _cause_via_backlog(history, events[-1]) or event_by_seq(history, events[-1].cause)
         if earlier is None or earlier.seq >= events[-1].seq:  # A damaged history could have a loop.
             break
@@ -69,13 +69,15 @@ def _cause_via_backlog(history: History, event: Event) -> Event | None:
     if healed is None or newest is None or not {healed.seq, healed.cause} & {newest.seq, newest.cause}:
         return None
     if event.kind == "node" and event["ready"] != "True":
-        return _sample(reversed(_events_between(history, healed, event)), "lease_gap_s", event["node"])
+        return _first_sample(reversed(_events_between(history, healed, event)), "lease_gap_s", event["node"])
     if event.kind != "sample":
         return None
     if event["series"] == BACKLOG_SERIES:
         return healed
     backlog = (
-        _sample(_events_between(history, healed, event), BACKLOG_SERIES, event["target"]) if event["series"] in LINKS[2].shown_if else None
+        _first_sample(_events_between(history, healed, event), BACKLOG_SERIES, event["target"])
+        if event["series"] in LINKS[2].shown_if
+        else None
     )
     return backlog if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN else None
 
@@ -86,7 +88,7 @@ def _events_between(history: History, first: Event, last: Event) -> Sequence[Eve
     return history.events[begin:end]
 
 
-def _sample(events: Iterable[Event], series: str, target: str) -> Event | None:
+def _first_sample(events: Iterable[Event], series: str, target: str) -> Event | None:
     return next((event for event in events if event.kind == "sample" and event["series"] == series and event["target"] == target), None)
 
 
@@ -116,10 +118,10 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     answer += f": {result.reason}"
     if shown and (late_s := shown.at_s - result.fired_at_s) > REPORTED_WITHIN_S:
         answer += f". A link dates from the start of its condition; the first sample that proves it came {seconds(late_s)} later"
-    return Explanation(question, answer, path(history, shown) if shown else ())
+    return Explanation(question, answer, cause_chain(history, shown) if shown else ())
 
 
-def why(history: History, verdict: Verdict, question: str) -> Explanation:
+def answer_question(history: History, verdict: Verdict, question: str) -> Explanation:
     """Explain an event (`4420`, `#4420`), a link (`link3`), or the first problem of a node, a pod or a member.
 
     Raises:
@@ -131,14 +133,14 @@ def why(history: History, verdict: Verdict, question: str) -> Explanation:
         event = event_by_seq(history, int(question.removeprefix("#")))
         if event is None:
             raise Refused(f"explain event {question}", f"the history has events 0 to {len(history.events) - 1}", "choose one of them")
-        return Explanation(f"event {event.seq}", "", path(history, event))
+        return Explanation(f"event {event.seq}", "", cause_chain(history, event))
     event = _first_problem(history, question)
     if event is None:
         raise Refused(f"explain {question}", "the history has no problem of an object with this name", "lab why RUN lists what you can ask")
-    return Explanation(f"the first problem of {question}", "", path(history, event))
+    return Explanation(f"the first problem of {question}", "", cause_chain(history, event))
 
 
-def lines(answer: Explanation, origin_s: float) -> list[str]:
+def explanation_lines(answer: Explanation, origin_s: float) -> list[str]:
     """Format the explanation as text, each event with its cause below it. Times count from `origin_s`."""
     width = max((len(str(event.seq)) for event in answer.path), default=0)
     head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
@@ -155,14 +157,14 @@ def pod_move_lines(history: History, question: str | None) -> list[str]:
     return ["Lost nodes and their pods, in order of time:", *(f"  {line}" for line in describe_losses(losses, history.origin_s))]
 
 
-CAVEAT = (
+CAUSE_CAVEAT = (
     "Each line was caused by the one below it. For steps, faults and load this is certain; for events of the cluster, "
     "the latest earlier event on the same object is shown, which is likely but not proven."
 )
 """This note is printed below every explanation."""
 
 
-def _is_step(event: Event) -> bool:
+def _is_step_begin(event: Event) -> bool:
     return event.kind == "step" and event.get("state") == "begin"
 
 
@@ -173,12 +175,12 @@ def _evidence_of_cause(history: History, verdict: Verdict, result: LinkResult) -
 
 def _first_problem(history: History, name: str) -> Event | None:
     """Return the first problem of an object. The change itself is preferred to the Kubernetes event about it."""
-    problems = list(_problems(history, name))
+    problems = list(_problem_events(history, name))
     changes = (event for event in problems if event.kind != "kube_event" and event.at_s <= problems[0].at_s + REPORTED_WITHIN_S)
     return next(changes, problems[0] if problems else None)
 
 
-def _problems(history: History, name: str) -> Iterator[Event]:
+def _problem_events(history: History, name: str) -> Iterator[Event]:
     times = RunTimes.from_history(history)
     since_s = times.steady_end_s if times else 0.0
     for event in history.events:
@@ -195,9 +197,13 @@ def evidence_event(history: History, result: LinkResult) -> Event | None:
         return None
     names = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
     nodes = set(result.evidence.get("nodes", ()))
-    shown = [event for event in history.events if at_s - SAME_S <= event.at_s <= at_s + WITHIN_S and _is_evidence_for(event, names, nodes)]
+    shown = [
+        event
+        for event in history.events
+        if at_s - TIME_TOLERANCE_S <= event.at_s <= at_s + EVIDENCE_WITHIN_S and _is_evidence_for(event, names, nodes)
+    ]
     matching = [event for event in shown if event.kind == "sample" and _meets_condition(event, result)]
-    return min(matching or shown, key=lambda event: (round(event.at_s, 2), -_severity(event), event.seq), default=None)
+    return min(matching or shown, key=lambda event: (round(event.at_s, 2), -_sample_severity(event), event.seq), default=None)
 
 
 def is_problem(event: Event) -> bool:
@@ -220,7 +226,7 @@ def _is_evidence_for(event: Event, names: Collection[str], nodes: set[str]) -> b
     return event.kind in names and is_problem(event)
 
 
-def _severity(event: Event) -> float:
+def _sample_severity(event: Event) -> float:
     """Rank samples of the same time. A missing sample is worse than any value."""
     return math.inf if event.kind != "sample" or event["value"] is None else float(event["value"])
 

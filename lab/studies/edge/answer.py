@@ -7,27 +7,27 @@ from typing import Any
 
 from lab.core.formatting import NBSP, join_with_and, pluralize
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
-from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Threshold, round_to_two_digits
+from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Threshold, round_to_two_digits
 
 
-def answer(search: Search) -> str:
+def describe_result(search: SearchResult) -> str:
     """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and which runs disagree."""
-    return " ".join([*_survival(search), *_recovery(search), *_unknown_runs(search)])
+    return " ".join([*_survival_sentences(search), *_recovery_sentences(search), *_unknown_run_sentences(search)])
 
 
-def describe_hint(search: Search) -> str | None:
+def describe_hint(search: SearchResult) -> str | None:
     """Say where the simulator expected the edge and how many runs that saved, or return None if the simulator was not used."""
     if (saved := search.runs_saved()) is None:
         return None
-    hint = search.hints[NODES_LOST]
-    outside = "before this range" if search.axis.step(hint) < 0 else "beyond this range"
-    where = f"near {_with_unit(search, round_to_two_digits(hint))}" if search.axis.contains(hint) else outside
+    hint = search.hints[NODES_LOST_LINK]
+    outside = "before this range" if search.axis.step_of_value(hint) < 0 else "beyond this range"
+    where = f"near {_format_with_unit(search, round_to_two_digits(hint))}" if search.axis.contains(hint) else outside
     effect = f"{'costs' if saved < 0 else 'saves'} {pluralize(abs(saved), 'run')}"
     return f"The simulator expects the edge {where}. Starting there {effect} (computed)."
 
 
-def _survival(search: Search) -> Iterator[str]:
-    threshold, survived, first_loss = search.threshold(NODES_LOST), search.survived, search.first_loss
+def _survival_sentences(search: SearchResult) -> Iterator[str]:
+    threshold, survived, first_loss = search.threshold(NODES_LOST_LINK), search.survived, search.first_loss
     nodes = f"{'The simulated' if search.simulated else 'Your'} {search.node_noun}s"
     harshest, mildest = ("most", "least") if search.axis.is_rising else ("least", "most")
     if survived is not None:
@@ -38,69 +38,71 @@ def _survival(search: Search) -> Iterator[str]:
     else:
         yield f"No {'simulated ' if search.simulated else ''}run shows whether nodes are lost."
     if first_loss is not None:
-        yield f"With {_with_unit(search, first_loss)}, {_describe_harm(search, first_loss)}."
+        yield f"With {_format_with_unit(search, first_loss)}, {_describe_harm(search, first_loss)}."
     if threshold and threshold.exceptions:
         exceptions = _list_values(search, (value for value, _ in threshold.exceptions))
         yield f"That edge is not sharp: no {search.node_noun} was lost with {exceptions}."
 
 
-def _describe_harm(search: Search, value: float) -> str:
+def _describe_harm(search: SearchResult, value: float) -> str:
     """Say what happened in the first run that lost nodes with this value."""
-    verdict = next(run.verdict for run in search.runs if run.value == value and run.fired(NODES_LOST))
+    verdict = next(run.verdict for run in search.runs if run.value == value and run.link_fired(NODES_LOST_LINK))
     if search.has_injected_loss:
-        count = len(verdict.link(NODES_LOST).evidence["nodes"])
+        count = len(verdict.link(NODES_LOST_LINK).evidence["nodes"])
         return f"{pluralize(count, 'other node')} {'was' if count == 1 else 'were'} lost after the injected loss"
-    effects = [link for link in verdict.links if link.status == "fired" and 2 <= link.link < NO_RECOVERY]
+    effects = [link for link in verdict.links if link.status == "fired" and 2 <= link.link < NO_RECOVERY_LINK]
     first = min(effects, key=lambda link: link.fired_at_s or 0.0)
-    return ", then ".join(dict.fromkeys(re.split("[,:;] ", link.reason)[0] for link in (first, verdict.link(NODES_LOST))))
+    return ", then ".join(dict.fromkeys(re.split("[,:;] ", link.reason)[0] for link in (first, verdict.link(NODES_LOST_LINK))))
 
 
-def _recovery(search: Search) -> Iterator[str]:
-    threshold, outcomes = search.threshold(NO_RECOVERY), search.outcomes(NO_RECOVERY)
+def _recovery_sentences(search: SearchResult) -> Iterator[str]:
+    threshold, outcomes = search.threshold(NO_RECOVERY_LINK), search.outcomes(NO_RECOVERY_LINK)
     if threshold is None:
         return
     recovered = sum(not fired for _, fired in outcomes)
-    if 0 < recovered < len(outcomes) and outcomes == search.outcomes(NODES_LOST):
+    if 0 < recovered < len(outcomes) and outcomes == search.outcomes(NODES_LOST_LINK):
         yield "No run that lost nodes recovered by itself."
         return
     if threshold.value is None:
         yield f"The platform recovered by itself in {recovered} of {pluralize(len(outcomes), 'run')}."
     else:
         direction = "on" if search.axis.is_rising else "down"
-        yield f"From {_with_unit(search, threshold.value)} {direction}, the platform does not recover by itself."
+        yield f"From {_format_with_unit(search, threshold.value)} {direction}, the platform does not recover by itself."
     if exceptions := list(_recovery_exceptions(search, threshold)):
         yield f"Exceptions: it {', and it '.join(exceptions)}."
 
 
-def _recovery_exceptions(search: Search, threshold: Threshold) -> Iterator[str]:
+def _recovery_exceptions(search: SearchResult, threshold: Threshold) -> Iterator[str]:
     for outcome, verb in ((True, "did not recover"), (False, "recovered")):
         if values := [value for value, fired in threshold.exceptions if fired == outcome]:
             yield f"{verb} with {_list_values(search, values)}"
 
 
-def _unknown_runs(search: Search) -> Iterator[str]:
-    if unknown := [run for run in search.runs if run.fired(NODES_LOST) is None]:
+def _unknown_run_sentences(search: SearchResult) -> Iterator[str]:
+    if unknown := [run for run in search.runs if run.link_fired(NODES_LOST_LINK) is None]:
         yield f"Not counted: {pluralize(len(unknown), 'run')} without a clear result."
         if search.inconclusive:
             yield f"The search is not finished: {unknown[-1].verdict.reasons[0]}."
 
 
-def _with_unit(search: Search, value: float) -> str:
+def _format_with_unit(search: SearchResult, value: float) -> str:
     return f"{value:g}{NBSP}s" if search.field.endswith("_s") and not search.field.endswith("_per_s") else f"{value:g}"
 
 
-def _list_values(search: Search, values: Iterable[float]) -> str:
+def _list_values(search: SearchResult, values: Iterable[float]) -> str:
     return join_with_and(
-        [_with_unit(search, value) + (f" ({count} runs)" if count > 1 else "") for value, count in Counter(values).items()]
+        [_format_with_unit(search, value) + (f" ({count} runs)" if count > 1 else "") for value, count in Counter(values).items()]
     )
 
 
-def _describe_value(search: Search, value: float) -> str:
-    kafka_away = search.field == "outage_s" and any(run.fired(0) for run in search.runs)
-    return f"Kafka being away for {_with_unit(search, value)}" if kafka_away else f"{search.field} = {_with_unit(search, value)}"
+def _describe_value(search: SearchResult, value: float) -> str:
+    kafka_away = search.field == "outage_s" and any(run.link_fired(0) for run in search.runs)
+    return (
+        f"Kafka being away for {_format_with_unit(search, value)}" if kafka_away else f"{search.field} = {_format_with_unit(search, value)}"
+    )
 
 
-def check_result(search: Search, at_least: float | None) -> Outcome:
+def check_result(search: SearchResult, at_least: float | None) -> Outcome:
     """Return "failure" if a run lost nodes up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
     if at_least is None:
         return "error" if search.inconclusive else "passed"
@@ -108,37 +110,37 @@ def check_result(search: Search, at_least: float | None) -> Outcome:
     return "failure" if survives is False else "passed" if survives and not search.inconclusive else "error"
 
 
-def as_junit(experiment: str, world: str, searches: Sequence[Search], at_least: float | None) -> bytes:
+def as_junit(experiment: str, world: str, searches: Sequence[SearchResult], at_least: float | None) -> bytes:
     """Return `junit.xml` with one test case for each variant."""
     cases = []
     for search in searches:
         name = "the edge is found" if at_least is None else f"nodes survive {search.field}={at_least:g}"
-        cases.append(JunitCase(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), answer(search)))
+        cases.append(JunitCase(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), describe_result(search)))
     return render_junit_xml(f"{experiment}.edge", cases, {"world": world}, "\n".join(case.message for case in cases), {"time": "0.000"})
 
 
-def as_json(experiment: str, world: str, searches: Sequence[Search]) -> dict[str, Any]:
+def as_json(experiment: str, world: str, searches: Sequence[SearchResult]) -> dict[str, Any]:
     """Return the content of `edge.json`."""
     return {"experiment": experiment, "world": world, "arms": [_arm_as_json(search) for search in searches]}
 
 
-def _arm_as_json(search: Search) -> dict[str, Any]:
-    links = {"nodes_lost": NODES_LOST, "stays_down": NO_RECOVERY}
+def _arm_as_json(search: SearchResult) -> dict[str, Any]:
+    links = {"nodes_lost": NODES_LOST_LINK, "stays_down": NO_RECOVERY_LINK}
     return {
         "arm": search.arm,
         "field": search.field,
         "from": search.axis.harmless,
         "to": search.axis.harmful,
-        "answer": answer(search),
+        "answer": describe_result(search),
         "edges": {name: _threshold_as_json(search, link) for name, link in links.items()},
         "runs": [
-            {"value": run.value, **{name: run.fired(link) for name, link in links.items()}, "report": run.href} for run in search.runs
+            {"value": run.value, **{name: run.link_fired(link) for name, link in links.items()}, "report": run.href} for run in search.runs
         ],
         "runs_saved": search.runs_saved(),
     }
 
 
-def _threshold_as_json(search: Search, link: int) -> dict[str, Any] | None:
+def _threshold_as_json(search: SearchResult, link: int) -> dict[str, Any] | None:
     if (threshold := search.threshold(link)) is None:
         return None
     return {

@@ -5,14 +5,14 @@ from typing import Any
 
 from lab.core.formatting import number, pluralize
 from lab.report.template import render_template
-from lab.studies.edge.answer import answer, describe_hint
-from lab.studies.edge.estimate import Axis
-from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial, round_to_two_digits
+from lab.studies.edge.answer import describe_hint, describe_result
+from lab.studies.edge.estimate import SearchAxis
+from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial, round_to_two_digits
 
 AXIS_SECTIONS = 4
 
 
-def render_page(experiment: str, changes: Sequence[str], searches: Sequence[Search]) -> str:
+def render_edge_page(experiment: str, changes: Sequence[str], searches: Sequence[SearchResult]) -> str:
     """Return the page as HTML. The same input gives the same bytes."""
     return render_template(
         "edge.html.j2",
@@ -20,44 +20,51 @@ def render_page(experiment: str, changes: Sequence[str], searches: Sequence[Sear
         experiment=experiment,
         changes=", ".join(changes),
         field=searches[0].field,
-        rows=[_row(search) for search in searches],
+        rows=[_variant_context(search) for search in searches],
         total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=searches[0].simulated,
         node=searches[0].node_noun,
     )
 
 
-def _row(search: Search) -> dict[str, Any]:
+def _variant_context(search: SearchResult) -> dict[str, Any]:
     """Lay out one variant: a dot for each run, stacked in lanes, and a line for each threshold."""
     axis = search.axis
     dots: list[dict[str, Any]] = []
     for ordinal, run in enumerate(search.runs, 1):
-        x, (kind, outcome) = _x_percent(axis, run.value), _outcome(run, search.node_noun)
+        x, (kind, outcome) = _x_percent(axis, run.value), _dot_class_and_label(run, search.node_noun)
         lane = sum(abs(dot["x"] - x) < 1 for dot in dots)
         label = f"run {ordinal}, {search.field}={run.value:g}: {outcome}"
         dots.append({"x": x, "lane": lane, "kind": kind, "label": label, "href": run.href})
     marks = [
         {"x": _x_percent(axis, threshold.value), "kind": kind, "label": label}
         for link, kind, label in (
-            (NODES_LOST, "lost", f"no {search.node_noun} lost up to here"),
-            (NO_RECOVERY, "down", "no recovery from here on"),
+            (NODES_LOST_LINK, "lost", f"no {search.node_noun} lost up to here"),
+            (NO_RECOVERY_LINK, "down", "no recovery from here on"),
         )
         if (threshold := search.threshold(link)) and threshold.value is not None
     ]
-    inner = [round_to_two_digits(axis.value(axis.steps * section / AXIS_SECTIONS)) for section in range(1, AXIS_SECTIONS)]
+    inner = [round_to_two_digits(axis.value_at_step(axis.steps * section / AXIS_SECTIONS)) for section in range(1, AXIS_SECTIONS)]
     ticks = [(_x_percent(axis, value), number(value)) for value in (axis.harmless, *inner, axis.harmful)]
-    return {"arm": search.arm, "answer": answer(search), "hint": describe_hint(search), "dots": dots, "marks": marks, "ticks": ticks}
+    return {
+        "arm": search.arm,
+        "answer": describe_result(search),
+        "hint": describe_hint(search),
+        "dots": dots,
+        "marks": marks,
+        "ticks": ticks,
+    }
 
 
-def _outcome(run: Trial, node_noun: str) -> tuple[str, str]:
+def _dot_class_and_label(run: Trial, node_noun: str) -> tuple[str, str]:
     """Return the CSS class and the description of a run's dot."""
-    lost, down = run.fired(NODES_LOST), run.fired(NO_RECOVERY)
+    lost, down = run.link_fired(NODES_LOST_LINK), run.link_fired(NO_RECOVERY_LINK)
     if lost is None:
         return "unknown", "no clear result, not counted"
     recovery = {True: "did not recover by itself", False: "recovered", None: "not known whether it recovered"}[down]
     return ("down" if down else "lost" if lost else "survived"), f"{f'{node_noun}s lost' if lost else f'no {node_noun} lost'}, {recovery}"
 
 
-def _x_percent(axis: Axis, value: float) -> float:
+def _x_percent(axis: SearchAxis, value: float) -> float:
     """Return a value's position in percent of the width, on a logarithmic scale with a margin for values outside the range."""
-    return round(min(max(4 + 92 * axis.step(value) / axis.steps, 0), 100), 2)
+    return round(min(max(4 + 92 * axis.step_of_value(value) / axis.steps, 0), 100), 2)

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from typing import Literal
 
 from lab.checkers.verdict import Verdict
-from lab.studies.edge.estimate import Axis, Estimate, estimate, runs_needed
+from lab.studies.edge.estimate import SearchAxis, ThresholdEstimate, estimate_threshold, runs_needed
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
 
-NODES_LOST, NO_RECOVERY = 3, 10
+NODES_LOST_LINK, NO_RECOVERY_LINK = 3, 10
 """These are the numbers of the two links whose thresholds are searched."""
 
 
@@ -20,7 +20,7 @@ class Trial:
     verdict: Verdict
     href: str | None = None
 
-    def fired(self, link: int) -> bool | None:
+    def link_fired(self, link: int) -> bool | None:
         """Return whether the link fired, or None if the run cannot tell."""
         if self.verdict.verdict == "unknown":
             return None
@@ -43,7 +43,7 @@ class Threshold:
 
 
 @dataclass(frozen=True, slots=True)
-class Search:
+class SearchResult:
     """Holds the runs of one variant.
 
     Args:
@@ -57,24 +57,24 @@ class Search:
 
     arm: str
     field: str
-    axis: Axis
+    axis: SearchAxis
     runs: Sequence[Trial]
     hints: Mapping[int, float]
     simulated: bool = False
 
     def outcomes(self, link: int) -> list[tuple[float, bool]]:
         """Return the value of each conclusive run and whether the link fired, from harmless to harmful."""
-        outcomes = [(run.value, fired) for run in self.runs if (fired := run.fired(link)) is not None]
-        return sorted(outcomes, key=lambda outcome: (self.axis.step(outcome[0]), not outcome[1]))
+        outcomes = [(run.value, fired) for run in self.runs if (fired := run.link_fired(link)) is not None]
+        return sorted(outcomes, key=lambda outcome: (self.axis.step_of_value(outcome[0]), not outcome[1]))
 
-    def estimate(self, link: int) -> Estimate:
+    def estimate(self, link: int) -> ThresholdEstimate:
         """Estimate the value at which the link fires in half of the runs. Only the hint for lost nodes is used, as runs test no other."""
-        return estimate(self.axis, self.outcomes(link), self.hints.get(link) if link == NODES_LOST else None)
+        return estimate_threshold(self.axis, self.outcomes(link), self.hints.get(link) if link == NODES_LOST_LINK else None)
 
     @property
     def has_injected_loss(self) -> bool:
         """Return whether the fault itself takes nodes down. Only the loss of other nodes then counts as harm."""
-        return any("injected_nodes" in run.verdict.link(NODES_LOST).evidence for run in self.runs)
+        return any("injected_nodes" in run.verdict.link(NODES_LOST_LINK).evidence for run in self.runs)
 
     @property
     def node_noun(self) -> str:
@@ -84,13 +84,13 @@ class Search:
     @property
     def first_loss(self) -> float | None:
         """Return the most harmless value at which a run lost nodes, if any did."""
-        return next((value for value, lost in self.outcomes(NODES_LOST) if lost), None)
+        return next((value for value, lost in self.outcomes(NODES_LOST_LINK) if lost), None)
 
     @property
     def survived(self) -> float | None:
         """Return the most harmful value that was tried and up to which no run lost a node, if there is one."""
         survived = None
-        for value, lost in self.outcomes(NODES_LOST):  # at equal values, a loss sorts first
+        for value, lost in self.outcomes(NODES_LOST_LINK):  # at equal values, a loss sorts first
             if lost:
                 break
             survived = value
@@ -99,25 +99,25 @@ class Search:
     @property
     def inconclusive(self) -> bool:
         """Return whether the search has no conclusive run, or gave up because its last runs were all unknown."""
-        return all(run.fired(NODES_LOST) is None for run in self.runs[-RUN_ATTEMPTS_MAX:])
+        return all(run.link_fired(NODES_LOST_LINK) is None for run in self.runs[-RUN_ATTEMPTS_MAX:])
 
     def survives(self, value: float) -> bool | None:
         """Return whether the runs show that no node is lost up to this value, or None if they cannot tell yet."""
-        if self.first_loss is not None and self.axis.step(self.first_loss) <= self.axis.step(value):
+        if self.first_loss is not None and self.axis.step_of_value(self.first_loss) <= self.axis.step_of_value(value):
             return False
-        return True if self.survived is not None and self.axis.step(value) <= self.axis.step(self.survived) else None
+        return True if self.survived is not None and self.axis.step_of_value(value) <= self.axis.step_of_value(self.survived) else None
 
     def threshold(self, link: int) -> Threshold | None:
         """Return the link's threshold, or None without a conclusive run.
 
         For lost nodes it is `survived`, so that no loss lies before it. For recovery it is the estimate, rounded to two digits.
         """
-        outcomes, step = self.outcomes(link), self.axis.step
+        outcomes, step = self.outcomes(link), self.axis.step_of_value
         if not outcomes:
             return None
         if len({fired for _, fired in outcomes}) == 1:
             return Threshold("all" if outcomes[0][1] else "none", None, ())
-        if link == NODES_LOST:
+        if link == NODES_LOST_LINK:
             survived = self.survived
             exceptions = [(value, lost) for value, lost in outcomes if not lost and (survived is None or step(value) > step(survived))]
             return Threshold("all" if survived is None else "edge", survived, exceptions)
@@ -129,10 +129,10 @@ class Search:
 
     def runs_saved(self) -> int | None:
         """Compute how many runs the simulator's hint saves in a search without noise, or return None without a hint."""
-        if NODES_LOST not in self.hints or not self.outcomes(NODES_LOST):
+        if NODES_LOST_LINK not in self.hints or not self.outcomes(NODES_LOST_LINK):
             return None
-        edge = self.estimate(NODES_LOST).middle
-        return runs_needed(self.axis, edge) - runs_needed(self.axis, edge, self.hints[NODES_LOST])
+        edge = self.estimate(NODES_LOST_LINK).middle
+        return runs_needed(self.axis, edge) - runs_needed(self.axis, edge, self.hints[NODES_LOST_LINK])
 
 
 def round_to_two_digits(value: float) -> float:

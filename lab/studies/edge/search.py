@@ -19,8 +19,8 @@ from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.runner.timeline import timeline_end_s
-from lab.studies.edge.estimate import PRECISION, RUNS_MAX, RUNS_MIN
-from lab.studies.edge.result import NO_RECOVERY, NODES_LOST, Search, Trial
+from lab.studies.edge.estimate import PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
+from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
@@ -33,8 +33,8 @@ RUN_OVERHEAD_S = 120.0
 HINTS_FOLDER = "simulated"
 """This subfolder has the simulated runs that tell a search on kind where to start."""
 
-Hints = Mapping[Variant, Mapping[int, float]]
-Publish = Callable[[Sequence[Search]], None]
+HintsByArm = Mapping[Variant, Mapping[int, float]]
+PublishResults = Callable[[Sequence[SearchResult]], None]
 
 
 @dataclass(slots=True)
@@ -43,14 +43,14 @@ class _Bisection:
 
     spec: SearchSpec
     links: Sequence[int]
-    search: Search
+    search: SearchResult
     last_number: int = 0
     budget_used: int = 0
     unknown_in_a_row: int = 0
 
     def add(self, number: int, trial: Trial) -> None:
         """Add a run. An unknown run, and a stored run that was chosen for another range, use none of the budget."""
-        conclusive = trial.fired(NODES_LOST) is not None
+        conclusive = trial.link_fired(NODES_LOST_LINK) is not None
         if conclusive and trial.value == self._bisect():
             self.budget_used += 1
         self.unknown_in_a_row = 0 if conclusive else self.unknown_in_a_row + 1
@@ -66,30 +66,30 @@ class _Bisection:
 
     def _bisect(self) -> float | None:
         for position, link in enumerate(self.links, 1):
-            never_judged = link != NODES_LOST and not self.search.outcomes(link)  # An experiment may have no recovery phase.
+            never_judged = link != NODES_LOST_LINK and not self.search.outcomes(link)  # An experiment may have no recovery phase.
             if never_judged or self.budget_used >= position * RUNS_MAX:
                 continue
             if not (estimated := self.search.estimate(link)).converged:
                 return self.spec.rounded(estimated.next)
-            if link == NODES_LOST and (value := self._below_first_loss()):
+            if link == NODES_LOST_LINK and (value := self._below_first_loss()):
                 return value
         return None
 
     def _below_first_loss(self) -> float | None:
         """Return a value that narrows the gap below the first loss, if it is wide. An outlier can leave such a gap."""
         axis, survived, first_loss = self.spec.axis, self.search.survived, self.search.first_loss
-        if first_loss is None or axis.step(first_loss) <= 0:
+        if first_loss is None or axis.step_of_value(first_loss) <= 0:
             return None
         if survived is None:
             return axis.harmless
         middle = self.spec.rounded(math.sqrt(survived * first_loss))
-        is_wide = max(survived / first_loss, first_loss / survived) > PRECISION
+        is_wide = max(survived / first_loss, first_loss / survived) > PRECISION_FACTOR
         return middle if is_wide and axis.contains(middle) and middle not in (survived, first_loss) else None
 
 
-def _search(
-    spec: SearchSpec, hints: Hints, stored: Mapping[str, Trial], execute: Callable[[PlannedRun, float], Trial], publish: Publish
-) -> list[Search]:
+def _continue_search(
+    spec: SearchSpec, hints: HintsByArm, stored: Mapping[str, Trial], execute: Callable[[PlannedRun, float], Trial], publish: PublishResults
+) -> list[SearchResult]:
     """Continue the search of every arm from the stored runs. The arms take turns, because a machine changes over the hours.
 
     Args:
@@ -100,8 +100,10 @@ def _search(
         publish: is called with the results so far after each run, and at the end.
     """
     simulated = spec.plan.world == "sim"
-    links = (NODES_LOST, NO_RECOVERY) if simulated else (NODES_LOST,)
-    arms = {arm: _Bisection(spec, links, Search(arm.title, spec.field, spec.axis, (), hints.get(arm, {}), simulated)) for arm in spec.arms}
+    links = (NODES_LOST_LINK, NO_RECOVERY_LINK) if simulated else (NODES_LOST_LINK,)
+    arms = {
+        arm: _Bisection(spec, links, SearchResult(arm.title, spec.field, spec.axis, (), hints.get(arm, {}), simulated)) for arm in spec.arms
+    }
     for arm, bisection in arms.items():
         for number, name in sorted((int(name.partition("-")[0]), name) for name in stored):
             if spec.planned_run(arm, number, stored[name].value).folder == name:
@@ -117,7 +119,7 @@ def _search(
     return searches
 
 
-def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: Publish) -> list[Search]:
+def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: PublishResults) -> list[SearchResult]:
     """Search both thresholds in the simulator, and store the runs in `folder`.
 
     Raises:
@@ -131,7 +133,7 @@ def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConso
     simulator.ensure_compiled(console)
     folder.mkdir(parents=True, exist_ok=True)
     runs = {file.stem: run for file in folder.glob("[0-9]*-*.json") if (run := read_simulated_run(file))}
-    stored = {name: Trial(value, run.verdict) for name, run in runs.items() for value in _values_of(spec.field, run.settings)}
+    stored = {name: Trial(value, run.verdict) for name, run in runs.items() for value in _values_in_settings(spec.field, run.settings)}
     with console.step(f"Simulating {spec.plan.experiment}", TIMEOUT_S) as step:
 
         def execute(run: PlannedRun, value: float) -> Trial:
@@ -139,16 +141,18 @@ def in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConso
             study.verify_and_record_inputs()
             return Trial(value, simulate_and_store(folder, run, spec.experiment(run.variant, run.round)))
 
-        return _search(spec, {}, stored, execute, publish)
+        return _continue_search(spec, {}, stored, execute, publish)
 
 
-def _values_of(field: str, settings: Iterable[str]) -> Iterator[float]:
+def _values_in_settings(field: str, settings: Iterable[str]) -> Iterator[float]:
     return (
         float(value) for name, _, value in (setting.partition("=") for setting in settings) if parse_location(name) == parse_location(field)
     )
 
 
-def on_containers(spec: SearchSpec, study: Study, runner: "ContainerRunner", console: LabConsole, publish: Publish) -> list[Search]:
+def search_on_containers(
+    spec: SearchSpec, study: Study, runner: "ContainerRunner", console: LabConsole, publish: PublishResults
+) -> list[SearchResult]:
     """Search the threshold above which nodes are lost. The same runs show whether the platform recovers by itself.
 
     On kind the search starts at the simulator's estimate. The simulator does not know the nodes of an existing cluster, so there the search
@@ -174,20 +178,20 @@ def on_containers(spec: SearchSpec, study: Study, runner: "ContainerRunner", con
         verdict = runner.run(run, spec.experiment(run.variant, run.round), 0, [study.folder / name for name in stored])
         return Trial(value, verdict, f"{quote(run.folder)}/report.html")
 
-    return _search(spec, _hints(spec, study, console) if spec.plan.world == "kind" else {}, stored, execute, publish)
+    return _continue_search(spec, _simulate_hints(spec, study, console) if spec.plan.world == "kind" else {}, stored, execute, publish)
 
 
-def _hints(spec: SearchSpec, study: Study, console: LabConsole) -> Hints:
+def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> HintsByArm:
     """Return the simulator's estimate of each threshold, for the arms that it supports."""
     hints = {}
     for index, arm in enumerate(spec.arms):
         one_arm = replace(spec, plan=replace(spec.plan, world="sim", arms=spec.plan.arms[index : index + 1]), at_least=None)
         try:
-            (search,) = in_simulator(one_arm, study, study.folder / HINTS_FOLDER, console, lambda _: None)
+            (search,) = search_in_simulator(one_arm, study, study.folder / HINTS_FOLDER, console, lambda _: None)
         except LabError as error:
             console.line(f"{error.failure}, so this search starts in the middle of the range")
         else:
-            hints[arm] = {link: search.estimate(link).middle for link in (NODES_LOST, NO_RECOVERY) if search.outcomes(link)}
+            hints[arm] = {link: search.estimate(link).middle for link in (NODES_LOST_LINK, NO_RECOVERY_LINK) if search.outcomes(link)}
     return hints
 
 

@@ -8,7 +8,7 @@ from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, load_experiment, parse_location
-from lab.studies.edge.estimate import Axis
+from lab.studies.edge.estimate import SearchAxis
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
 
 
@@ -26,7 +26,7 @@ class SearchSpec:
 
     plan: StudyPlan
     source: ExperimentSource
-    axis: Axis
+    axis: SearchAxis
     is_integer: bool = False
     at_least: float | None = None
 
@@ -41,19 +41,19 @@ class SearchSpec:
         if others:
             raise Refused(f"use --vary {others[0]}", "an edge search varies one field", "compare values of another field with --arm")
         field, _, span = varied.partition("=")
-        ends = [_positive_number(text, field) for text in span.split("..")]
+        ends = [_parse_positive_number(text, field) for text in span.split("..")]
         if "..." in span or len(ends) != 2 or ends[0] is None or ends[1] is None or ends[0] == ends[1]:
             raise Refused(
                 f"use --vary {varied}", "it is not FIELD=FROM..TO with two positive numbers and two dots", "--vary outage_s=30s..5m"
             )
-        spec = cls(replace(plan, varied=(field,)), source, Axis(ends[0], ends[1]))
+        spec = cls(replace(plan, varied=(field,)), source, SearchAxis(ends[0], ends[1]))
         if any(parse_location(setting.partition("=")[0]) == parse_location(field) for arm in spec.arms for setting in arm.settings):
             raise Refused(f"use --vary {varied}", f"an arm also sets {field}", "give each field once")
         experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
         spec = replace(spec, is_integer=isinstance(field_value(experiments[0].model_dump(), field), int))
         if at_least is None:
             return spec
-        required = _positive_number(at_least, field)
+        required = _parse_positive_number(at_least, field)
         if required is None or not spec.axis.contains(required):
             raise Refused(
                 f"use --at-least {at_least}", f"it is not within --vary {varied}", "give a number in the range, or widen the range"
@@ -104,7 +104,7 @@ def field_value(experiment: dict[str, Any], field: str) -> float:
     raise Refused(f"vary {field} in steps", "it is not a number", "lab experiments fields lists every field")
 
 
-def _positive_number(text: str, field: str) -> float | None:
+def _parse_positive_number(text: str, field: str) -> float | None:
     """Parse a number, or a duration such as `5m` if the field is in seconds. The result has six digits, like a setting."""
     try:
         number: float | None = float(text)

@@ -66,14 +66,14 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
         ("", None, "consul"),
         ('{"vault": "raft"}', None, "raft"),
         ("", "12 of 40 pods not ready", "renew: 12 of 40 pods not ready"),
-        (overlays.UNFINISHED, None, "renew: a change of its manifests was interrupted"),
+        (overlays.CHANGE_UNFINISHED, None, "renew: a change of its manifests was interrupted"),
     ],
 )
 def test_vault_is_unsealed_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):
     seen = []
     monkeypatch.setattr(bring_up.host, "prepare", lambda _: None)
     monkeypatch.setattr(bring_up, "needs_recreate", lambda *_, keep: why)
-    monkeypatch.setattr(overlays, "applied", lambda _: carried)
+    monkeypatch.setattr(overlays, "read_applied_annotation", lambda _: carried)
     monkeypatch.setattr(bring_up, "recreate", lambda *call: seen.append(f"renew: {call[2]}"))
     cluster.kube = lambda: SimpleNamespace(close=lambda: None)
     cluster.open_vault = lambda _, storage: seen.append(storage)

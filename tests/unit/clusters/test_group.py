@@ -46,7 +46,7 @@ def docker(monkeypatch):
 def start(docker, experiment):
     group = prepare.cluster_for(experiment, clusters(docker))
     group.state = paths.STATE
-    prepare.reset_cluster(FakeProgress(), group, experiment, Overlay.of(experiment))
+    prepare.reset_cluster(FakeProgress(), group, experiment, Overlay.from_experiment(experiment))
     return group
 
 

@@ -40,7 +40,7 @@ class FakeKube:
     def __init__(self, clock):
         self.clock = clock
         app = {"spec": {"replicas": 20, "strategy": {"type": "Recreate"}, "template": {"metadata": {"annotations": {}}}}}
-        self.objects = {APP_PATH: app, NAMESPACE: {"metadata": {"annotations": overlays.annotations(overlays.Overlay())}}}
+        self.objects = {APP_PATH: app, NAMESPACE: {"metadata": {"annotations": overlays.namespace_annotations(overlays.Overlay())}}}
         self.sets, self.status, self.secrets = {}, {}, {}
         self.busy = self.largest_step = self.lost_until_s = self.counting_until_s = 0
         for name, replicas in {"app": 1, **CORE}.items():
@@ -119,7 +119,7 @@ class FakePlatform(ManagedCluster):
     balancer = consul
 
     def members(self):
-        slots = range(json.loads(overlays.applied(self.api) or "{}").get("agents_per_pod", 1))
+        slots = range(json.loads(overlays.read_applied_annotation(self.api) or "{}").get("agents_per_pod", 1))
         agents = [f"{pod['name']}-a{slot + 1}-0" for pod in self.api.sets["app"] for slot in slots]
         alive = dict.fromkeys([*agents, "consul-0", "consul-1", "consul-2"], "alive")
         return alive | self.stale if self.api.sets["consul"] == self.first_servers else alive

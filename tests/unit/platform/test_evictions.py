@@ -91,7 +91,7 @@ def test_the_flags_are_read_from_a_real_process():
 def honest_overlay(allocatable, *settings):
     experiment, names = load_experiment("domino", [HONEST, *settings]), list("abcde")
     kube = SimpleNamespace(nodes=lambda: [{"metadata": {"name": name}, "status": {"allocatable": {"cpu": allocatable}}} for name in names])
-    return evictions.with_cpu_request(Overlay.of(experiment), kube, names, experiment.workload.pods)
+    return evictions.with_cpu_request(Overlay.from_experiment(experiment), kube, names, experiment.workload.pods)
 
 
 @pytest.mark.parametrize(("allocatable", "multiple", "millicores"), [("2", 1.25, 320), ("16", 2, 1600), ("3500m", 1.4, 500)])
@@ -111,7 +111,7 @@ def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
             "spec"
         ]["template"]["spec"]
 
-    usual = pod_spec(Overlay.of(load_experiment("domino")))
+    usual = pod_spec(Overlay.from_experiment(load_experiment("domino")))
     unlimited = [{key: value for key, value in toleration.items() if key != "tolerationSeconds"} for toleration in usual["tolerations"]]
     assert unlimited != usual["tolerations"]
     assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {"tolerations": unlimited, "resources": {"requests": {"cpu": "320m"}}}
@@ -123,8 +123,8 @@ def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
 def test_each_setting_shares_the_calibration_of_cascade_and_is_stated(setting, note):
     experiment = load_experiment("domino", [setting])
     assert calibration_key(experiment) == calibration_key(load_experiment("cascade"))
-    assert Overlay.of_workload(experiment.workload) == Overlay.of(load_experiment("cascade"))
-    assert [note in " ".join(fidelity.on_kind(one)) for one in (experiment, load_experiment("domino"))] == [True, False]
+    assert Overlay.from_workload(experiment.workload) == Overlay.from_experiment(load_experiment("cascade"))
+    assert [note in " ".join(fidelity.notes_for_kind(one)) for one in (experiment, load_experiment("domino"))] == [True, False]
 
 
 @pytest.mark.parametrize(

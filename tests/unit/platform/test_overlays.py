@@ -10,7 +10,7 @@ from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
 from lab.images import versions
 from lab.platform import overlays
-from lab.platform.fidelity import on_kind
+from lab.platform.fidelity import notes_for_kind
 from lab.platform.overlays import Overlay
 from lab.shippers.table import SHIPPERS
 
@@ -29,7 +29,11 @@ from lab.shippers.table import SHIPPERS
 )
 def test_compared_settings_are_components_and_change_no_cpu_cap(settings, overlay, components, tmp_path):
     experiment = load_experiment("log-burst", settings)
-    assert (Overlay.of(experiment), Overlay.of_workload(experiment.workload), overlays.storage(overlay.annotation)) == (
+    assert (
+        Overlay.from_experiment(experiment),
+        Overlay.from_workload(experiment.workload),
+        overlays.vault_storage_of(overlay.annotation),
+    ) == (
         overlay,
         Overlay(),
         overlay.vault,
@@ -41,7 +45,7 @@ def test_compared_settings_are_components_and_change_no_cpu_cap(settings, overla
 
 
 def test_workload_numbers_become_container_variables(tmp_path):
-    overlay = Overlay.of_workload(Workload(lines_per_request=300, agents_per_pod=10, gossip_slowdown=4))
+    overlay = Overlay.from_workload(Workload(lines_per_request=300, agents_per_pod=10, gossip_slowdown=4))
     patches = " ".join(patch["patch"] for patch in overlays.kustomization(overlay, tmp_path, tmp_path)["patches"])
     for variable, value in {"LINES_PER_REQUEST": "300", "AGENTS": "10", "GOSSIP_INTERVAL": "800ms"}.items():
         assert json.dumps({"name": variable, "value": value}) in patches
@@ -53,10 +57,10 @@ def test_changed_manifest_or_component_invalidates_the_applied_overlay(kube, tmp
     for path in (Path("mine/kustomization.yaml"), Path(file)):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("kind: Component\n")
-    overlay = Overlay.of(load_experiment("log-burst", ["components=[mine]", "vault.storage=raft"]))
+    overlay = Overlay.from_experiment(load_experiment("log-burst", ["components=[mine]", "vault.storage=raft"]))
     assert overlays.kustomization(overlay, tmp_path, tmp_path / "arm")["components"][-1] == "../mine"
     monkeypatch.setattr(paths, "project", lambda: tmp_path)
-    for annotations in (None, overlays.annotations(overlay)):
+    for annotations in (None, overlays.namespace_annotations(overlay)):
         kube.merge("/api/v1/namespaces/lab", {"metadata": {"annotations": annotations}})
         assert (overlays.is_applied(kube, overlay), overlays.is_applied(kube, Overlay())) == (bool(annotations), False)
     Path(file).write_text("kind: Deployment\n")
@@ -79,5 +83,5 @@ def test_changed_manifest_or_component_invalidates_the_applied_overlay(kube, tmp
     ],
 )
 def test_fidelity_statement_names_what_ran(changed, words):
-    assert words in " ".join(on_kind(load_experiment("baseline", changed)))
-    assert words not in " ".join(on_kind(load_experiment("baseline")))
+    assert words in " ".join(notes_for_kind(load_experiment("baseline", changed)))
+    assert words not in " ".join(notes_for_kind(load_experiment("baseline")))

@@ -18,7 +18,7 @@ needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl 
 
 
 def render(experiment, *settings):
-    objects = components.render(Overlay.of(load_experiment(experiment, settings)))
+    objects = components.render(Overlay.from_experiment(load_experiment(experiment, settings)))
     return {(item["kind"], item["metadata"]["name"]): item for item in objects}
 
 
@@ -59,14 +59,18 @@ def test_edited_config_is_another_overlay(tmp_path):
     for text in ("a", "b"):
         (tmp_path / "mine.yaml").write_text(text)
         experiment = load_experiment("log-loss", ["workload.shipper=fluent-bit", f"workload.shipper_config={tmp_path}/mine.yaml"])
-        fingerprints.add(overlays.fingerprint(Overlay.of(experiment), paths.project() / "manifests"))
+        fingerprints.add(overlays.hash_overlay_files(Overlay.from_experiment(experiment), paths.project() / "manifests"))
     assert len(fingerprints) == 2
     assert [shipper.name for shipper in experiment.workload.shippers[:3]] == ["own", "rsyslog", "filebeat"]
 
 
 def test_nodes_are_sized_for_the_shipper_under_test():
     experiment = load_experiment("cascade", ["workload.shipper=fluent-bit-daemonset"])
-    assert Overlay.of_workload(experiment.workload) == Overlay.of(experiment) != Overlay.of(load_experiment("cascade"))
+    assert (
+        Overlay.from_workload(experiment.workload)
+        == Overlay.from_experiment(experiment)
+        != Overlay.from_experiment(load_experiment("cascade"))
+    )
 
 
 @pytest.mark.parametrize(

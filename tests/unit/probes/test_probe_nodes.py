@@ -11,7 +11,7 @@ from lab.probes.lab import LabCpu
 from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, runtime_latency
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING
-from lab.probes.stolen import StolenProbe
+from lab.probes.stolen import StealTimeProbe
 from lab.workload.locust import argv, watchers_argv
 from tests.fakes import silent
 
@@ -104,7 +104,7 @@ def test_cpu_of_runtime_and_kubelet_is_a_rate_over_their_control_groups(clock):
 
 
 def test_stolen_time_is_a_share_of_the_time_since_the_last_sample(clock):
-    probe = StolenProbe(answers(MachineCpu(0, 100, 1000), MachineCpu(0, 103, 1010), MachineCpu(0, 103, 1010), silent))
+    probe = StealTimeProbe(answers(MachineCpu(0, 100, 1000), MachineCpu(0, 103, 1010), MachineCpu(0, 103, 1010), silent))
     assert over_time(probe, clock, 4, "host_stolen_ratio host") == [FIRST_READING, 0.3, FIRST_READING, "timed out"]
 
 

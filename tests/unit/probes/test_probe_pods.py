@@ -3,7 +3,7 @@
 import pytest
 from probe_fakes import Events, listed, pod, sampled
 
-from lab.probes.pods import PodWatch, pod_counts
+from lab.probes.pods import PodWatch, pod_count_probe
 
 TAINTED = pod("old", disruption="Taint")
 UNSCHEDULABLE = pod("new", "") | {"status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]}}
@@ -45,4 +45,9 @@ def test_the_first_list_is_the_start_of_the_run_and_a_later_one_has_what_was_mis
 
 def test_pods_are_counted_by_state():
     watch = listed(PodWatch, pod("a"), pod("b"), pod("c", ready=False), pod("d", phase="Pending"), pod("e", deletionTimestamp="soon"))
-    assert sampled(pod_counts(watch)) == {"pods_running lab": 2, "pods_pending lab": 1, "pods_terminating lab": 1, "evictions_total lab": 0}
+    assert sampled(pod_count_probe(watch)) == {
+        "pods_running lab": 2,
+        "pods_pending lab": 1,
+        "pods_terminating lab": 1,
+        "evictions_total lab": 0,
+    }

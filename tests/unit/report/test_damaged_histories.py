@@ -79,7 +79,7 @@ def use(folder: Path) -> None:
     page.render_report(history, verdict).encode()
     for result in verdict.links:
         if result.status == "fired":
-            why.lines(why.explain_link(history, verdict, result.link), history.origin_s)
+            why.explanation_lines(why.explain_link(history, verdict, result.link), history.origin_s)
     sides = [align_run(letter, "run", history, verdict) for letter in "AB"]
     diff.format_diff_text(*sides)
     diff.render_diff_page(*sides).encode()

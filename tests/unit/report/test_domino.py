@@ -9,9 +9,9 @@ from lab.report.chain_figures import OTHER_NODES_FIGURE
 from lab.report.run.page import render_report
 from lab.report.run.pod_moves import describe_losses, find_node_losses
 from lab.report.run.sentence import summarize_run
-from lab.studies.edge.answer import answer
-from lab.studies.edge.estimate import Axis
-from lab.studies.edge.result import Search, Trial
+from lab.studies.edge.answer import describe_result
+from lab.studies.edge.estimate import SearchAxis
+from lab.studies.edge.result import SearchResult, Trial
 from tests import histories
 from tests.histories import APP_NODES, OUTAGE, STEADY
 
@@ -128,7 +128,9 @@ def test_saturation_only_warns_of_later_losses_and_of_nodes_without_caps():
 
 def test_an_edge_search_over_falling_caps_counts_only_the_other_nodes():
     def answer_for(*runs):
-        return answer(Search("", "shape.cap_multiple", Axis(3, 1.25), [Trial(value, story().verdict()) for value, story in runs], {}))
+        return describe_result(
+            SearchResult("", "shape.cap_multiple", SearchAxis(3, 1.25), [Trial(value, story().verdict()) for value, story in runs], {})
+        )
 
     assert answer_for((1.6, pods_moved), (1.4, domino)) == (
         "Your other nodes survive shape.cap_multiple = 1.6. With 1.4, 1 other node was lost after the injected loss."

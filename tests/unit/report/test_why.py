@@ -13,7 +13,7 @@ from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.folder import read_and_judge
 from lab.report.run import chain
-from lab.report.run.why import explain_link, lines, path, why
+from lab.report.run.why import answer_question, cause_chain, explain_link, explanation_lines
 from tests import histories
 from tests.histories import END, FLOOD, OUTAGE, PODS, Shape, between, cascade, constant
 
@@ -31,7 +31,7 @@ def test_each_link_is_shown_by_an_event_of_its_own_kind(link: int, first: list[s
 @pytest.mark.parametrize(("at_s", "kind"), [(111.9, "node"), (100.0, "kube_event")])
 def test_the_loss_of_a_node_is_its_first_trouble_unless_kubernetes_saw_another_well_before(at_s: float, kind: str) -> None:
     story = cascade().add(at_s, "kube_event", object="Node/cascade-lab-worker2", reason="SystemOOM", message="out of memory")
-    assert why(*story.judged(), "worker2").path[0].kind == kind
+    assert answer_question(*story.judged(), "worker2").path[0].kind == kind
 
 
 FROM, AGES = between(140, END, constant(None), constant(20.0)), between(140, END, lambda at_s: at_s - 139, constant(0.0))
@@ -95,35 +95,35 @@ def test_a_link_that_did_not_fire_is_said_to_be_quiet() -> None:
     answer = explain_link(*run("baseline"), 3)
     assert answer.path == ()
     assert answer.answer.startswith("did not fire: all 7 nodes stayed Ready")
-    assert "no event of the history shows it" in lines(answer, 0)[1]
+    assert "no event of the history shows it" in explanation_lines(answer, 0)[1]
 
 
 def test_a_node_is_asked_about_by_either_of_its_names() -> None:
     history, verdict = run("cascade")
-    assert why(history, verdict, "worker2").path == why(history, verdict, "cascade-lab-worker2").path
-    assert why(history, verdict, "worker2").path[0].at_s == 112.0
+    assert answer_question(history, verdict, "worker2").path == answer_question(history, verdict, "cascade-lab-worker2").path
+    assert answer_question(history, verdict, "worker2").path[0].at_s == 112.0
 
 
 def test_an_event_is_asked_about_by_its_number() -> None:
     history, verdict = run("cascade")
     event = next(each for each in history.events_of("member_change") if each["state"] == "failed")
-    assert why(history, verdict, str(event.seq)).path == why(history, verdict, f"#{event.seq}").path
-    assert why(history, verdict, f"#{event.seq}").path[0] == event
+    assert answer_question(history, verdict, str(event.seq)).path == answer_question(history, verdict, f"#{event.seq}").path
+    assert answer_question(history, verdict, f"#{event.seq}").path[0] == event
 
 
 @pytest.mark.parametrize("question", ["9999999", "link99", "nobody"])
 def test_unknown_event_link_or_object_is_refused(question: str) -> None:
     with pytest.raises(Refused, match="could not explain"):
-        why(*run("cascade"), question)
+        answer_question(*run("cascade"), question)
 
 
 def test_cycle_of_causes_terminates() -> None:
     events = [Event(0, 0, "run", None), Event(1, 1, "node", 2, {}), Event(2, 2, "node", 1, {})]
-    assert [event.seq for event in path(History(events), events[2])] == [2, 1]
+    assert [event.seq for event in cause_chain(History(events), events[2])] == [2, 1]
 
 
 def test_the_text_names_each_event_with_its_number_and_time() -> None:
-    text = lines(explain_link(*run("cascade"), 3), histories.STEADY)
+    text = explanation_lines(explain_link(*run("cascade"), 3), histories.STEADY)
     assert text[0].startswith("link 3, Nodes NotReady: fired at 107.0")
     assert " 107.0 s " in text[1]
     assert text[1].endswith("node worker2 was lost: Ready became Unknown")

@@ -5,28 +5,28 @@ import math
 import numpy as np
 import pytest
 
-from lab.studies.edge.estimate import RUNS_MAX, Axis, Estimate, estimate
+from lab.studies.edge.estimate import RUNS_MAX, SearchAxis, ThresholdEstimate, estimate_threshold
 
-OUTAGE = Axis(30, 300)
+OUTAGE = SearchAxis(30, 300)
 
 
-def search(axis: Axis, edge: float, seed: int, hint: float | None = None) -> tuple[Estimate, int]:
+def search(axis: SearchAxis, edge: float, seed: int, hint: float | None = None) -> tuple[ThresholdEstimate, int]:
     """Search a platform that breaks at `edge`, with 15 % noise and 2 % outliers."""
     generator = np.random.default_rng(seed)
     outcomes: list[tuple[float, bool]] = []
-    while not (estimated := estimate(axis, outcomes, hint)).converged and len(outcomes) < RUNS_MAX:
-        beyond = axis.step(estimated.next) * math.log(1.09) + 0.15 * generator.normal() > axis.step(edge) * math.log(1.09)
+    while not (estimated := estimate_threshold(axis, outcomes, hint)).converged and len(outcomes) < RUNS_MAX:
+        beyond = axis.step_of_value(estimated.next) * math.log(1.09) + 0.15 * generator.normal() > axis.step_of_value(edge) * math.log(1.09)
         outcomes.append((estimated.next, beyond != (generator.random() < 0.02)))
     return estimated, len(outcomes)
 
 
 def test_the_first_run_is_in_the_middle_of_the_range_or_where_the_simulator_has_the_edge() -> None:
-    assert estimate(OUTAGE, []).next == pytest.approx(95, rel=0.05)
-    assert estimate(OUTAGE, [], hint=200).next == pytest.approx(200, rel=0.1)
+    assert estimate_threshold(OUTAGE, []).next == pytest.approx(95, rel=0.05)
+    assert estimate_threshold(OUTAGE, [], hint=200).next == pytest.approx(200, rel=0.1)
 
 
 def test_runs_on_both_sides_enclose_the_edge() -> None:
-    estimated = estimate(OUTAGE, [(95, False), (170, True), (125, False), (150, True), (135, False)])
+    estimated = estimate_threshold(OUTAGE, [(95, False), (170, True), (125, False), (150, True), (135, False)])
     assert estimated.found == "edge"
     assert 125 < estimated.middle < 160
     assert estimated.likely[0] < estimated.middle < estimated.likely[1]
@@ -34,24 +34,24 @@ def test_runs_on_both_sides_enclose_the_edge() -> None:
 
 def test_one_outlier_hardly_moves_the_estimate() -> None:
     outcomes = [(95, False), (170, True), (125, False), (150, True), (135, False)]
-    with_outlier = estimate(OUTAGE, [*outcomes, (60, True)])
-    assert with_outlier.middle == pytest.approx(estimate(OUTAGE, outcomes).middle, rel=0.1)
+    with_outlier = estimate_threshold(OUTAGE, [*outcomes, (60, True)])
+    assert with_outlier.middle == pytest.approx(estimate_threshold(OUTAGE, outcomes).middle, rel=0.1)
 
 
 def test_a_threshold_outside_the_range_is_reported_as_none_or_all() -> None:
-    survived = estimate(OUTAGE, [(95, False), (170, False), (240, False), (300, False), (300, False)])
+    survived = estimate_threshold(OUTAGE, [(95, False), (170, False), (240, False), (300, False), (300, False)])
     assert (survived.found, survived.converged, survived.next) == ("none", True, 300)
-    lost = estimate(OUTAGE, [(95, True), (52, True), (37, True), (30, True), (30, True)])
+    lost = estimate_threshold(OUTAGE, [(95, True), (52, True), (37, True), (30, True), (30, True)])
     assert (lost.found, lost.converged, lost.next) == ("all", True, 30)
 
 
 def test_a_search_takes_at_least_three_runs() -> None:
-    assert not estimate(OUTAGE, [(300, False)] * 2, hint=600).converged
-    assert estimate(OUTAGE, [(300, False)] * 3, hint=600).converged
+    assert not estimate_threshold(OUTAGE, [(300, False)] * 2, hint=600).converged
+    assert estimate_threshold(OUTAGE, [(300, False)] * 3, hint=600).converged
 
 
-@pytest.mark.parametrize("axis", [OUTAGE, Axis(300, 30)], ids=["rising", "falling"])
-def test_a_simulated_search_is_near_the_edge_after_some_seven_runs(axis: Axis) -> None:
+@pytest.mark.parametrize("axis", [OUTAGE, SearchAxis(300, 30)], ids=["rising", "falling"])
+def test_a_simulated_search_is_near_the_edge_after_some_seven_runs(axis: SearchAxis) -> None:
     edges = np.random.default_rng(1).uniform(50, 250, 60)
     estimated = [search(axis, edge, seed) for seed, edge in enumerate(edges)]
     errors = [abs(result.middle / edge - 1) for (result, _), edge in zip(estimated, edges, strict=True)]

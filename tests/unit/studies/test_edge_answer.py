@@ -5,9 +5,9 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from lab.core.formatting import NBSP
-from lab.studies.edge.answer import answer, as_json, check_result
-from lab.studies.edge.estimate import Axis
-from lab.studies.edge.result import Search, Trial
+from lab.studies.edge.answer import as_json, check_result, describe_result
+from lab.studies.edge.estimate import SearchAxis
+from lab.studies.edge.result import SearchResult, Trial
 from tests import histories
 
 DOWN = histories.cascade().verdict()
@@ -20,15 +20,15 @@ VERDICTS = {
 }
 
 
-def search(runs: list[tuple[float, bool, bool]], axis: Axis = Axis(5, 300)) -> Search:  # noqa: B008
-    return Search("", "outage_s", axis, [Trial(value, VERDICTS[lost, down]) for value, lost, down in runs], {})
+def search(runs: list[tuple[float, bool, bool]], axis: SearchAxis = SearchAxis(5, 300)) -> SearchResult:  # noqa: B008
+    return SearchResult("", "outage_s", axis, [Trial(value, VERDICTS[lost, down]) for value, lost, down in runs], {})
 
 
 def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> None:
     survived = [(7.03, False, False), (9.89, False, True), (11.7, False, False), (12.8, False, False), (12.8, False, True)]
     recovered = [(value, True, False) for value in (12.8, 13.9, 18, 27.5, 30, 32.7)]
     noisy = search([*survived, *recovered, *((value, True, True) for value in (30, 32.7, 35.6, 38.7, 38.7))])
-    text = answer(noisy).replace(NBSP, " ")
+    text = describe_result(noisy).replace(NBSP, " ")
     assert text.startswith("Your nodes survive Kafka being away for 11.7 s. With 12.8 s, ")
     assert "no node was lost with 12.8 s (2 runs)." in text
     assert "From 30 s on, the platform does not recover by itself." in text
@@ -38,21 +38,21 @@ def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> Non
 
 
 def test_an_unfinished_search_claims_only_what_was_tried() -> None:
-    assert "for 38.7 s, the most that was tried" in answer(search([(38.7, False, False)])).replace(NBSP, " ")
-    assert "do not even survive Kafka being away for 38.7 s" in answer(search([(38.7, True, True)])).replace(NBSP, " ")
+    assert "for 38.7 s, the most that was tried" in describe_result(search([(38.7, False, False)])).replace(NBSP, " ")
+    assert "do not even survive Kafka being away for 38.7 s" in describe_result(search([(38.7, True, True)])).replace(NBSP, " ")
 
 
 def test_equal_thresholds_are_stated_once() -> None:
-    assert answer(search([(12, False, False), (15, True, True)])).endswith("No run that lost nodes recovered by itself.")
+    assert describe_result(search([(12, False, False), (15, True, True)])).endswith("No run that lost nodes recovered by itself.")
 
 
-@pytest.mark.parametrize("axis", [Axis(5, 300), Axis(300, 5)], ids=["rising", "falling"])
+@pytest.mark.parametrize("axis", [SearchAxis(5, 300), SearchAxis(300, 5)], ids=["rising", "falling"])
 @seed(1)
 @given(runs=st.lists(st.tuples(st.sampled_from([5, 10, 20, 40, 80, 300]), st.booleans(), st.booleans()), min_size=1, max_size=8))
 @settings(max_examples=50)
-def test_no_value_passes_at_or_beyond_a_loss(axis: Axis, runs: list[tuple[float, bool, bool]]) -> None:
+def test_no_value_passes_at_or_beyond_a_loss(axis: SearchAxis, runs: list[tuple[float, bool, bool]]) -> None:
     result = search(runs, axis)
     figure = as_json("cascade", "kind", [result])["arms"][0]["edges"]["nodes_lost"]["value"]
     for value in (value for value, lost, _ in runs if lost):
         assert check_result(result, value) == check_result(result, axis.harmful) == "failure"
-        assert figure is None or axis.step(figure) < axis.step(value)
+        assert figure is None or axis.step_of_value(figure) < axis.step_of_value(value)
