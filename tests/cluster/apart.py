@@ -48,7 +48,7 @@ def forwarded_ports(engine_pid):
     """Forward ports like Docker Desktop: they are free while the lab checks them, and lead to the engine once it has nodes."""
     ports = config.main_config().host_ports
     far_end = ["nsenter", f"--target={engine_pid}", "--net", sys.executable, tunnel.__file__, *map(str, ports)]
-    forward = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward({far_end}, dict(zip({ports}, {ports}))))"
+    forward = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward_ports({far_end}, dict(zip({ports}, {ports}))))"
     later = 'until docker ps --quiet | grep -q .; do sleep 0.2; done; exec "$@"'
     with subprocess.Popen(["sh", "-c", later, "sh", sys.executable, "-c", forward]) as forwarder:
         try:

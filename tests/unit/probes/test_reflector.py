@@ -36,7 +36,7 @@ def test_a_watch_resumes_from_its_last_version_lists_again_after_a_failure_and_s
     }
     watch = PodWatch(SimpleNamespace(list=answers(([pod("a")], "10"), ([pod("a")], "60")), watch=streams.get))
     watch.run(events, stop)
-    assert events == ["pod a n1 running at start", "pod b n1 created", "pod b n1 deleted"]
+    assert events == ["pod a n1 running at start", "pod b n1 created", "pod b n1 scheduled", "pod b n1 deleted"]
     assert (watch.problem, streams["60"].is_set()) == (None, True)
 
 
