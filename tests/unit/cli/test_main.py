@@ -90,4 +90,4 @@ def test_output_lost_to_a_full_disk_is_reported(run: Path) -> None:
 
 def test_symbols_fall_back_to_ascii() -> None:
     main.streams.install_tolerant_streams()
-    assert "✓ done → 5 µs … 日".encode("iso-8859-1", main.streams.ERROR_HANDLER).decode("iso-8859-1") == "+ done -> 5 µs ... ?"
+    assert "✓ done → 5 µs … 日".encode("iso-8859-1", main.streams.CODEC_ERROR_HANDLER_NAME).decode("iso-8859-1") == "+ done -> 5 µs ... ?"
