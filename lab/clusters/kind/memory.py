@@ -9,7 +9,7 @@ PLATFORM_GIB, POD_GIB = 2.0, 0.083
 """These come from the measured peak of the whole machine: 4.1 GiB with 25 pods, and 7 GiB with 60."""
 EXTRA_AGENT_GIB = 0.025
 """This is an estimate for each Consul agent after a pod's first."""
-COMPARED_SHIPPER_GIB = 0.035
+COMPARED_SHIPPER_GIB = 0.042
 """This is the mean peak of one container of the stock shippers in `log-loss`."""
 APP_NODES = 5
 """A DaemonSet has one pod on each app node of kind-config.yaml."""
