@@ -30,6 +30,7 @@ class ShipperResult(VerdictPart):
     cpu_us_per_line: float | None = Field(description="CPU time of all its containers over the run, per written line")
     cpu_burst_cores: float | None = Field(description="peak CPU of all its containers after Kafka's return, over 2 s")
     catch_up_s: float | None = Field(description="time from Kafka's return until its backlog had arrived; null if it did not in the run")
+    observed_after_return_s: float | None = Field(None, description="time from Kafka's return to the end of the run")
     restarts: int
     oom_kills: int
     missing_periods: list[tuple[float, float, float]] = Field(
@@ -50,14 +51,14 @@ def kafka_returned_at_s(history: History, times: RunTimes) -> float | None:
 
 def worst_shipper_total(series: str, history: History, times: RunTimes) -> tuple[float, bool] | None:
     """Return the worst shipper's value of one of `lab.core.series.SHIPPER_TOTALS_HELP`, and whether it is final or only a lower bound."""
-    results, returned_s = shipper_results(history, times), kafka_returned_at_s(history, times)
-    if not results:
+    if not (results := shipper_results(history, times)):
         return None
     if series == "shipper_catch_up_s":
         took_s = [result.catch_up_s for result in results if result.catch_up_s is not None]
         if len(took_s) == len(results):
             return max(took_s), True
-        return None if returned_s is None else (round(times.end_s - returned_s, 1), False)
+        observed_s = results[0].observed_after_return_s
+        return None if observed_s is None else (observed_s, False)
     worst = max(result.lost if series == "shipper_lost_lines" else result.duplicates for result in results)
     return worst, not any(result.backlog for result in results)
 
@@ -78,6 +79,7 @@ def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, 
         cpu_us_per_line=round(1e6 * used_s / row["written"], 1) if used_s and row["written"] else None,
         cpu_burst_cores=None if returned_s is None else peak_value(samples_between(cores, returned_s, times.end_s)),
         catch_up_s=None if returned_s is None else _catch_up_s(row, history, times, returned_s),
+        observed_after_return_s=None if returned_s is None else round(times.end_s - returned_s, 1),
         restarts=int(peak_value(history.samples("shipper_restarts_total", name)) or 0),
         oom_kills=int(peak_value(history.samples("shipper_oom_kills_total", name)) or 0),
         missing_periods=[(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]],

@@ -21,9 +21,16 @@ def shipper_cells(result: ShipperResult) -> list[str]:
         number(result.disk_bytes_max, "B"),
         "-" if result.cpu_us_per_line is None else f"{result.cpu_us_per_line:,.0f}{NBSP}µs",
         number(result.cpu_burst_cores, "cores"),
-        "-" if result.catch_up_s is None else f"{result.catch_up_s:.0f}{NBSP}s",
+        _format_catch_up(result),
         f"{result.restarts} ({result.oom_kills} OOM)" if result.oom_kills else str(result.restarts),
     ]
+
+
+def _format_catch_up(result: ShipperResult) -> str:
+    """Return the time to catch up, or its lower bound if the shipper was still behind when the run ended."""
+    if result.catch_up_s is not None:
+        return f"{result.catch_up_s:.0f}{NBSP}s"
+    return "-" if result.observed_after_return_s is None else f"over {result.observed_after_return_s:.0f}{NBSP}s"
 
 
 def shipper_text_table(results: Sequence[ShipperResult]) -> Iterator[str]:

@@ -10,6 +10,7 @@ from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
+from lab.report.run.shippers import COLUMNS, shipper_cells
 from tests.histories import END, FLOOD, OUTAGE, cascade, constant
 
 
@@ -44,6 +45,11 @@ def test_result_has_loss_costs_and_the_time_of_the_missing_lines():
     (result,) = run(row("fluent-bit", dropped=1000))[1].shippers
     assert (result.lost, result.memory_bytes_max, result.cpu_burst_cores, result.cpu_us_per_line) == (1000, 12e6, 0.15, 100)
     assert (result.catch_up_s, result.missing_periods) == (pytest.approx(20, abs=2), [(OUTAGE, OUTAGE + 10, 1.0)])
+
+
+def test_shipper_that_is_still_behind_shows_a_lower_bound_for_its_time():
+    (result,) = run(row("filebeat", backlog=900))[1].shippers
+    assert shipper_cells(result)[COLUMNS.index("Time to catch up")].split() == ["over", f"{END - FLOOD:.0f}", "s"]
 
 
 @pytest.mark.parametrize(
