@@ -196,6 +196,26 @@ def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin
     assert all(shell.run_unchecked(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
 
 
+@pytest.mark.long
+def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, tmp_path, monkeypatch):
+    monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
+    lossless = (paths.project() / "manifests/shippers/syslog-ng/lossless.conf").read_text(encoding="utf-8")
+    (tmp_path / "lossy.conf").write_text(lossless.replace('=> "0"', '=> "5000"'), encoding="utf-8")
+    settings = (
+        *("steady_s=15", "outage_s=20", "recovery_s=20", "metastable_after_s=10", "workload.pods=3", "expected.links=[0]"),
+        *("workload.shipper=syslog-ng", f"workload.shipper_config={tmp_path}/lossy.conf"),
+        "workload.compared_shippers=[syslog-ng-lossless-daemonset]",
+    )
+    objects = foreign.objects()
+    options = ["--pull-secret", str(foreign.login), "--yes", f"--out={tmp_path / 'run'}", *(f"--set={setting}" for setting in settings)]
+    answer = lab("run", "log-loss", *admin, *options)
+    assert answer.code == 0, answer.text
+    own, stock = verdict(tmp_path / "run")["shippers"]
+    assert own["lost"] > stock["lost"] == 0
+    assert stock["delivered"] == stock["written"] == own["written"]
+    assert foreign.objects() == objects
+
+
 def test_up_needs_only_the_documented_permissions(foreign, limited_user, seen):
     foreign.kubectl("apply", "-f", str(FOLDER / "rights.yaml"))
     foreign.kubectl("create", "clusterrolebinding", "cascade-lab", "--clusterrole", "cascade-lab", "--user", USER)
