@@ -1,13 +1,13 @@
 """Runs the flood profile: the steady page requests, and a synthetic log burst of `LOAD_LINES` lines a second."""
 
 from locust import constant_pacing, task
-from shared import LINES_EACH, LINES_PER_S, Paced, Visitor, run, users_for
+from shared import LINES_EACH, LINES_PER_S, Paced, PageUser, run, users_for
 
 BURSTS_PER_S = LINES_PER_S / LINES_EACH
 
 
-class Flooder(Paced):
-    """A Flooder sends requests that make a pod log many lines at once."""
+class LogBurstUser(Paced):
+    """A LogBurstUser sends requests that make a pod log many lines at once."""
 
     fixed_count = users_for(BURSTS_PER_S)
     period_s = fixed_count / BURSTS_PER_S if fixed_count else 1.0
@@ -19,4 +19,4 @@ class Flooder(Paced):
         self.client.get(f"/log?lines={LINES_EACH}", name="log")
 
 
-run("flood", Visitor, *([Flooder] if Flooder.fixed_count else []))
+run("flood", PageUser, *([LogBurstUser] if LogBurstUser.fixed_count else []))

@@ -9,7 +9,7 @@ Locust rounds its percentiles to two digits, so each request is written to a CSV
     LOAD_DURATION_S     seconds to run
     LOAD_ZERO_S         monotonic clock at the start of the run; `at_s` counts from there
     LOAD_FURTHER_HOSTS  URLs of further clusters, separated by spaces; each host gets an equal share of the load
-    LOAD_LEASH_FD       file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits
+    LOAD_PARENT_FD      file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits
 
 In pods, Locust runs as a master and workers:
 
@@ -43,7 +43,7 @@ ROLE = os.environ.get("LOAD_ROLE", "")
 WORKERS = int(os.environ.get("LOAD_WORKERS", "1"))
 MASTER = os.environ.get("LOAD_MASTER", ""), int(os.environ.get("LOAD_PORT", "5557"))
 
-OPEN_UP_TO_S = 2.0
+PACED_LATENCY_S_MAX = 2.0
 """The rate holds while requests take no longer than this, because each user waits for its answer. A higher value needs more users."""
 TIMEOUT_S = 10.0
 """A real user would wait about this long."""
@@ -53,8 +53,8 @@ COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error"
 
 
 def users_for(rate_per_s: float) -> int:
-    """Return the number of users that can keep up `rate_per_s` while a request takes `OPEN_UP_TO_S`; 0 if the rate is 0."""
-    return min(USERS_MAX * WORKERS, max(2, round(rate_per_s * OPEN_UP_TO_S))) if rate_per_s > 0 else 0
+    """Return the number of users that can keep up `rate_per_s` while a request takes `PACED_LATENCY_S_MAX`; 0 if the rate is 0."""
+    return min(USERS_MAX * WORKERS, max(2, round(rate_per_s * PACED_LATENCY_S_MAX))) if rate_per_s > 0 else 0
 
 
 class Paced(FastHttpUser):
@@ -74,8 +74,8 @@ class Paced(FastHttpUser):
         gevent.sleep(number * WORKERS / self.fixed_count * self.period_s)
 
 
-class Visitor(Paced):
-    """A Visitor requests the app's page."""
+class PageUser(Paced):
+    """A PageUser requests the app's page."""
 
     fixed_count = users_for(REQUESTS_PER_S)
     period_s = fixed_count / REQUESTS_PER_S
@@ -96,7 +96,7 @@ def run(profile: str, *users: type[Paced]) -> None:
         hosts = list(enumerate([sys.argv[1], *FURTHER_HOSTS]))
         users = tuple(type(f"{user.__name__}{index}", (user,), {"host": host}) for user in users for index, host in hosts)
     environment = Environment(user_classes=list(users), host=None if FURTHER_HOSTS else sys.argv[1])
-    _record(profile, environment)
+    _record_requests(profile, environment)
     runners.HEARTBEAT_LIVENESS = 60  # The default drops a worker after 3 s, which a busy node can exceed.
     if ROLE == "worker":
         runner = environment.create_worker_runner(*MASTER)
@@ -110,7 +110,7 @@ def run(profile: str, *users: type[Paced]) -> None:
     runner.greenlet.join()
 
 
-def _record(profile: str, environment: Environment) -> None:
+def _record_requests(profile: str, environment: Environment) -> None:
     """Record each request from now on, and exit when the parent does."""
     place = os.environ["LOAD_CSV"]
     file = open(1 if place == "-" else place, "a", buffering=1, newline="", encoding="utf-8")  # noqa: SIM115, PTH123 (until the end)
@@ -125,7 +125,7 @@ def _record(profile: str, environment: Environment) -> None:
         error = f"{type(exception).__name__}: {exception}"[:200] if exception else ""
         writer.writerow((f"{at_s:.3f}", f"{start_time:.3f}", profile, name, f"{response_time:.2f}", status, error))
 
-    if parent_fd := os.environ.get("LOAD_LEASH_FD"):
+    if parent_fd := os.environ.get("LOAD_PARENT_FD"):
         gevent.spawn(_wait_for_the_parent, int(parent_fd))
 
 

@@ -1,5 +1,5 @@
 """Runs the steady profile: page requests at a constant rate over all pods. Start it as `steady.py http://HOST:PORT`."""
 
-from shared import Visitor, run
+from shared import PageUser, run
 
-run("steady", Visitor)
+run("steady", PageUser)

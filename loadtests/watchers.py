@@ -7,7 +7,7 @@ again at once, whatever the state of the cluster.
 A query returns when the service changes, and Consul 1.2 computes each answer separately.
 Source: Consul's API, "Blocking Queries" (index, wait; restart at 0 if the index goes backwards).
 
-LOAD_LEASH_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
+LOAD_PARENT_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
 """
 
 import contextlib
@@ -19,20 +19,20 @@ import threading
 import time
 
 WAIT_S = 300  # This is Consul's default; shorter waits time out together and slow down idle servers.
-LATE_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
-PAUSE_S = 1.0  # A watcher pauses this long after an error.
-APART_S = 0.05  # The watchers start this far apart, so that they do not load the servers all at once.
+RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
+RETRY_DELAY_S = 1.0  # A watcher pauses this long after an error.
+START_INTERVAL_S = 0.05  # The watchers start this far apart, so that they do not load the servers all at once.
 SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
-BUFFER = bytearray(64 * 1024)
+DISCARD_BUFFER = bytearray(64 * 1024)
 """All threads share this buffer, because nobody reads the answers."""
 
 
-def ask(server: str, index: int) -> int:
+def send_blocking_query(server: str, index: int) -> int:
     """Send one query and return the index for the next one."""
-    with contextlib.closing(http.client.HTTPConnection(server, timeout=LATE_S)) as line:
+    with contextlib.closing(http.client.HTTPConnection(server, timeout=RESPONSE_TIMEOUT_S)) as line:
         line.request("GET", f"/v1/health/service/app?index={index}&wait={WAIT_S}s", headers={"Connection": "close"})
         answer = line.getresponse()
-        while answer.readinto(BUFFER):
+        while answer.readinto(DISCARD_BUFFER):
             pass
     if answer.status != http.HTTPStatus.OK:
         raise ConnectionError(answer.reason)
@@ -40,17 +40,17 @@ def ask(server: str, index: int) -> int:
     return later if later >= index else 0
 
 
-def watch(server: str, index: int) -> None:
+def repeat_blocking_query(server: str, index: int) -> None:
     """Send queries forever; after an error, start again from index 0."""
     while True:
         try:
-            index = ask(server, index)
+            index = send_blocking_query(server, index)
         except (OSError, http.client.HTTPException):
             index = 0
-            time.sleep(PAUSE_S)
+            time.sleep(RETRY_DELAY_S)
 
 
-def begin(server: str, number: int) -> None:
+def start_watchers(server: str, number: int) -> None:
     """Start all queries, one after the other, from the service's current index.
 
     From index 0 each query would be answered at once, for 3 to 4 ms of the core node's CPU. Hundreds of them would throttle that node
@@ -58,10 +58,10 @@ def begin(server: str, number: int) -> None:
     """
     index = 0
     with contextlib.suppress(OSError, http.client.HTTPException):
-        index = ask(server, index)
+        index = send_blocking_query(server, index)
     for _ in range(number):
-        threading.Thread(target=watch, args=(server, index), daemon=True).start()
-        time.sleep(APART_S)
+        threading.Thread(target=repeat_blocking_query, args=(server, index), daemon=True).start()
+        time.sleep(START_INTERVAL_S)
 
 
 def allow_connections(number: int) -> None:
@@ -80,8 +80,8 @@ def main(number: str, server: str) -> None:
     """Run until the parent is gone or a signal arrives."""
     allow_connections(int(number))
     threading.stack_size(128 * 1024)
-    threading.Thread(target=begin, args=(server, int(number)), daemon=True).start()
-    os.read(int(os.environ["LOAD_LEASH_FD"]), 1)
+    threading.Thread(target=start_watchers, args=(server, int(number)), daemon=True).start()
+    os.read(int(os.environ["LOAD_PARENT_FD"]), 1)
 
 
 if __name__ == "__main__":

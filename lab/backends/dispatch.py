@@ -66,7 +66,7 @@ def print_plan(experiment: Experiment, console: LabConsole, target: "RemoteTarge
     if target:
         remote.print_plan(target, [experiment], console)
         return
-    for line in dry_run.lines(experiment):
+    for line in dry_run.plan_lines(experiment):
         console.line(line)
 
 

@@ -15,10 +15,10 @@ from lab.platform.cluster import PlatformCluster
 from lab.platform.shipped import Arrivals, TopicFollower
 from lab.platform.shipper_pods import nothing_shipped_error
 from lab.platform.tally import parse_tallies
-from lab.probes.neighbour import by_pool
+from lab.probes.neighbour import split_agents_by_pool
 from lab.probes.table import ProbeContext
 from lab.shippers.table import DEFAULT_SHIPPER
-from lab.workload.accounting import account
+from lab.workload.accounting import account_for_lines
 from lab.workload.delivered import count_acknowledged, count_arrived
 
 FIRST_LINE_ALLOWED_S = 45.0
@@ -28,14 +28,14 @@ FIRST_LINE_ALLOWED_S = 45.0
 def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
     """Return what the standard probes of this experiment need."""
     workload = experiment.workload
-    running_agents, _ = by_pool(cluster.nodes.consul_agents, experiment)
+    running_agents, _ = split_agents_by_pool(cluster.nodes.consul_agents, experiment)
     return ProbeContext(
         cluster.clock,
         kube,
         cluster.nodes,
         list(cluster.roles),
         cluster.app_nodes,
-        deployer=_deployer(cluster),
+        deployer=_deployer_credentials(cluster),
         logging=workload.logging,
         consul_and_vault=workload.consul_and_vault,
         topics=topics_to_follow(experiment, cluster),
@@ -77,14 +77,14 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
     return not silent
 
 
-def accounting(
+def count_log_lines(
     experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None, further: Sequence[Kube] = ()
 ) -> dict[str, Any]:
     """Implement `World.count_log_lines`. `topics` is the follower that the probes have used, and `further` reaches further clusters."""
     running = {pod["metadata"]["name"] for client in (kube, *further) for pod in client.pods(label_selector("app"))}
     counted = parse_tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
-        return asdict(account(counted, Arrivals(), running, acks=True, settled=False))
+        return asdict(account_for_lines(counted, Arrivals(), running, acks=True, settled=False))
     follower = topics or _topic_follower(experiment, cluster)
     try:
         return (count_arrived if topics else count_acknowledged)(follower, counted, running, cluster.clock)
@@ -92,7 +92,7 @@ def accounting(
         follower.close()
 
 
-def _deployer(cluster: PlatformCluster) -> AppRoleCredentials | None:
+def _deployer_credentials(cluster: PlatformCluster) -> AppRoleCredentials | None:
     """Return the deployer's credentials, if it was set up."""
     keys = VaultKeys.load(cluster.state / paths.VAULT_KEYS.name)
     return keys.deployer if keys else None

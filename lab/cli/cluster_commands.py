@@ -44,7 +44,7 @@ def doctor_command(as_json: JsonOption = False) -> None:
 
     Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.
     """
-    findings = [*doctor.check_host(local_lab.host()), *_check_registry(), _command_log_finding()]
+    findings = [*doctor.check_host(local_lab.inspect_host()), *_check_registry(), _command_log_finding()]
     console = terminal()
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
@@ -121,9 +121,9 @@ def down(
 def _remove_images_and_cache(console: LabConsole) -> None:
     """Remove the images and the cache, except uv and a downloaded Python, which the checkout's .venv needs."""
     if (paths.cache() / "stamps").is_dir():
-        engine.ensure(console)
+        engine.ensure_engine(console)
         build.remove_built_images(console)
-    engine.stop(console)
+    engine.stop_own_engine(console)
     for name in CACHE_FOLDERS:
         shutil.rmtree(paths.cache() / name, ignore_errors=True)
     for file in paths.cache().glob("*.json"):
@@ -145,13 +145,13 @@ def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> 
         clusters = open_all()
         ledger = Ledger(paths.LEDGER)
         healed = healing.claim_and_heal(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
-        alone = not prepare.remove_neighbours(console, clusters)
+        alone = not prepare.remove_temporary_clusters(console, clusters)
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 
 
 def _check_registry() -> list[doctor.Finding]:
     """Check whether missing images can be pulled; return no finding if none is missing or no engine is running."""
-    if not missing_images() or engine.find() is None:
+    if not missing_images() or engine.find_running_engine() is None:
         return []
     registry = os.environ.get(REGISTRY_VARIABLE, "")
     refusal = auto.registry_error(registry)

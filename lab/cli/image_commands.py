@@ -47,7 +47,7 @@ def ensure_command(
     Pulls them if a registry answers, and builds the others from package registries. Does nothing if all images exist.
     """
     console = terminal()
-    engine.ensure(console)
+    engine.ensure_engine(console)
     console.line(f"images: {auto.ensure_images(console, mode, registry)}")
 
 
@@ -79,7 +79,7 @@ def build_command(
     if clean and single:
         raise typer.BadParameter("deletes everything, but the other options build only one image; use one of them", param_hint="--clean")
     console = terminal()
-    engine.ensure(console)
+    engine.ensure_engine(console)
     if single:
         shipper = shipper or DEFAULT_SHIPPER
         node = runtime_for("dockerd" if shipper == "docker-fluentd" else runtime or DEFAULT_RUNTIME, shipper)
@@ -98,7 +98,7 @@ def pull_command(registry: RegistryOption = "") -> None:
     Builds images that the registry does not have, and the lab's node images. Consul is always built, so that its versions can be compared.
     """
     console = terminal()
-    engine.ensure(console)
+    engine.ensure_engine(console)
     auto.ensure_images(console, "pull", registry)
 
 
@@ -121,7 +121,7 @@ def push_command(
 @register_subcommand("lab images list", see=("lab images ensure",), name="list")
 def list_command() -> None:
     """List all images, with their state and origin."""
-    if engine.find() is None:
+    if engine.find_running_engine() is None:
         raise Refused("list the images", "no container engine is running", "lab images ensure")
     console = terminal()
     table = Table("image", "exists", "source", "built from", box=None)

@@ -29,7 +29,7 @@ def status(
 
         present = remote.status(resolved, terminal(on_stderr=as_json))
     else:
-        present = leftovers.status(open_all() if engine.find() else [], is_held(paths.LOCK))
+        present = leftovers.read_status(open_all() if engine.find_running_engine() else [], is_held(paths.LOCK))
     console = terminal()
     if as_json:
         console.rich.print_json(data=asdict(present))

@@ -33,7 +33,7 @@ SIMPLE_IMAGE_BUILD_S = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog":
 
 
 def build_all(progress: Progress, *, from_scratch: bool = False) -> BuildResults:
-    """Build all missing images. The container engine must be running (lab.clusters.kind.engine.ensure).
+    """Build all missing images. The container engine must be running (lab.clusters.kind.engine.ensure_engine).
 
     Args:
         progress: shows one step per part, two at a time, from two threads.

@@ -12,9 +12,9 @@ CONTROL_PLANE_USE_CORES = 0.2
 """The control plane uses 0.13 cores when idle, and more during evictions."""
 NEIGHBOUR_CONTROL_USE_CORES = 0.1
 """The neighbour's control plane needs less, because it has only two nodes."""
-CORE_ROOM = 2.5
+CORE_CAP_MULTIPLE = 2.5
 """The core node's cap is this multiple of its steady use. With less, Vault and Consul can fail before any app node is starved."""
-FIT_SHARE = 0.9
+PLANNED_CPU_SHARE = 0.9
 """Fewer pods are planned to fill this share of the available CPU, because a part of a node's use does not depend on its pods."""
 LAB_USE_CORES = 0.2
 """These cores are reserved for the lab and Locust, because probes must not wait for the nodes."""
@@ -60,7 +60,7 @@ class SteadyCpuUse:
     core_cores: float = 0.0
 
 
-def plan(
+def plan_cpu_caps(
     use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: int, neighbour: Neighbour | None = None, *, clusters: int = 1
 ) -> CpuCaps:
     """Compute the CPU caps from the measured steady use.
@@ -79,14 +79,14 @@ def plan(
     neighbour_cores = neighbour.cap_cores if neighbour is not None and neighbour.pods else 0.0
     planned = CpuCaps(round(use.app_cores * shape.cap_multiple, 3), shape.core_cap_cores, app_nodes, neighbour_cores, clusters - 1)
     left_cores = host_cores - planned.total_cores
-    if (more_cores := min(left_cores, CORE_ROOM * use.core_cores - planned.core_cap_cores)) > 0:
+    if (more_cores := min(left_cores, CORE_CAP_MULTIPLE * use.core_cores - planned.core_cap_cores)) > 0:
         planned = replace(planned, core_cap_cores=math.floor(1000 * (planned.core_cap_cores + more_cores) + 1e-6) / 1000)
     if round(planned.total_cores, 6) > host_cores:
         also = f", the neighbour's at {neighbour_cores}" if neighbour_cores else ""
         raise Refused(
             f"cap {app_nodes} app nodes at {planned.app_cap_cores} cores and the core node at {planned.core_cap_cores}{also}",
             f"with the control plane and the lab this needs {planned.total_cores:.2f} cores, but this host has {host_cores}",
-            f"use fewer pods, --set workload.pods=N{_smaller_multiple(planned, use, host_cores)}",
+            f"use fewer pods, --set workload.pods=N{_suggest_smaller_multiple(planned, use, host_cores)}",
         )
     return planned
 
@@ -97,10 +97,10 @@ def pods_that_fit(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: i
     needed_cores = app_nodes * round(use.app_cores * shape.cap_multiple, 3)
     if needed_cores <= room_cores:
         return pods
-    return min(pods, app_nodes * max(1, math.floor(FIT_SHARE * room_cores / needed_cores * pods / app_nodes)))
+    return min(pods, app_nodes * max(1, math.floor(PLANNED_CPU_SHARE * room_cores / needed_cores * pods / app_nodes)))
 
 
-def _smaller_multiple(planned: CpuCaps, use: SteadyCpuUse, host_cores: int) -> str:
+def _suggest_smaller_multiple(planned: CpuCaps, use: SteadyCpuUse, host_cores: int) -> str:
     """Suggest the largest multiple, in tenths, that fits this host, if there is one above 1."""
     room_cores = host_cores - (planned.total_cores - planned.app_nodes * planned.app_cap_cores)
     multiple = math.floor(round(10 * room_cores / (planned.app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.

@@ -30,11 +30,11 @@ __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 Role = Literal["control-plane", "core", "app"]
 APPLY_ALLOWED_S = 60.0
 """kubectl takes 1 to 2 s for all objects on an idle machine."""
-PRISTINE = "pristine"
+PRISTINE_MARKER_FILE = "pristine"
 """This file holds the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
 SYSTEMD_TIMEOUT_S = 30.0
 """systemd replies within a second, but much later on a busy node."""
-SET_KUBELET_FLAG = """
+SET_KUBELET_FLAG_SCRIPT = """
 file=/etc/default/kubelet
 wanted=$(sed -E 's/ --housekeeping-interval=[^ ]*//; s/^KUBELET_EXTRA_ARGS=.*/&{flag}/' $file)
 [ "$wanted" = "$(cat $file)" ] && exit 0
@@ -72,19 +72,19 @@ class PlatformCluster(Cluster):
     @property
     def control(self) -> str:
         """Return the control plane node."""
-        return self.with_role("control-plane")[0]
+        return self.nodes_with_role("control-plane")[0]
 
     @property
     def core(self) -> str:
         """Return the node with Kafka, Consul's servers, Vault and the load balancer."""
-        return self.with_role("core")[0]
+        return self.nodes_with_role("core")[0]
 
     @property
     def app_nodes(self) -> list[str]:
         """Return the nodes that run the workload."""
-        return self.with_role("app")
+        return self.nodes_with_role("app")
 
-    def with_role(self, *roles: str) -> list[str]:
+    def nodes_with_role(self, *roles: str) -> list[str]:
         """Return the nodes that have one of these roles."""
         return [name for name, role in self.roles.items() if role in roles]
 
@@ -128,8 +128,8 @@ class PlatformCluster(Cluster):
         """Return the rolling redeployment of the cluster's Consul agents."""
         return RollingRedeployment(self, self.kube)
 
-    def pin(self) -> None:
-        """Run each app node on one core, until `uncap`.
+    def pin_app_nodes(self) -> None:
+        """Run each app node on one core, until `remove_cpu_limits`.
 
         Weights only count between processes that wait for the same core. With an idle one next to the pods, the kubelet gets its CPU
         whatever they weigh, which it would not on a host whose cores are all busy.
@@ -141,7 +141,7 @@ class PlatformCluster(Cluster):
         """Run a node on the core with this number, or on all cores for None."""
         self.nodes.pin_to_core(node, number)
 
-    def set_weights(self, pods_weight: float) -> None:
+    def set_cpu_weights(self, pods_weight: float) -> None:
         """Set the CPU weights of a large host in the app nodes (`caps.cpu_weights`). Idempotent. A restart of a node resets them."""
         weights = cpu_weights(pods_weight)
         commands = [f"systemctl set-property --runtime {group.split('/')[-1]} CPUWeight={weight}" for group, weight in weights.items()]
@@ -163,22 +163,22 @@ class PlatformCluster(Cluster):
         after = self.nodes.machine_cpu()
         return (after.idle_s - before.idle_s) / max(after.all_s - before.all_s, 1e-9)
 
-    def open_vault(self, progress: Progress, storage: Storage) -> None:
+    def unseal_vault(self, progress: Progress, storage: Storage) -> None:
         """Initialise Vault and unseal all instances of this storage. Idempotent."""
         vault.ensure_unsealed(progress, self.clock, vault.instance_clients(storage, self.endpoints), self.state / VAULT_KEYS.name)
 
     def pristine_pods(self) -> int | None:
         """Return the number of pods if no run has used the cluster, and otherwise None."""
-        file = self.state / PRISTINE
+        file = self.state / PRISTINE_MARKER_FILE
         return int(file.read_text(encoding="ascii")) if file.exists() else None
 
     def mark_pristine(self, pods: int) -> None:
         """Record that no run has used the cluster, with its number of pods."""
-        write_atomically(self.state / PRISTINE, str(pods))
+        write_atomically(self.state / PRISTINE_MARKER_FILE, str(pods))
 
     def mark_dirty(self) -> None:
         """Record that a run uses the cluster."""
-        (self.state / PRISTINE).unlink(missing_ok=True)
+        (self.state / PRISTINE_MARKER_FILE).unlink(missing_ok=True)
 
     def delete_tallies(self) -> None:
         """Delete the counters of earlier pods."""
@@ -207,23 +207,23 @@ class ManagedCluster(PlatformCluster, ABC):
             image: looks up its id.
         """
 
-    def limit(self, plan: CpuCaps, shape: Shape) -> None:
-        """Set the weights, pinning and CPU caps of a run, until `uncap`."""
-        self.set_weights(shape.pods_weight)
+    def apply_cpu_limits(self, plan: CpuCaps, shape: Shape) -> None:
+        """Set the weights, pinning and CPU caps of a run, until `remove_cpu_limits`."""
+        self.set_cpu_weights(shape.pods_weight)
         if shape.pinned:
-            self.pin()
+            self.pin_app_nodes()
         self.cap(dict.fromkeys(self.app_nodes, plan.app_cap_cores), shape.cap_period_s)
         self.cap({self.core: plan.core_cap_cores})
 
     def set_housekeeping(self, interval_s: float) -> None:
         """Make the kubelets of the app nodes collect container statistics at this interval. A change restarts them, but not their pods."""
         flag = "" if interval_s == Shape().kubelet_housekeeping_s else f" --housekeeping-interval={interval_s:g}s"
-        script = SET_KUBELET_FLAG.format(flag=flag)
+        script = SET_KUBELET_FLAG_SCRIPT.format(flag=flag)
         in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, script, timeout_s=SYSTEMD_TIMEOUT_S))
 
-    def uncap(self) -> None:
+    def remove_cpu_limits(self) -> None:
         """Remove all CPU limits. Idempotent."""
-        self.cap(dict.fromkeys(self.with_role("app", "core"), 0.0))
+        self.cap(dict.fromkeys(self.nodes_with_role("app", "core"), 0.0))
         for node in self.app_nodes:
             with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
                 self.pin_node(node, None)

@@ -24,12 +24,12 @@ MAIN_SERVERS, OWN_SERVERS = 3, 1
 """The main cluster has three Consul servers (manifests/core/consul.yaml), and a separate pool has one (manifests/neighbour/own-pool)."""
 SERVER_ADDRESS_INDEX = 20
 """The server's address has this index in the service range, like the first server of the main cluster."""
-POOLS = {"shared": "the shared pool", "own": "their own pool"}
+POOL_DESCRIPTIONS = {"shared": "the shared pool", "own": "their own pool"}
 READY_ALLOWED_S = 240.0
 """The neighbour's app node unpacks its images while the main cluster is busy."""
 
 
-def apply(cluster: PlatformCluster, wanted: Neighbour, consul: str, services: str) -> None:
+def apply_neighbour_manifests(cluster: PlatformCluster, wanted: Neighbour, consul: str, services: str) -> None:
     """Apply the neighbour's manifests. `services` is the range of its service addresses.
 
     Raises:
@@ -61,13 +61,13 @@ def kustomization(wanted: Neighbour, consul: str, services: str, manifests: Path
         "kind": "Kustomization",
         "resources": [str(base)],
         "components": [str(base / "own-pool")] if wanted.pool == "own" else [],
-        "patches": _own_address(str(IPv4Network(services)[SERVER_ADDRESS_INDEX])) if wanted.pool == "own" else [],
+        "patches": _own_pool_patches(str(IPv4Network(services)[SERVER_ADDRESS_INDEX])) if wanted.pool == "own" else [],
         "images": [{"name": "cascade-lab/consul", "newTag": consul}],
         "replicas": [{"name": "neighbour-app", "count": wanted.pods}],
     }
 
 
-def _own_address(address: str) -> list[dict[str, Any]]:
+def _own_pool_patches(address: str) -> list[dict[str, Any]]:
     """Return patches that give the separate pool's server a fixed address, and make the agents join it."""
     server = spec_patch("v1", "Service", "neighbour-consul", {"clusterIP": address})
     return [server, env_patch("Deployment", "neighbour-app", "consul", {"JOIN": f"{address}:8301"})]
@@ -89,8 +89,8 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
     members = wanted.pods * wanted.clusters if wanted.pool == "shared" else wanted.pods + OWN_SERVERS
 
     def check() -> str | None:
-        seen = _alive(own)
-        near, there = sum(map(is_neighbour, seen)), sum(map(is_neighbour, _alive(first)))
+        seen = _alive_members(own)
+        near, there = sum(map(is_neighbour, seen)), sum(map(is_neighbour, _alive_members(first)))
         others = len(seen) - near
         together = there == members and others >= MAIN_SERVERS
         apart = there == others == 0
@@ -100,8 +100,8 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
             )
         return None if own.leader() else "its agents know no leader"
 
-    wait_until(progress, clock, f"{members} agents of the neighbour in {POOLS[wanted.pool]}", check, READY_ALLOWED_S)
+    wait_until(progress, clock, f"{members} agents of the neighbour in {POOL_DESCRIPTIONS[wanted.pool]}", check, READY_ALLOWED_S)
 
 
-def _alive(pool: Consul) -> set[str]:
+def _alive_members(pool: Consul) -> set[str]:
     return {name for name, state in pool.members().items() if state == "alive"}

@@ -25,7 +25,7 @@ FILL_S_MAX = 10
 
 def read_cpu_settings(cluster: PlatformCluster) -> dict[str, CpuSettings]:
     """Read the cap, period and cores of the core node and the app nodes from their cgroups."""
-    return {node: cluster.nodes.cpu_settings(node) for node in cluster.with_role("core", "app")}
+    return {node: cluster.nodes.cpu_settings(node) for node in cluster.nodes_with_role("core", "app")}
 
 
 def describe_mismatches(found: Mapping[str, CpuSettings], plan: CpuCaps, shape: Shape, core_node: str) -> Iterator[str]:

@@ -30,7 +30,7 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
     longer than a new cluster. So this only waits for nodes that were short of CPU, not for lost nodes or dozens of such pods. Without
     `keep` the workload is deleted first.
     """
-    cluster.uncap()
+    cluster.remove_cpu_limits()
     try:
         if why := _why_unrecoverable(cluster, kube):
             return why

@@ -40,16 +40,16 @@ IDLE_POOL_ALLOWED_S = 75.0
 """A pod's ten agents start within 15 s and are idle members within 27 s. An overloaded pool does not recover."""
 CORE_ALLOWED_S = 120.0
 """Kafka, Consul and Vault restart within 10 s, or within 30 s on a busy host."""
-BALANCED_ALLOWED_S = 240.0
+BALANCER_ALLOWED_S = 240.0
 """The balancer has all pods within 28 s. If it queries a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
-SERVERS = 3
-GONE_STATES = ("failed", "left")
-CORE_PODS = {"vault": INSTANCE_COUNTS[DEFAULT_STORAGE], "balancer": 1, "consul": SERVERS, "kafka": 1}
+CONSUL_SERVERS = 3
+DEPARTED_MEMBER_STATES = ("failed", "left")
+CORE_PODS = {"vault": INSTANCE_COUNTS[DEFAULT_STORAGE], "balancer": 1, "consul": CONSUL_SERVERS, "kafka": 1}
 """These services restart before a run, with this many pods, in this order. Vault is deleted before Consul, so that no old instance takes
 the new lock.
 """
 CORE_KINDS = {"vault": "statefulsets", "balancer": "deployments", "consul": "statefulsets", "kafka": "statefulsets"}
-COLLECTORS = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR_NAME}"
+COLLECTOR_DAEMONSET_PATH = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR_NAME}"
 
 
 class StaleGossipMembers(Aborted):
@@ -90,7 +90,7 @@ def delete_workload_pods(cluster: PlatformCluster, kube: Kube) -> None:
     """Delete all workload pods without waiting."""
     cluster.mark_dirty()  # `_start_pods` starts from no pods
     kube.scale("app", 0)
-    _delete(kube, "app")
+    _delete_pods_of_service(kube, "app")
 
 
 def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
@@ -110,7 +110,7 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
         _await_idle_pool(cluster, kube, progress, pods * overlay.agents_per_pod)
     if overlay.consul_and_vault:
         title = f"{pods} pods behind the load balancer"
-        _await_service(cluster, progress, title, lambda: _missing_backends(cluster, pods), BALANCED_ALLOWED_S)
+        _await_service(cluster, progress, title, lambda: _describe_missing_backends(cluster, pods), BALANCER_ALLOWED_S)
 
 
 def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
@@ -121,7 +121,7 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
     """
 
     def check() -> str | None:
-        if missing := _missing_agents(cluster, agents):
+        if missing := _describe_missing_agents(cluster, agents):
             return missing
         idle = cluster.idle_share(IDLE_WINDOW_S)
         return None if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
@@ -161,7 +161,7 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         wait_until(
             progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S
         )
-        cluster.open_vault(progress, overlay.vault)
+        cluster.unseal_vault(progress, overlay.vault)
     wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: describe_missing_pods(kube, pods), SETTLE_ALLOWED_S)
     if not overlay.consul_and_vault:
         return
@@ -171,11 +171,11 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         missing, stale[:] = _membership_differences(cluster, kube, overlay.agents_per_pod)
         return None if stale else missing
 
-    title = f"one pool of {pods * overlay.agents_per_pod + SERVERS} members"
+    title = f"one pool of {pods * overlay.agents_per_pod + CONSUL_SERVERS} members"
     wait_until(progress, cluster.clock, title, check, SETTLE_ALLOWED_S)
     if stale:
         raise StaleGossipMembers(f"form {title}", f"it remembers {', '.join(stale)}", "run again; if that fails too: lab down && lab up")
-    wait_until(progress, cluster.clock, "the load balancer", lambda: _missing_backends(cluster, 0), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "the load balancer", lambda: _describe_missing_backends(cluster, 0), SETTLE_ALLOWED_S)
 
 
 def unready_nodes(kube: Kube) -> str | None:
@@ -203,7 +203,7 @@ def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod
     if not absent and not foreign and not surplus:
         return None, []
     text = f"{alive.total()} alive, {absent} missing, {len(foreign) + surplus} unexpected"
-    return text, sorted(name for name in foreign if members[name] in GONE_STATES)
+    return text, sorted(name for name in foreign if members[name] in DEPARTED_MEMBER_STATES)
 
 
 def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay, *, change: bool) -> None:
@@ -216,9 +216,13 @@ def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overl
         _apply_overlay(cluster, kube, progress, overlay)
     else:
         for name in wanted:
-            _delete(kube, name)
+            _delete_pods_of_service(kube, name)
     _await_service(
-        cluster, progress, "Kafka, Consul, Vault and the balancer to restart", lambda: _core_missing(kube, old, wanted), CORE_ALLOWED_S
+        cluster,
+        progress,
+        "Kafka, Consul, Vault and the balancer to restart",
+        lambda: _describe_missing_core_pods(kube, old, wanted),
+        CORE_ALLOWED_S,
     )
 
 
@@ -243,7 +247,7 @@ def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]
 
 
 @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
-def _delete(kube: Kube, name: str) -> None:
+def _delete_pods_of_service(kube: Kube, name: str) -> None:
     """Delete the pods of a service, with retries for a busy API server."""
     kube.delete_pods(label_selector(name))
 
@@ -260,17 +264,17 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
 
     overlays.record_applied(kube, overlays.CHANGE_UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
-    kube.delete(COLLECTORS)  # applying an overlay does not delete objects
+    kube.delete(COLLECTOR_DAEMONSET_PATH)  # applying an overlay does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
-        _delete(kube, name)
+        _delete_pods_of_service(kube, name)
     wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
     with progress.step(f"Applying the overlay {overlay.annotation or 'with the default manifests'}"):
         restore_deployment(kube)
         overlays.apply_overlay(overlay, kube, cluster.apply)
 
 
-def _core_missing(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str | None:
+def _describe_missing_core_pods(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str | None:
     missing = []
     for name, number in wanted.items():
         new = [pod for pod in kube.pods(label_selector(name)) if uid_of(pod) not in old]
@@ -295,12 +299,12 @@ def describe_missing_pods(kube: Kube, pods: int) -> str | None:
     return None if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
 
 
-def _missing_agents(cluster: PlatformCluster, agents: int) -> str | None:
-    alive = sum(state == "alive" for state in cluster.consul().members().values()) - SERVERS
+def _describe_missing_agents(cluster: PlatformCluster, agents: int) -> str | None:
+    alive = sum(state == "alive" for state in cluster.consul().members().values()) - CONSUL_SERVERS
     return None if alive >= agents else f"{alive} of {agents} are members"
 
 
-def _missing_backends(cluster: PlatformCluster, pods: int) -> str | None:
+def _describe_missing_backends(cluster: PlatformCluster, pods: int) -> str | None:
     """Describe how many pods the balancer lacks. Consul's health check passes within 10 s of a pod's start, and the balancer follows 1
     to 3 s later.
     """

@@ -23,7 +23,7 @@ from lab.probes.polling import SimpleProbe
 RunningAgents = Callable[[], set[str]]
 
 
-def by_pool(running_agents: RunningAgents, experiment: Experiment) -> tuple[RunningAgents, RunningAgents]:
+def split_agents_by_pool(running_agents: RunningAgents, experiment: Experiment) -> tuple[RunningAgents, RunningAgents]:
     """Return functions that list the running agents in the main gossip pool and in the neighbour's. A shared pool has all agents."""
     if experiment.clusters.count == 1 and (not experiment.neighbour.pods or experiment.neighbour.shares_the_pool):
         return running_agents, running_agents
@@ -57,7 +57,7 @@ class NeighbourContext:
         cluster: is the neighbour cluster.
         kube: is a client of its API server.
         agents_port: leads to the Consul agents of its pods.
-        running_agents: returns the names of the running agents in its pool (`by_pool`).
+        running_agents: returns the names of the running agents in its pool (`split_agents_by_pool`).
     """
 
     def __init__(self, number: int, cluster: Cluster, kube: Kube, agents_port: int, running_agents: RunningAgents) -> None:
@@ -87,10 +87,10 @@ def neighbour_probes(context: NeighbourContext) -> list[Probe]:
         agent_views(agents, context.members.running_agents),
         consul.agent_reads(agents, clock),
     ]
-    return [_prefixed(probe, context.prefix) for probe in probes]
+    return [_with_series_prefix(probe, context.prefix) for probe in probes]
 
 
-def _prefixed(probe: Probe, prefix: str) -> Probe:
+def _with_series_prefix(probe: Probe, prefix: str) -> Probe:
     """Add a prefix to a probe's name and series."""
 
     def sample() -> list[Reading]:

@@ -66,7 +66,7 @@ class ContainerRunner:
         if self._target:
             remote.print_plan(self._target, experiments, self._console, runs_max)
         else:
-            self._console.line(*dry_run.lines(experiments[0]))
+            self._console.line(*dry_run.plan_lines(experiments[0]))
 
     def prepare(self, experiments: Sequence[Experiment], runs_max: int) -> None:
         """Build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment. This happens once."""
@@ -133,7 +133,7 @@ class ContainerRunner:
         tags = {image.tag for image in IMAGES if image.on != "build"} | ({image_of_part("locust").tag} if self._target else set())
         if components.can_render():  # a new machine gets kubectl and its images together
             tags.update(*(prepare.images_to_load(Overlay.from_experiment(experiment)) for experiment in self._study.experiments.values()))
-        local = containers.image_ids() if engine.find() else {}
+        local = containers.image_ids() if engine.find_running_engine() else {}
         pushed = self._cluster.installation.digests if self._cluster else {}
         sources = {"the image": local, "the pushed image": pushed}
         self._study.verify_and_record_inputs(

@@ -12,7 +12,7 @@ from lab.platform.tally import Tally
 
 
 @dataclass(slots=True)
-class Accounting:
+class LineCounts:
     """Holds numbers of log lines.
 
     Args:
@@ -34,7 +34,9 @@ class Accounting:
     duplicates: int = 0
 
 
-def account(tallies: Mapping[str, Tally], arrivals: Arrivals, running: Collection[str], *, acks: bool, settled: bool) -> Accounting:
+def account_for_lines(
+    tallies: Mapping[str, Tally], arrivals: Arrivals, running: Collection[str], *, acks: bool, settled: bool
+) -> LineCounts:
     """Account for one shipper's lines from all pods that have a tally or a line in the topic.
 
     Args:
@@ -44,7 +46,7 @@ def account(tallies: Mapping[str, Tally], arrivals: Arrivals, running: Collectio
         acks: says that the acknowledged lines in the tallies are this shipper's.
         settled: says that the shipper no longer fills gaps, so that they count as dropped and not as backlog.
     """
-    total = Accounting(duplicates=arrivals.duplicates)
+    total = LineCounts(duplicates=arrivals.duplicates)
     for pod in tallies.keys() | arrivals.seen.keys():
         tally, seen = tallies.get(pod), arrivals.seen.get(pod, bytearray(b"\1"))
         written = max(tally.written_lines if tally else 0, arrivals.highest_number(pod))

@@ -8,7 +8,7 @@ from lab.core.clock import Clock
 from lab.platform.shipped import Arrivals, TopicFollower
 from lab.platform.tally import Tally
 from lab.shippers.table import TOPIC
-from lab.workload.accounting import Accounting, account, missing_periods
+from lab.workload.accounting import LineCounts, account_for_lines, missing_periods
 
 READ_TIMEOUT_S = 120.0
 """Reading a million lines takes 2 s, but much longer from a CPU-capped broker on a busy machine."""
@@ -30,7 +30,7 @@ def count_acknowledged(topics: TopicFollower, tallies: Mapping[str, Tally], runn
     (arrivals,) = topics.arrivals.values()
     while True:
         topics.poll(READ_TIMEOUT_S)
-        lines = account(tallies, arrivals, running, acks=True, settled=False)
+        lines = account_for_lines(tallies, arrivals, running, acks=True, settled=False)
         if not 0 < lines.backlog <= IN_FLIGHT_LINES or clock.now_s() >= deadline_s:
             return asdict(lines)
         clock.sleep(0.5)
@@ -52,7 +52,7 @@ def count_arrived(topics: TopicFollower, tallies: Mapping[str, Tally], running: 
             if shipper.per_node:  # The kubelet keeps the logs of the previous run's pods for up to a minute, and a DaemonSet ships them.
                 arrivals.forget_pods_except(pods_of_run)
             settled = now_s - arrivals.gaps_changed_s >= SETTLE_S
-            counts[shipper.name] = account(tallies, arrivals, running, acks=shipper.topic == TOPIC, settled=settled)
+            counts[shipper.name] = account_for_lines(tallies, arrivals, running, acks=shipper.topic == TOPIC, settled=settled)
             done &= not counts[shipper.name].backlog or _is_stalled(arrivals, now_s)
         if done or now_s >= deadline_s:
             break
@@ -61,7 +61,7 @@ def count_arrived(topics: TopicFollower, tallies: Mapping[str, Tally], running: 
         {"shipper": name, **asdict(lines), "missing_periods": missing_periods(topics.arrivals[name], topics.checkpoints, now_s)}
         for name, lines in counts.items()
     ]
-    return {**{field.name: sum(getattr(lines, field.name) for lines in counts.values()) for field in fields(Accounting)}, "shippers": rows}
+    return {**{field.name: sum(getattr(lines, field.name) for lines in counts.values()) for field in fields(LineCounts)}, "shippers": rows}
 
 
 def _is_stalled(arrivals: Arrivals, now_s: float) -> bool:

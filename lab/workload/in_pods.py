@@ -1,6 +1,7 @@
 """Generates the load on an existing cluster: Locust's master and workers and the Consul watchers run in pods.
 
-Each runs under loadtests/leash.py, so none outlives the lab by more than 10 s. Workers print their requests, which go to the run's file.
+Each runs under loadtests/kill_on_disconnect.py, so none outlives the lab by more than 10 s.
+Workers print their requests, which go to the run's file.
 """
 
 import math
@@ -11,14 +12,14 @@ from pathlib import Path
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import read_log_tail
 from lab.experiments.experiment import Workload
-from lab.workload.locust import GRACE_S, LoadSettings, environment
+from lab.workload.locust import KILL_GRACE_S, LoadSettings, locust_environment
 
-HOSTS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
+APP_URLS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
 """The keys are the values of `workload.through`."""
-CONSUL = "consul-external:8500"
+CONSUL_ADDRESS = "consul-external:8500"
 REQUESTS_PER_WORKER = 200
 """One worker can sustain this many requests per second (loadtests/shared.py)."""
-HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
+CSV_HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
 FIRST_REQUEST_WITHIN_S = 60.0
 """Master and worker start in 3 s with a core each, but a small core node has a fraction of one."""
 
@@ -53,50 +54,57 @@ class LoadInPods:
 
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` for `duration_s`, after stopping the current one. The first call waits for the first request."""
-        _end(self._locust)
+        _stop_programs(self._locust)
         pods, settings = self._pods(), self._settings
         first = next(iter(pods))
-        variables = {**environment(settings, duration_s), "LOAD_CSV": "-", "LOAD_MASTER": pods[first], "LOAD_WORKERS": str(len(pods))}
+        variables = {
+            **locust_environment(settings, duration_s),
+            "LOAD_CSV": "-",
+            "LOAD_MASTER": pods[first],
+            "LOAD_WORKERS": str(len(pods)),
+        }
         variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
         for pod, role in [(first, "master"), *((pod, "worker") for pod in pods)]:
-            self._locust.append(self._run(pod, {**variables, "LOAD_ROLE": role}, f"{profile}.py", settings.host))
+            self._locust.append(self._start_in_pod(pod, {**variables, "LOAD_ROLE": role}, f"{profile}.py", settings.host))
         if settings.watches and not self._watchers:
-            self._watchers.append(self._run(first, {}, "watchers.py", str(settings.watches), CONSUL))
+            self._watchers.append(self._start_in_pod(first, {}, "watchers.py", str(settings.watches), CONSUL_ADDRESS))
         for _ in range(round(FIRST_REQUEST_WITHIN_S)):
             if self._began.wait(1.0) or self.problem():
                 return
 
     def stop(self) -> None:
         """Stop all programs, and wait for their last requests. Idempotent."""
-        _end(self._locust)
-        _end(self._watchers)
+        _stop_programs(self._locust)
+        _stop_programs(self._watchers)
         for thread in self._copying:
-            thread.join(GRACE_S)
+            thread.join(KILL_GRACE_S)
 
     def problem(self) -> str | None:
         """Return why a program stopped early, with the end of the log, or None."""
         code = next((program.code for program in (*self._locust, *self._watchers) if program.code), None)
         return f"a program of the load stopped with exit code {code}: {read_log_tail(self._log)}" if code else None
 
-    def _run(self, pod: str, variables: Mapping[str, str], program: str, *args: str) -> ChildProcess:
-        command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/leash.py"]
+    def _start_in_pod(self, pod: str, variables: Mapping[str, str], program: str, *args: str) -> ChildProcess:
+        command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/kill_on_disconnect.py"]
         running = self._start(pod, [*command, f"loadtests/{program}", *args], self._log)
-        self._copying.append(thread := threading.Thread(target=self._copy, args=(running,), name=f"requests of {pod}", daemon=True))
+        self._copying.append(
+            thread := threading.Thread(target=self._copy_requests_to_csv, args=(running,), name=f"requests of {pod}", daemon=True)
+        )
         thread.start()
         return running
 
-    def _copy(self, running: ChildProcess) -> None:
+    def _copy_requests_to_csv(self, running: ChildProcess) -> None:
         with running.output:
             for row in running.output:
                 with self._writing, self._settings.csv.open("ab") as file:
-                    file.write((b"" if file.tell() else HEADER) + (row if row.endswith(b"\n") else b""))
+                    file.write((b"" if file.tell() else CSV_HEADER) + (row if row.endswith(b"\n") else b""))
                 self._began.set()
 
 
-def _end(programs: list[ChildProcess]) -> None:
+def _stop_programs(programs: list[ChildProcess]) -> None:
     for program in programs:
         program.close_stdin_and_wait(0)
     while programs:
         program = programs.pop()
-        program.close_stdin_and_wait(GRACE_S)
-        program.end(GRACE_S)
+        program.close_stdin_and_wait(KILL_GRACE_S)
+        program.end(KILL_GRACE_S)

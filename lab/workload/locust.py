@@ -16,7 +16,7 @@ from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES
 from lab.experiments.experiment import Workload
 
-GRACE_S = 5.0
+KILL_GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s; more would delay healing."""
 
 
@@ -47,7 +47,7 @@ class LoadSettings:
     further_hosts: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, workload: Workload, folder: Path, zero_s: float, endpoints: Endpoints = DEFAULT_ENDPOINTS) -> "LoadSettings":
+    def for_workload(cls, workload: Workload, folder: Path, zero_s: float, endpoints: Endpoints = DEFAULT_ENDPOINTS) -> "LoadSettings":
         """Return the settings of an experiment's workload, with the requests recorded in `folder`."""
         host = f"http://{HOST}:{endpoints.balancer if workload.through == 'balancer' else endpoints.app}"
         file, consul = folder / REQUESTS_FILES[0], f"{HOST}:{endpoints.consul_servers}"
@@ -56,7 +56,7 @@ class LoadSettings:
         return cls(file, *rates, zero_s, host, watches=workload.watches, consul=consul, further_hosts=further_hosts)
 
 
-class Load:
+class LocalLoadGenerator:
     """Runs at most one Locust at a time, and the watchers, which keep running when the profile changes."""
 
     def __init__(self, settings: LoadSettings) -> None:
@@ -72,18 +72,18 @@ class Load:
             Unavailable: Locust or the watchers cannot be started.
         """
         self._end_locust()
-        self._running = self._start_child(argv(profile, self._settings.host), environment(self._settings, duration_s))
+        self._running = self._start_child(locust_argv(profile, self._settings.host), locust_environment(self._settings, duration_s))
         if self._settings.watches and self._watchers is None:
             self._watchers = self._start_child(watchers_argv(self._settings.watches, self._settings.consul), {})
 
     def stop(self) -> None:
-        """Stop Locust and the watchers, and wait for at most twice `GRACE_S` each; safe if none is running."""
+        """Stop Locust and the watchers, and wait for at most twice `KILL_GRACE_S` each; safe if none is running."""
         self._end_locust()
         if self._watchers:
-            self._watchers.end(GRACE_S)
+            self._watchers.end(KILL_GRACE_S)
             self._watchers = None
 
-    def unanswered(self) -> str | None:
+    def describe_unanswered(self) -> str | None:
         """Describe the failed requests so far, or return None once one has succeeded."""
         try:
             with self._settings.csv.open(encoding="utf-8", newline="") as lines:
@@ -100,15 +100,15 @@ class Load:
         return None
 
     def _start_child(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:
-        return ChildProcess(command, self._log, {**env, "LOAD_LEASH_FD": "0"})
+        return ChildProcess(command, self._log, {**env, "LOAD_PARENT_FD": "0"})
 
     def _end_locust(self) -> None:
         if self._running:
-            self._running.end(GRACE_S)
+            self._running.end(KILL_GRACE_S)
             self._running = None
 
 
-def argv(profile: str, host: str) -> list[str]:
+def locust_argv(profile: str, host: str) -> list[str]:
     """Return the command that sends a profile's requests."""
     return [sys.executable, str(project() / "loadtests" / f"{profile}.py"), host]
 
@@ -118,7 +118,7 @@ def watchers_argv(watches: int, consul: str) -> list[str]:
     return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(watches), consul]
 
 
-def environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
+def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
     """Return the settings as the environment variables that loadtests/shared.py reads."""
     return {
         "LOAD_CSV": str(settings.csv),

@@ -52,12 +52,20 @@ class Foreign:
         return shell.run(argv, timeout_s=300, stdin=None if stdin is None else self.folder / "stdin")
 
     def create(self):
-        engine.ensure(FakeProgress())
+        engine.ensure_engine(FakeProgress())
         install_registry(FakeProgress())
-        host.prepare(cluster.open_main().nodes.transport)  # `lab down` undoes this.
+        host.apply_host_settings(cluster.open_main().nodes.transport)  # `lab down` undoes this.
         docker("network", "create", "--subnet", SUBNET, "--gateway", GATEWAY, NAME)
         (self.folder / "kind.json").write_text(json.dumps(_config()))
-        create = [cluster.program(), "create", "cluster", "--config", str(self.folder / "kind.json"), "--kubeconfig", str(self.kubeconfig)]
+        create = [
+            cluster.require_kind_binary(),
+            "create",
+            "cluster",
+            "--config",
+            str(self.folder / "kind.json"),
+            "--kubeconfig",
+            str(self.kubeconfig),
+        ]
         shell.run(create, timeout_s=300, env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": NAME})
         self._connect()
         self._serve_images()
@@ -134,13 +142,13 @@ class Foreign:
 
     def _connect(self):
         addresses = {node: docker("inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", node) for node in NODES}
-        ranges = network.ranges(NODES, PODS)
+        ranges = network.assign_pod_cidrs(NODES, PODS)
         for node in NODES:
             routes = [f"ip route replace {ranges[other]} via {addresses[other]}" for other in NODES if other != node]
             script = "; ".join(
                 [f"ip route replace unreachable {SERVICES}", *routes, f'mkdir -p /etc/cni/net.d; echo "$0" > {network.CNI_CONFIG_FILE}']
             )
-            docker("exec", node, "sh", "-ec", script, network.conflist(ranges[node]))
+            docker("exec", node, "sh", "-ec", script, network.cni_config(ranges[node]))
 
     def _serve_images(self):
         """Start one registry on loopback for Docker, and one with the same storage on the cluster's network for the nodes."""

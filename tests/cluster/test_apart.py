@@ -22,7 +22,7 @@ KAFKA_ANSWERS = "from lab.clusters.kind.cluster import open_main; assert open_ma
 @pytest.fixture(scope="module")
 def engine_pid(before):
     lab("down")
-    if os.geteuid() != 0 or engine.find():
+    if os.geteuid() != 0 or engine.find_running_engine():
         pytest.skip("the stand-in takes root, and the storage of the lab's own engine")
     assert lab("images", "ensure", timeout_s=3600).code == lab("down").code == 0
     with apart.engine_apart() as pid:

@@ -31,17 +31,17 @@ def seen():
     mounts = [line for line in pathlib.Path("/proc/self/mounts").read_text().splitlines() if str(place) in line]
     links = sorted(line.split(":")[0].strip() for line in pathlib.Path("/proc/net/dev").read_text().splitlines()[2:])
     return {"rules": rules, "mounts": mounts, "links": links, "forward": firewall.IP_FORWARD_FILE.read_text().strip(),
-            "socket": engine.SOCKET.exists(), "run": engine.ENGINE_RUN_FOLDER.exists(), "pid": engine.our_pid()}
+            "socket": engine.SOCKET.exists(), "run": engine.ENGINE_RUN_FOLDER.exists(), "pid": engine.own_dockerd_pid()}
 
 
 before = seen()
-first = engine.ensure(FakeProgress())
+first = engine.ensure_engine(FakeProgress())
 during = seen()
 again = FakeProgress()
-second = engine.ensure(again)
-stopped = engine.stop(FakeProgress())
+second = engine.ensure_engine(again)
+stopped = engine.stop_own_engine(FakeProgress())
 print(json.dumps({"before": before, "during": during, "after": seen(), "same": first == second, "ours": first.ours, "steps": again.titles,
-                  "stopped": stopped, "stopped_again": engine.stop(FakeProgress())}))
+                  "stopped": stopped, "stopped_again": engine.stop_own_engine(FakeProgress())}))
 """
 
 

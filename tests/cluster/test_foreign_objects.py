@@ -41,11 +41,11 @@ def object_ids(objects: dict[str, str]) -> dict[str, str]:
 def foreign_objects() -> Iterator[dict[str, str]]:
     """Create foreign objects that do not conflict with the lab."""
     lab("down")
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     for kind in ("image", "network", "volume", "container"):
         create(kind, UNRELATED[kind])
     yield object_ids(UNRELATED)
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     for kind, name in (*CONFLICTING.items(), *reversed(UNRELATED.items())):  # some are gone after a passed test
         subprocess.run(["docker", kind, "rm", name], capture_output=True, check=False)
     lab("down")
@@ -59,12 +59,12 @@ def test_foreign_objects_survive_up_and_down(foreign_objects: dict[str, str]) ->
     assert refused.code == 2, refused.text
     assert all(f"{kind} {name}" in refused.text for kind, name in CONFLICTING.items())
     assert lab("down").code == 0
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     assert object_ids(CONFLICTING) == conflicting_ids
     for kind, name in CONFLICTING.items():
         docker(kind, "rm", name)
     assert lab("up", timeout_s=3600).code == 0
     assert object_ids(UNRELATED) == foreign_objects
     assert lab("down").code == 0
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     assert object_ids(UNRELATED) == foreign_objects

@@ -139,7 +139,7 @@ def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun)
 def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None:
     """This test must run last, because the cluster is recreated after it. It rotates the key of three servers and two agents."""
     cluster, clock = open_main(), SystemClock()
-    cluster.uncap()
+    cluster.remove_cpu_limits()
     replacing = cluster.redeployment()
     replacing.begin("here", "new", 1.0, verify=True)
     give_up_s = clock.now_s() + REDEPLOYED_WITHIN_S

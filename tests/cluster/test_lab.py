@@ -34,7 +34,7 @@ from lab.history.history import History
 from lab.images import nodes
 from lab.platform import overlays
 from lab.runner.heal import HEAL_TIMEOUT_S
-from lab.workload.locust import Load, LoadSettings
+from lab.workload.locust import LoadSettings, LocalLoadGenerator
 from tests.cluster.command import LAB, SMALL, cascade_happens, lab, status, verdict, wait_for
 from tests.cluster.inject_fault import action_of
 from tests.cluster.machine import dying_cgroups, machine
@@ -72,7 +72,7 @@ def test_after_a_killed_bring_up_down_leaves_nothing(before: dict[str, object]) 
     finally:
         bring_up.kill()
         bring_up.wait()
-    if engine.our_pid() is None:
+    if engine.own_dockerd_pid() is None:
         pytest.skip("the engine is not the lab's own")
     _kill_engine()
     assert lab("down").code == 0
@@ -103,7 +103,7 @@ def test_baseline_fires_nothing_and_loses_no_line(baseline: WatchedRun) -> None:
 
 def test_queries_from_outside_the_cluster_block_at_its_consul(baseline: WatchedRun, tmp_path: Path) -> None:
     """Each blocking query is answered once, and then keeps its connection until the app changes."""
-    load = Load(LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), watches=20))
+    load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), watches=20))
     load.start("steady", RECOVERED_WITHIN_S)
     try:
         (watchers,) = [child for child in psutil.Process().children() if "watchers.py" in " ".join(child.cmdline())]
@@ -121,9 +121,9 @@ def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> 
         up()
     cluster = open_main()
     inits = [psutil.Process(cluster.docker.inspect(node)["State"]["Pid"]) for node in cluster.app_nodes]
-    cluster.pin()
+    cluster.pin_app_nodes()
     assert {len(init.cpu_affinity()) for init in inits} == {1}
-    cluster.uncap()
+    cluster.remove_cpu_limits()
     assert {len(init.cpu_affinity()) for init in inits} == {cluster.cores}
 
 
@@ -160,7 +160,7 @@ def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) ->
     """A power cut leaves stopped containers and a stopped engine."""
     if not status()["clusters"]:  # the cluster after the faults will do
         up()
-    if engine.our_pid() is None:
+    if engine.own_dockerd_pid() is None:
         pytest.skip("the engine is not the lab's own")
     _kill_engine()
     left = status()
@@ -268,7 +268,7 @@ def test_small_clusters_share_the_load_and_what_a_killed_run_leaves_of_them_is_r
 
 def test_the_cascade_really_happens(tmp_path: Path, up: Callable[[], None]) -> None:
     up()
-    if engine.our_pid() is not None:
+    if engine.own_dockerd_pid() is not None:
         pytest.skip("test_apart.py runs it on this engine's images")
     cascade_happens(tmp_path)
 
@@ -333,7 +333,7 @@ def _kill_engine() -> None:
 
 def _running_nodes() -> int:
     """Count the running node containers."""
-    if engine.find() is None:
+    if engine.find_running_engine() is None:
         return 0
     with contextlib.closing(Docker()) as docker:
         return sum(docker.inspect(node.name)["State"]["Pid"] > 0 for node in docker.nodes())

@@ -36,7 +36,7 @@ RESTARTED_WITHIN_S = 120.0
 def bare() -> Iterator[Path]:
     """Provide an empty cache and a registry with the stand-ins. Go's cache is shared, because compiling is not under test."""
     lab("down")
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     if pull.pulled_parts():
         pytest.skip("stand-ins are made of built images, and here the official ones were pulled")
     if missing_parts(build.default_parts()):
@@ -57,12 +57,12 @@ def bare() -> Iterator[Path]:
 
 def test_heal_and_down_need_no_images(bare: Path) -> None:
     """This is the state after a first `lab up` was interrupted while it made the images."""
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     assert [lab(command).code for command in ("heal", "down")] == [0, 0]
 
 
 def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> None:
-    engine.ensure(FakeProgress())
+    engine.ensure_engine(FakeProgress())
     before = set(containers.image_ids())
     answer = lab("up", timeout_s=1800)
     assert answer.code == 0, answer.text

@@ -213,7 +213,7 @@ def main() -> None:
     """Serve until interrupted, on the port given as an optional argument."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     shown = terminal()
-    engine.ensure(shown)
+    engine.ensure_engine(shown)
     with serving(shown, int(sys.argv[1]) if len(sys.argv) > 1 else 5000) as address:
         shown.line(f"Look-alikes of the official images are at {address} until this is ended (Ctrl-C). To use them from an empty cache:")
         shown.line(f"  lab down; CASCADE_LAB_CACHE=/var/tmp/empty CASCADE_LAB_REGISTRY={address} make cascade")

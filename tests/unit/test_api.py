@@ -75,7 +75,7 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     calls: list[str] = []
     monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: False)
-    monkeypatch.setattr("lab.clusters.kind.engine.find", lambda: None)
+    monkeypatch.setattr("lab.clusters.kind.engine.find_running_engine", lambda: None)
     monkeypatch.setattr(
         "lab.backends.kind.local_lab.bring_lab_up", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
     )

@@ -77,7 +77,7 @@ def make_plan(
     ]
     print_checks(console, results)
     # Images of another architecture would overwrite those that another machine has pushed for these nodes.
-    can_push = engine.find() is not None and checks.architectures(nodes) == [target.engine_architecture()]
+    can_push = engine.find_running_engine() is not None and checks.architectures(nodes) == [target.engine_architecture()]
     tags = push.outdated_tags(registry, list(filter(installation.is_copied, components.images(objects)))) if can_push else []
     return Plan(installation, pull_secret, objects, [node["metadata"]["name"] for node in nodes], tags)
 

@@ -68,7 +68,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
         LabError: the lab did not start, or could not be uninstalled.
     """
     wanted = [one for experiment in experiments for one in experiment.workload.shippers if shippers.has_stock_image(one)]
-    if wanted and engine.find():
+    if wanted and engine.find_running_engine():
         shippers.ensure_shipper_images(console, wanted)
     with connect(target.context, console) as kube:
         plan = _show_plan(kube, target, experiments, console, runs)
@@ -97,7 +97,7 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
 
 def without_unavailable_shippers(experiment: Experiment, console: LabConsole) -> Experiment:
     """Leave out the compared shippers whose image this machine cannot push. Without Docker, assume that the registry has all images."""
-    if experiment.workload.compared_shippers and engine.find():
+    if experiment.workload.compared_shippers and engine.find_running_engine():
         experiment, left_out = shippers.without_unavailable_shippers(console, experiment)
         for line in left_out:
             console.line(line)
@@ -155,7 +155,7 @@ def push_images(console: LabConsole, registry: str) -> None:
         LabError: an image could not be built, pulled or pushed.
     """
     registry = parse_registry(registry)
-    engine.ensure(console)
+    engine.ensure_engine(console)
     console.line(
         f"The images are for linux/{engine_architecture()}, like this Docker. For other nodes, push from a machine of their architecture."
     )

@@ -100,9 +100,9 @@ class ExistingWorld:
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return a load generator that runs Locust in pods and writes its log to `folder`."""
         workload = self._experiment.workload
-        settings = LoadSettings.of(workload, folder, self.cluster.clock.utc().timestamp())
+        settings = LoadSettings.for_workload(workload, folder, self.cluster.clock.utc().timestamp())
         start = partial(start_with_heartbeat, self.cluster.context)
-        return in_pods.LoadInPods(replace(settings, host=in_pods.HOSTS[workload.through]), self._ready_locust_pods, start)
+        return in_pods.LoadInPods(replace(settings, host=in_pods.APP_URLS[workload.through]), self._ready_locust_pods, start)
 
     def facts(self) -> dict[str, Any]:
         """Return the cluster, the versions, the settings and the fidelity notes for the run's history."""
@@ -127,7 +127,7 @@ class ExistingWorld:
 
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""
-        return observation.accounting(
+        return observation.count_log_lines(
             self._experiment, self.cluster, self._kube, self._probe_context.topics if self._probe_context else None
         )
 

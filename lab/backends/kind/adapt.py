@@ -20,26 +20,26 @@ from lab.platform.calibrate import Calibration
 from lab.platform.overlays import Overlay
 from lab.platform.sizing import Sizing, may_correct, with_corrections
 from lab.platform.wait import wait_until
-from lab.workload.locust import Load, LoadSettings
+from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
-LOAD_ALLOWED_S = 600.0
+LOAD_DURATION_S = 600.0
 """This covers a calibration of at most 80 s after each correction."""
 FIRST_REPLY_ALLOWED_S = 30.0
 """On a busy host, Locust needs up to 12 s for its first request."""
-PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
-CORRECTION_STEPS = ((PERIOD, 0.75), (HOUSEKEEPING, 2.0), (PERIOD, 1.0), (HOUSEKEEPING, 1.0))
+CAP_PERIOD_FIELD, HOUSEKEEPING_FIELD, CORE_CAP_FIELD = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
+CORRECTION_STEPS = ((CAP_PERIOD_FIELD, 0.75), (HOUSEKEEPING_FIELD, 2.0), (CAP_PERIOD_FIELD, 1.0), (HOUSEKEEPING_FIELD, 1.0))
 """These corrections are tried in order. The kernel favours the kubelet once in each period, and allows periods of at most 1 s. More
 frequent housekeeping gives the kubelet the periodic work of a node with more pods."""
 
 
-def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) -> Sizing:
+def calibrate_and_correct(progress: Progress, cluster: KindCluster, experiment: Experiment) -> Sizing:
     """Start the experiment's workload, calibrate the nodes, and find the corrections. The pods keep running, without CPU caps.
 
     Raises:
         Aborted: the workload or the load does not start.
     """
     shape = load_experiment("cascade").shape
-    _start(progress, cluster, experiment)
+    _start_workload(progress, cluster, experiment)
     with _under_load(progress, cluster, experiment):
         sizing = Sizing(calibration=_calibrate(progress, cluster))
         if not may_correct(experiment):
@@ -63,7 +63,7 @@ def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) ->
         f"and this machine has only {cluster.cores} cores for all nodes"
     )
     smaller = with_corrections(experiment, fewer)
-    _start(progress, cluster, smaller)
+    _start_workload(progress, cluster, smaller)
     with _under_load(progress, cluster, smaller):
         return Sizing(calibration=_calibrate(progress, cluster), corrections=fewer, reasons=(reason,))
 
@@ -71,19 +71,19 @@ def measure(progress: Progress, cluster: KindCluster, experiment: Experiment) ->
 def _reduce_system_share(progress: Progress, cluster: KindCluster, experiment: Experiment, shape: Shape, sizing: Sizing) -> Sizing:
     """Take the `CORRECTION_STEPS` until the system services of a full node keep little enough of their CPU, or no step is left."""
     calibration, changes = sizing.calibration, dict[str, float]()
-    first = share = _share(progress, cluster, shape, calibration)
+    first = share = _measure_system_share(progress, cluster, shape, calibration)
     for field, value in CORRECTION_STEPS:
         if share <= trust.SYSTEM_SHARE_MAX:
             break
-        if field == HOUSEKEEPING and field in experiment.user_set:
+        if field == HOUSEKEEPING_FIELD and field in experiment.user_set:
             continue
         changes[field] = value
-        if field == PERIOD:
+        if field == CAP_PERIOD_FIELD:
             shape = shape.model_copy(update={"cap_period_s": value})
         else:
             cluster.set_housekeeping(value)
             calibration = _calibrate(progress, cluster)
-        share = _share(progress, cluster, shape, calibration)
+        share = _measure_system_share(progress, cluster, shape, calibration)
     if not changes:
         return sizing
     settings = " and ".join(f"{field}={value:g}" for field, value in changes.items())
@@ -93,22 +93,24 @@ def _reduce_system_share(progress: Progress, cluster: KindCluster, experiment: E
 
 def _lower_core_cap(sizing: Sizing, shape: Shape) -> Sizing:
     """Let the core node's cap follow its use below its usual minimum. Otherwise blocking queries are too cheap on a fast CPU."""
-    cap_cores = round(caps.CORE_ROOM * sizing.calibration.core_use_cores, 3)
+    cap_cores = round(caps.CORE_CAP_MULTIPLE * sizing.calibration.core_use_cores, 3)
     if cap_cores >= shape.core_cap_cores:
         return sizing
-    reason = f"{CORE_CAP}={cap_cores:g}, because the core node uses only {sizing.calibration.core_use_cores:.3f}"
-    return sizing.model_copy(update={"corrections": {**sizing.corrections, CORE_CAP: cap_cores}, "reasons": (*sizing.reasons, reason)})
+    reason = f"{CORE_CAP_FIELD}={cap_cores:g}, because the core node uses only {sizing.calibration.core_use_cores:.3f}"
+    return sizing.model_copy(
+        update={"corrections": {**sizing.corrections, CORE_CAP_FIELD: cap_cores}, "reasons": (*sizing.reasons, reason)}
+    )
 
 
-def _share(progress: Progress, cluster: KindCluster, shape: Shape, calibration: Calibration) -> float:
+def _measure_system_share(progress: Progress, cluster: KindCluster, shape: Shape, calibration: Calibration) -> float:
     try:
-        cluster.limit(caps.plan(calibration.use, shape, len(cluster.app_nodes), cluster.cores), shape)
+        cluster.apply_cpu_limits(caps.plan_cpu_caps(calibration.use, shape, len(cluster.app_nodes), cluster.cores), shape)
         return node_check.measure_system_cpu_share(progress, cluster, calibration.system_cores)
     finally:
-        cluster.uncap()
+        cluster.remove_cpu_limits()
 
 
-def _start(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
+def _start_workload(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
     """Start the workload without the changes that are compared under the same caps, such as components or Consul's version."""
     prepare.reset_cluster(progress, cluster, experiment, Overlay.from_workload(experiment.workload))
     if experiment.workload.agents_per_pod > 1:
@@ -129,11 +131,15 @@ def _under_load(progress: Progress, cluster: KindCluster, experiment: Experiment
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     workload = experiment.workload.model_copy(update={"watches": 0})  # Blocking queries use CPU only for their first replies.
-    load = Load(LoadSettings.of(workload, folder, cluster.clock.now_s(), cluster.endpoints))
-    load.start("steady", LOAD_ALLOWED_S)
+    load = LocalLoadGenerator(LoadSettings.for_workload(workload, folder, cluster.clock.now_s(), cluster.endpoints))
+    load.start("steady", LOAD_DURATION_S)
     try:
         wait_until(
-            progress, cluster.clock, "the first replies to requests", lambda: load.problem() or load.unanswered(), FIRST_REPLY_ALLOWED_S
+            progress,
+            cluster.clock,
+            "the first replies to requests",
+            lambda: load.problem() or load.describe_unanswered(),
+            FIRST_REPLY_ALLOWED_S,
         )
         yield
         if problem := load.problem():

@@ -25,12 +25,12 @@ from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import OVERDUE_S, undo_commands
 from lab.runner.timeline import timeline, timeline_end_s
-from lab.workload.locust import LoadSettings, argv, environment
+from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
-FOLDER = Path("runs/UTC-NAME")
+EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
 
 
-def lines(experiment: Experiment) -> Iterator[str]:
+def plan_lines(experiment: Experiment) -> Iterator[str]:
     """Yield the plan of a run on containers. This changes nothing and needs no cluster.
 
     Raises:
@@ -39,24 +39,24 @@ def lines(experiment: Experiment) -> Iterator[str]:
     layout = experiment.clusters
     configs = config.group_configs(layout) if layout.count > 1 else [config.main_config()]
     roles = {node: role for each in configs for node, role in each.roles.items()}
-    nodes = Nodes(_Offline().request, lambda: {name: name for name in roles})
+    nodes = Nodes(_OfflineTransport().request, lambda: {name: name for name in roles})
     cluster = PlatformCluster(configs[0].name, paths.KUBECONFIG, roles, nodes, SystemClock())
     further_apps = tuple(each.ports[config.APP_NODE_PORT] for each in configs[1 : layout.count_with_pods])
     cluster.endpoints = replace(cluster.endpoints, further_apps=further_apps)
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
-    yield from _platform(experiment, cluster)
+    yield from _platform_lines(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
-    context = observation.probe_context(unchanged, cluster, Kube(_Offline()))
+    context = observation.probe_context(unchanged, cluster, Kube(_OfflineTransport()))
     for probe in group_probes([context]) if layout.count > 1 else standard_probes(context):
         yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
     watches = group_watches([context] * layout.count_with_pods) if layout.count > 1 else standard_watches(context)
     yield f"watches: {', '.join(watch.name for watch in watches)}"
-    yield from _phases(experiment, cluster)
-    yield f"heal everything, and check it; write history, verdict and report in {FOLDER}"
+    yield from _phase_lines(experiment, cluster)
+    yield f"heal everything, and check it; write history, verdict and report in {EXAMPLE_RUN_FOLDER}"
 
 
-class _Offline:
+class _OfflineTransport:
     """Stands in for the transports to the API server and the node agent, and refuses every request."""
 
     def request(self, *args: Any, **_: Any) -> NoReturn:
@@ -66,7 +66,7 @@ class _Offline:
         pass
 
 
-def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
+def _platform_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     overlay, neighbour, layout = Overlay.from_experiment(experiment), experiment.neighbour, experiment.clusters
     pods_each = experiment.workload.pods // layout.count_with_pods
     if layout.count > 1:
@@ -76,7 +76,7 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
     if neighbour.pods:
         each = f"{neighbour.pods} pods each, {neighbour.pool} gossip pool"
         yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {each}"
-    yield from _images(overlay)
+    yield from _image_lines(overlay)
     yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
     manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, pods_each)
     yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
@@ -93,13 +93,13 @@ def _platform(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]
         yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
         return
     yield from (f"adapt to this machine: {reason}" for reason in known.reasons)
-    planned = caps.plan(
+    planned = caps.plan_cpu_caps(
         known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.usable_cores(), neighbour, clusters=layout.count
     )
     yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
 
 
-def _images(overlay: Overlay) -> Iterator[str]:
+def _image_lines(overlay: Overlay) -> Iterator[str]:
     """Yield a line for each image that the pods need, with its source."""
     if not components.can_render():
         yield "the images are not listed, because kubectl is missing to render the manifests; get it with: lab images ensure"
@@ -118,16 +118,16 @@ def _images(overlay: Overlay) -> Iterator[str]:
         yield f"image {image}: {source}; loaded into the {' and '.join(to_load[image])} nodes that lack it"
 
 
-def _phases(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
+def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
-    yield f"    {_load(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
+    yield f"    {_load_command(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
     for step in timeline(experiment):
         at = f"{experiment.steady_s + step.at_s:g} s:"
         if step.action == "begin-phase":
             yield f"{at} phase {step.name}"
         elif step.action == "flood":
-            yield f"{at} {_load(experiment, cluster, 'flood', experiment.flood_s)}"
+            yield f"{at} {_load_command(experiment, cluster, 'flood', experiment.flood_s)}"
         elif step.fault is not None:
             action = experiment.actions[step.fault]
             if step.action == "heal":
@@ -139,9 +139,9 @@ def _phases(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
                 yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
 
 
-def _load(experiment: Experiment, cluster: PlatformCluster, profile: str, duration_s: float) -> str:
+def _load_command(experiment: Experiment, cluster: PlatformCluster, profile: str, duration_s: float) -> str:
     """Return the command that sends the load, without this machine's folders."""
-    settings = LoadSettings.of(experiment.workload, FOLDER, 0.0, cluster.endpoints)
-    variables = [f"{name}={shlex.quote(value)}" for name, value in environment(settings, duration_s).items()]
-    _, program, *rest = argv(profile, settings.host)
+    settings = LoadSettings.for_workload(experiment.workload, EXAMPLE_RUN_FOLDER, 0.0, cluster.endpoints)
+    variables = [f"{name}={shlex.quote(value)}" for name, value in locust_environment(settings, duration_s).items()]
+    _, program, *rest = locust_argv(profile, settings.host)
     return " ".join([*variables, shlex.join(["python", program.removeprefix(f"{paths.project()}/"), *rest])])

@@ -9,8 +9,8 @@ from lab.adapters.clock import SystemClock
 from lab.backends.kind import prepare
 from lab.clusters.kind import bring_up, doctor, engine, firewall
 from lab.clusters.kind.cluster import open_all
-from lab.clusters.kind.host import RANGE
-from lab.clusters.kind.obstacles import obstacle
+from lab.clusters.kind.host import LAB_ADDRESS_RANGE
+from lab.clusters.kind.obstacles import find_engine_obstacle
 from lab.core import paths
 from lab.core.errors import Refused, Unavailable
 from lab.experiments.experiment import Experiment
@@ -23,14 +23,14 @@ from lab.live.console import LabConsole
 from lab.runner.lock import run_lock
 
 
-def host() -> doctor.Host:
+def inspect_host() -> doctor.Host:
     """Return the state of this machine for `lab doctor`."""
-    missing, running = images.missing_image_share(), engine.find()
-    info = engine.info(running)
-    unusable = obstacle(info, ours=running is not None and running.ours)
+    missing, running = images.missing_image_share(), engine.find_running_engine()
+    info = engine.read_engine_info(running)
+    unusable = find_engine_obstacle(info, ours=running is not None and running.ours)
     usable = running is not None and not unusable
-    names = engine.names_taken() if usable else []
-    routes = [] if engine.ENGINE_RUN_FOLDER.exists() or (usable and engine.has_agent()) else firewall.routes(RANGE)
+    names = engine.find_name_conflicts() if usable else []
+    routes = [] if engine.ENGINE_RUN_FOLDER.exists() or (usable and engine.has_agent()) else firewall.routes_into_range(LAB_ADDRESS_RANGE)
     return doctor.read_host(
         info,
         unusable,
@@ -62,19 +62,19 @@ def bring_lab_up(
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         clusters[0].nodes.acquire_client_lock()
-        prepare.remove_neighbours(console, clusters)  # A killed run may have left them.
+        prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
         return bring_up.up(console, clusters[0], runtime, first)
 
 
 def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registry: str) -> None:
-    missing = [finding for finding in doctor.check_host(host()) if finding.level == "missing"]
+    missing = [finding for finding in doctor.check_host(inspect_host()) if finding.level == "missing"]
     if missing:
         raise Refused(
             "start the lab on this machine",
             "; ".join(f"{f.subject}: {f.saw}" for f in missing),
             "\n        ".join(f.fix for f in missing),
         )
-    engine.ensure(console)
+    engine.ensure_engine(console)
     auto.ensure_images(console, mode, registry)
 
 
@@ -84,7 +84,7 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
     Raises:
         LabError: the machine has too little memory for the experiment, or the lab does not start.
     """
-    doctor.require_memory(experiment, engine.info(engine.find()))
+    doctor.require_memory(experiment, engine.read_engine_info(engine.find_running_engine()))
     registry = os.environ.get(REGISTRY_VARIABLE, "")
     if experiment.clusters.count > 1:
         console.line(
@@ -115,7 +115,7 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
         Refused: a run is active, or the cluster's container engine does not answer.
     """
     with run_lock(paths.LOCK, SystemClock()):
-        running = engine.find() or (engine.ensure(console) if engine.has_leftovers() else None)
+        running = engine.find_running_engine() or (engine.ensure_engine(console) if engine.has_leftovers() else None)
         if running is None and paths.KUBECONFIG.exists():
             raise Refused(
                 "remove the lab",
@@ -129,5 +129,5 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
                     clusters[0].nodes.acquire_client_lock()
             bring_up.down(console, clusters)
         if engine_too:
-            engine.stop(console)
+            engine.stop_own_engine(console)
     shutil.rmtree(paths.STATE, ignore_errors=True)

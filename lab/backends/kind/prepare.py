@@ -112,12 +112,12 @@ def reset_cluster(
         reset.reset_platform(cluster, kube, progress, experiment.workload.pods, overlay)
 
 
-def remove_neighbours(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
+def remove_temporary_clusters(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
     """Remove the neighbours that a run has left, or all clusters of a run with several, and return whether there were any."""
     main, *neighbours = clusters or open_all()
     if remove_group(progress, [main, *neighbours]):
         return True
-    left = [cluster for cluster in neighbours if cluster.exists() or cluster.creating_pids()]
+    left = [cluster for cluster in neighbours if cluster.exists() or cluster.kind_create_pids()]
     for cluster in left:
         with progress.step(f"Removing {cluster.name}"):
             cluster.remove()

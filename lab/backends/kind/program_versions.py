@@ -14,7 +14,7 @@ from lab.shippers.table import OWN_SHIPPER
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 
 
-def of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
+def versions_of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
     """Return the version of each program in a run of `experiment` with this container runtime."""
     consul = experiment.consul.version
     shippers = experiment.workload.shippers

@@ -21,7 +21,7 @@ HEAL_ALLOWED_S = 120.0
 POLL_S = 1.0
 
 
-def remove(clock: Clock, *, engine_too: bool) -> None:
+def remove_lab_when_healed(clock: Clock, *, engine_too: bool) -> None:
     """Remove the cluster once all faults are healed.
 
     Args:
@@ -46,7 +46,7 @@ def main() -> int:
     sys.stdin.buffer.read()
     code = 0
     try:
-        remove(SystemClock(), engine_too=LEAVE_ENGINE not in sys.argv)
+        remove_lab_when_healed(SystemClock(), engine_too=LEAVE_ENGINE not in sys.argv)
     except LabError as error:
         terminal().error(error)
         code = error.exit_code

@@ -52,7 +52,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
             outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, priority))
     finally:
         if experiment.neighbour.pods or experiment.clusters.count > 1:
-            _remove_neighbours(console, is_group=experiment.clusters.count > 1)
+            _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
     return judge_outcome(outcome, console)
 
 
@@ -67,8 +67,8 @@ def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
         clusters = open_all()
         claim_and_heal(Ledger(paths.LEDGER), clusters[0])
         prepare.build_images(console, clusters[0], experiment)
-        prepare.remove_neighbours(console, clusters)
-        measured = adapt.measure(console, prepare.cluster_for(experiment, clusters), experiment)
+        prepare.remove_temporary_clusters(console, clusters)
+        measured = adapt.calibrate_and_correct(console, prepare.cluster_for(experiment, clusters), experiment)
     save_to_cache(experiment, measured)
     return measured
 
@@ -95,11 +95,11 @@ def _report_incomplete(console: LabConsole, folder: Path) -> None:
         console.line(f"report of the incomplete run: {folder / 'report.html'}")
 
 
-def _remove_neighbours(console: LabConsole, *, is_group: bool) -> None:
+def _clean_up_clusters(console: LabConsole, *, is_group: bool) -> None:
     """Remove the neighbour, unless another run has started, which then does. Errors here must not hide the run's result."""
     try:
         with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
             if not (is_group and Ledger(paths.LEDGER).open_entries()):  # `lab heal` needs the nodes of a fault that is not healed.
-                prepare.remove_neighbours(console)
+                prepare.remove_temporary_clusters(console)
     except LabError as error:
         console.line(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")

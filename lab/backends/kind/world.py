@@ -27,11 +27,11 @@ from lab.platform.overlays import Overlay
 from lab.platform.sizing import Sizing
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.idle_cpu import idle_cpu_probe
-from lab.probes.neighbour import NeighbourContext, by_pool, neighbour_probes, neighbour_watches
+from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.workload.locust import Load, LoadSettings
+from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
-DRIFT_MAX = 1.5
+CALIBRATION_DRIFT_FACTOR_MAX = 1.5
 """A cached calibration is dropped if the steady phase differs from it by more than this factor, because other work has disturbed it.
 With a smaller difference it is kept, so that the control gets the same caps.
 """
@@ -75,11 +75,11 @@ class KindWorld:
         with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
             prepare.build_images(self._console, self.cluster, self._requested)
             if not self._group:  # A group removes all other clusters when it starts.
-                prepare.remove_neighbours(self._console, self._clusters)
+                prepare.remove_temporary_clusters(self._console, self._clusters)
             if not self._requested.shape.capped:
                 return self._requested
             known = self._given or sizing.load_cached(self._requested, self.cluster.clock.utc())
-            self._sizing = known or adapt.measure(self._console, self.cluster, self._requested)
+            self._sizing = known or adapt.calibrate_and_correct(self._console, self.cluster, self._requested)
         self._measured_now = known is None
         self._experiment = experiment = self._sizing.apply(self._requested)
         for reason in self._sizing.reasons:
@@ -87,7 +87,7 @@ class KindWorld:
         if kept := sorted(self._sizing.corrections.keys() & self._requested.user_set):
             self._console.line(f"Not adapted, because you set it: {', '.join(kept)}.")
         use = self._sizing.calibration.use
-        self._plan = caps.plan(
+        self._plan = caps.plan_cpu_caps(
             use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour, clusters=experiment.clusters.count
         )
         if self._measured_now:  # A calibration that does not fit is not cached, because the host may have been busy.
@@ -104,7 +104,7 @@ class KindWorld:
             return
         if not self._measured_now or self._neighbours or overlay != Overlay.from_workload(experiment.workload):
             calibrate.await_idle(cluster, self._console, self._plan)
-        cluster.limit(self._plan, experiment.shape)
+        cluster.apply_cpu_limits(self._plan, experiment.shape)
         for other in self._neighbours:
             other.cap(dict.fromkeys(other.app_nodes, self._plan.neighbour_cap_cores))
         check: dict[str, Any] = {"nodes": self._checked_settings()}
@@ -124,7 +124,7 @@ class KindWorld:
         uses = calibrate.cpu_use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
         drift = fmean(uses.values()) / self._sizing.calibration.use_cores
         comparable = self._given is None and Overlay.from_experiment(self._experiment) == Overlay.from_workload(self._experiment.workload)
-        if comparable and not 1 / DRIFT_MAX <= drift <= DRIFT_MAX:
+        if comparable and not 1 / CALIBRATION_DRIFT_FACTOR_MAX <= drift <= CALIBRATION_DRIFT_FACTOR_MAX:
             sizing.save_to_cache(self._requested, None)
 
     def probes(self) -> Sequence[Probe]:
@@ -143,7 +143,9 @@ class KindWorld:
 
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""
-        return Load(LoadSettings.of(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.endpoints))
+        return LocalLoadGenerator(
+            LoadSettings.for_workload(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.endpoints)
+        )
 
     def facts(self) -> dict[str, Any]:
         """Return the host, versions, settings and fidelity statement. After `reset` the settings include what was read back."""
@@ -158,7 +160,7 @@ class KindWorld:
         ahead = self.cluster.clock.utc() - SystemClock().utc()
         return {
             "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
-            "versions": program_versions.of_run(experiment, runtime.display_name),
+            "versions": program_versions.versions_of_run(experiment, runtime.display_name),
             "settings": settings,
             "fidelity": fidelity.notes_for_kind(experiment),
         }
@@ -170,7 +172,7 @@ class KindWorld:
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""
         further = [context.kube for context in self._further_contexts]
-        return observation.accounting(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
+        return observation.count_log_lines(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
 
     @cached_property
     def _context(self) -> ProbeContext:
@@ -182,7 +184,7 @@ class KindWorld:
 
     @cached_property
     def _neighbour_contexts(self) -> list[NeighbourContext]:
-        _, running = by_pool(self.cluster.nodes.consul_agents, self._experiment)
+        _, running = split_agents_by_pool(self.cluster.nodes.consul_agents, self._experiment)
         return [
             NeighbourContext(number, other, other.kube(), other.agents_port, running) for number, other in enumerate(self._neighbours, 1)
         ]
@@ -207,11 +209,13 @@ class KindWorld:
         wanted = self._experiment.neighbour
         for cluster in self._neighbours:
             with self._console.step(f"Starting the pods of {cluster.name}"):
-                neighbour.apply(cluster, wanted, self._experiment.consul.version, cluster.config.networking["serviceSubnet"])
+                neighbour.apply_neighbour_manifests(
+                    cluster, wanted, self._experiment.consul.version, cluster.config.networking["serviceSubnet"]
+                )
         for cluster in self._neighbours:
             own = Consul(cluster.agents_port, keep=False)
             neighbour.await_members(self._console, cluster.clock, wanted, own, self.cluster.consul())
-            cluster.set_weights(self._experiment.shape.pods_weight)
+            cluster.set_cpu_weights(self._experiment.shape.pods_weight)
 
 
 def _host_facts(engine_info: Mapping[str, Any]) -> dict[str, Any]:

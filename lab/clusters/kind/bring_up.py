@@ -31,7 +31,7 @@ READY_ALLOWED_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
 API_POLL_S = 1.0
 """The API server answers about 20 s after kind starts, and is polled at this interval until then."""
-PRIORITY_SHARES = 8 * DEFAULT_CPU_SHARES
+HIGH_CPU_SHARES = 8 * DEFAULT_CPU_SHARES
 """The nodes whose pods `lab up` waits for get this CPU weight."""
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 ENDPOINTS = {
@@ -66,7 +66,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         Refused: another cluster, not the lab's, has its name.
         Aborted: something did not become ready; the message has the last state.
     """
-    host.prepare(cluster.nodes.transport)
+    host.apply_host_settings(cluster.nodes.transport)
     if why := why_unusable(cluster) or runtime_mismatch(cluster, runtime):
         return recreate(progress, cluster, why, runtime, first)
     if cluster.exists():
@@ -75,7 +75,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
             applied = "" if why else overlays.read_applied_annotation(kube)
         if why or applied == overlays.CHANGE_UNFINISHED:
             return recreate(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
-        cluster.open_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
+        cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
         return False
     cluster.delete_tallies()  # They belong to an earlier cluster.
     first = first or FirstWorkload(overlays.Overlay.from_experiment(load_experiment("cascade")))
@@ -93,7 +93,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
 
 def is_up() -> bool:
     """Return whether the lab has a cluster."""
-    return engine.find() is not None and bool(Docker().nodes())
+    return engine.find_running_engine() is not None and bool(Docker().nodes())
 
 
 def why_unusable(cluster: KindCluster) -> str | None:
@@ -146,7 +146,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main = clusters[0]
         main.docker.remove_network()
         if main.docker.has_agent():
-            host.restore(main.nodes.transport)
+            host.restore_host_settings(main.nodes.transport)
         main.docker.remove_agent()
 
 
@@ -163,7 +163,7 @@ def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: Nod
                 cluster.clock.sleep(API_POLL_S)
                 with contextlib.suppress(LabError):  # If this is too early, it is retried below.
                     connected = connected or cluster.connect()
-                    applied = applied or _apply_early(cluster, first)
+                    applied = applied or _apply_manifests_early(cluster, first)
             creating.result()
         except BaseException:  # Ctrl-C does not reach kind, which has its own session
             shell.terminate_all()
@@ -173,14 +173,14 @@ def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: Nod
         if not connected and not cluster.connect():
             raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
         if not applied:
-            _apply(cluster.kubeconfig, first)
+            _apply_manifests(cluster.kubeconfig, first)
 
 
 @contextlib.contextmanager
 def with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
     """Give these nodes a higher CPU weight, and restore it on exit."""
     for node in nodes:
-        docker.set_cpu_weight(node, PRIORITY_SHARES)
+        docker.set_cpu_weight(node, HIGH_CPU_SHARES)
     try:
         yield
     finally:
@@ -188,7 +188,7 @@ def with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.set_cpu_weight(node, DEFAULT_CPU_SHARES)
 
 
-def _apply_early(cluster: KindCluster, first: FirstWorkload) -> bool:
+def _apply_manifests_early(cluster: KindCluster, first: FirstWorkload) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; return False if the API is not up yet."""
     place = cluster.config.api
     if not api.api_server_answers(place):
@@ -196,11 +196,11 @@ def _apply_early(cluster: KindCluster, first: FirstWorkload) -> bool:
     own = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
     EARLY_KUBECONFIG.touch(mode=0o600)
     EARLY_KUBECONFIG.write_text(re.sub(r"server: \S+", f"server: {place}", own), encoding="utf-8")
-    _apply(EARLY_KUBECONFIG, first)
+    _apply_manifests(EARLY_KUBECONFIG, first)
     return True
 
 
-def _apply(kubeconfig: Path, first: FirstWorkload) -> None:
+def _apply_manifests(kubeconfig: Path, first: FirstWorkload) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]

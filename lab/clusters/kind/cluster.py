@@ -16,7 +16,7 @@ from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
 from lab.agent.commands import Handlers
 from lab.clusters.kind import engine, host, network, node_images
-from lab.clusters.kind.config import NEIGHBOURS_MAX, Config, main_config, neighbour_config
+from lab.clusters.kind.config import NEIGHBOURS_MAX, KindConfig, main_config, neighbour_config
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused, Unavailable
@@ -43,11 +43,11 @@ class KindCluster(ManagedCluster):
         config: kind's configuration.
     """
 
-    def __init__(self, docker: Docker, agent: Transport, clock: Clock, config: Config) -> None:
+    def __init__(self, docker: Docker, agent: Transport, clock: Clock, config: KindConfig) -> None:
         self.docker = docker
         self.config = config
         kubeconfig = paths.KUBECONFIG if config.name == CLUSTER else paths.STATE / f"{config.name}.kubeconfig"
-        super().__init__(config.name, kubeconfig, config.roles, Nodes(agent, self._ids), clock)
+        super().__init__(config.name, kubeconfig, config.roles, Nodes(agent, self._node_ids), clock)
 
     def exists(self) -> bool:
         """Return whether the engine has any of the cluster's nodes."""
@@ -89,12 +89,12 @@ class KindCluster(ManagedCluster):
         log.unlink(missing_ok=True)
         config = self.config.with_runtime(runtime).with_counters(self.docker.counters_folder()).write()
         # With any such variable kind adds its own exceptions to the proxies that the docker command gives to every container.
-        direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.RANGE]))
+        direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.LAB_ADDRESS_RANGE]))
         with progress.step(f"kind create cluster {self.name}", CREATE_ALLOWED_S) as step:
             step.say(f"log {log}")
             try:
                 shell.run(
-                    [program(), "create", "cluster", "--config", str(config), "--kubeconfig", str(self.kubeconfig)],
+                    [require_kind_binary(), "create", "cluster", "--config", str(config), "--kubeconfig", str(self.kubeconfig)],
                     timeout_s=CREATE_ALLOWED_S,
                     log=log,
                     env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": bridge, "NO_PROXY": direct},
@@ -109,7 +109,7 @@ class KindCluster(ManagedCluster):
         Raises:
             LabError: a node still exists after `DELETE_TRIES`; the message has the engine's answer.
         """
-        for pid in self.creating_pids():
+        for pid in self.kind_create_pids():
             local_processes.kill_process_tree(pid)
         forwarder.stop(self.name)
         for node in self.docker.nodes(self.name):
@@ -127,9 +127,9 @@ class KindCluster(ManagedCluster):
         if nodes:
             shell.run(["docker", "rm", "--force", "--volumes", *(node.id for node in nodes)], timeout_s=120)
 
-    def creating_pids(self) -> list[int]:
+    def kind_create_pids(self) -> list[int]:
         """Return the pids of the lab's `kind create cluster` for this cluster. They can outlive a killed lab and keep creating nodes."""
-        create = [str(_kind()), "create", "cluster"]
+        create = [str(_kind_binary_path()), "create", "cluster"]
         return list(local_processes.find_by_command_line(lambda argv: argv[:3] == create and str(self.kubeconfig) in argv))
 
     def connect(self, others: Sequence["KindCluster"] = ()) -> bool:
@@ -142,7 +142,7 @@ class KindCluster(ManagedCluster):
         if not all(addresses.get(name) for name in self.roles):
             return False
         self.forward_ports()
-        network.connect(self.nodes, addresses, self.ranges, self.config.networking["serviceSubnet"])
+        network.configure_nodes(self.nodes, addresses, self.pod_cidrs, self.config.networking["serviceSubnet"])
         for other in others:
             network.add_routes(self.nodes, list(self.roles), other.routes())
             network.add_routes(other.nodes, list(other.roles), self.routes())
@@ -155,20 +155,23 @@ class KindCluster(ManagedCluster):
 
     def disconnect(self, others: Sequence["KindCluster"]) -> None:
         """Remove the routes to this cluster, which may be gone already, from the nodes of other clusters."""
-        cidrs = [*self.ranges.values(), self.config.networking["serviceSubnet"]]
+        cidrs = [*self.pod_cidrs.values(), self.config.networking["serviceSubnet"]]
         for other in others:
             network.remove_routes(other.nodes, list(other.roles), cidrs)
 
     @property
-    def ranges(self) -> dict[str, str]:
+    def pod_cidrs(self) -> dict[str, str]:
         """Return the pod CIDR of each node."""
-        return network.ranges(list(self.roles), self.config.networking["podSubnet"])
+        return network.assign_pod_cidrs(list(self.roles), self.config.networking["podSubnet"])
 
     def routes(self) -> dict[str, str]:
         """Return the next hop for each of the cluster's address ranges. Any node forwards the service range."""
         addresses = self.docker.node_addresses(self.name)
-        served = (self.with_role("core") or self.with_role("app"))[0]
-        return {**{cidr: addresses[node] for node, cidr in self.ranges.items()}, self.config.networking["serviceSubnet"]: addresses[served]}
+        served = (self.nodes_with_role("core") or self.nodes_with_role("app"))[0]
+        return {
+            **{cidr: addresses[node] for node, cidr in self.pod_cidrs.items()},
+            self.config.networking["serviceSubnet"]: addresses[served],
+        }
 
     def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:
         """Set the caps through the engine, and then exactly in the cgroup, because runc's systemd driver rounds them up to 0.01 core."""
@@ -191,13 +194,13 @@ class KindCluster(ManagedCluster):
 
     def has_image(self, tag: str, roles: Sequence[str], image_id: str) -> bool:
         """Return whether all nodes with these roles have this build of the image."""
-        return all(node_images.has_image(self.nodes, node, node_images.EngineImage(tag, image_id)) for node in self.with_role(*roles))
+        return all(node_images.has_image(self.nodes, node, node_images.EngineImage(tag, image_id)) for node in self.nodes_with_role(*roles))
 
     def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
         runtimes = {name: self.runtime if role == "app" else CONTAINERD for name, role in self.roles.items() if role in roles}
-        node_images.load(progress, self.nodes, runtimes, node_images.EngineImage(tag, image()))
+        node_images.load_into_nodes(progress, self.nodes, runtimes, node_images.EngineImage(tag, image()))
 
-    def _ids(self) -> dict[str, str]:
+    def _node_ids(self) -> dict[str, str]:
         return {node.name: node.id for node in self.docker.nodes(self.name)}
 
 
@@ -209,7 +212,7 @@ def open_all() -> list[KindCluster]:
     Raises:
         Refused: no container engine answers.
     """
-    if engine.find() is None:
+    if engine.find_running_engine() is None:
         raise Refused("reach the lab", "no container engine is running", "lab up")
     docker = Docker()
     agent = NodeAgent(docker)
@@ -226,17 +229,17 @@ def open_main() -> KindCluster:
     return open_all()[0]
 
 
-def program() -> str:
+def require_kind_binary() -> str:
     """Return the path of the pinned kind program in the cache.
 
     Raises:
         Unavailable: it has not been built.
     """
-    built = _kind()
+    built = _kind_binary_path()
     if not built.is_file():
         raise Unavailable("find kind", f"no {built}", "make images")
     return str(built)
 
 
-def _kind() -> Path:
+def _kind_binary_path() -> Path:
     return paths.cache() / "bin" / "kind"

@@ -16,8 +16,8 @@ from lab.experiments.clusters import Clusters
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform.cluster import Role
 
-FILE, NEIGHBOUR_FILE = "kind-config.yaml", "kind-neighbour.yaml"
-COUNTERS = "/var/lib/docker/volumes/cascade-lab-node-agent/_data/tally"
+MAIN_CONFIG_FILE, NEIGHBOUR_CONFIG_FILE = "kind-config.yaml", "kind-neighbour.yaml"
+DEFAULT_COUNTERS_FOLDER = "/var/lib/docker/volumes/cascade-lab-node-agent/_data/tally"
 """kind-config.yaml mounts this folder for the pods' counters. The path is right for an engine with default settings."""
 NEIGHBOURS_MAX = 3
 """The lab's address ranges have room for this many neighbour clusters."""
@@ -26,7 +26,7 @@ APP_NODE_PORT = 30080
 
 
 @dataclass(frozen=True, slots=True)
-class Config:
+class KindConfig:
     """Wraps the content of one kind configuration file."""
 
     document: Mapping[str, Any]
@@ -68,14 +68,14 @@ class Config:
         """Return all ports on 127.0.0.1 that the cluster needs."""
         return [int(self.networking["apiServerPort"]), *self.ports.values()]
 
-    def with_runtime(self, runtime: NodeRuntime) -> "Config":
+    def with_runtime(self, runtime: NodeRuntime) -> "KindConfig":
         """Return a copy in which the app nodes have this container runtime."""
-        return Config({**self.document, "nodes": [_with(runtime, node) for node in self.document["nodes"]]})
+        return KindConfig({**self.document, "nodes": [_node_with_runtime(runtime, node) for node in self.document["nodes"]]})
 
-    def with_counters(self, folder: str) -> "Config":
+    def with_counters(self, folder: str) -> "KindConfig":
         """Return a copy in which the pods write their counters to this folder of the engine's machine."""
-        text = json.dumps(self.document).replace(json.dumps(COUNTERS), json.dumps(folder))
-        return Config(json.loads(text))
+        text = json.dumps(self.document).replace(json.dumps(DEFAULT_COUNTERS_FOLDER), json.dumps(folder))
+        return KindConfig(json.loads(text))
 
     def write(self) -> Path:
         """Write the configuration to a file for kind, and return its path."""
@@ -85,14 +85,14 @@ class Config:
         return file
 
 
-def main_config() -> Config:
+def main_config() -> KindConfig:
     """Return the configuration of the lab's cluster.
 
     Raises:
         Refused: the file is invalid, or has no core node or no app node.
     """
-    place = paths.project() / FILE
-    config = Config(YAML(typ="safe").load(place.read_text(encoding="utf-8")))
+    place = paths.project() / MAIN_CONFIG_FILE
+    config = KindConfig(YAML(typ="safe").load(place.read_text(encoding="utf-8")))
     roles = set(config.roles.values())
     if config.document.get("name") != CLUSTER or not roles >= {"control-plane", "core", "app"}:
         raise Refused(
@@ -103,9 +103,9 @@ def main_config() -> Config:
     return config
 
 
-def neighbour_config(number: int = 0) -> Config:
+def neighbour_config(number: int = 0) -> KindConfig:
     """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
-    document = YAML(typ="safe").load((paths.project() / NEIGHBOUR_FILE).read_text(encoding="utf-8"))
+    document = YAML(typ="safe").load((paths.project() / NEIGHBOUR_CONFIG_FILE).read_text(encoding="utf-8"))
     if number:
         document["name"] += f"-{number + 1}"
         network = document["networking"]
@@ -115,27 +115,27 @@ def neighbour_config(number: int = 0) -> Config:
             network[name] = str(ipaddress.IPv4Network((int(first.network_address) + number * first.num_addresses, first.prefixlen)))
         for port in (port for node in document["nodes"] for port in node.get("extraPortMappings", ())):
             port["hostPort"] += number
-    return Config(document)
+    return KindConfig(document)
 
 
-def group_configs(layout: Clusters) -> list[Config]:
+def group_configs(layout: Clusters) -> list[KindConfig]:
     """Return the configurations of a run with several clusters. All have the main cluster's timers and its kind of app node."""
     main = main_config()
     nodes_by_role = dict(zip(main.roles.values(), main.document["nodes"], strict=True))
     control, core, app = (nodes_by_role[role] for role in ("control-plane", "core", "app"))
     first, *further = layout.app_nodes_per_cluster
-    configs = [Config({**main.document, "nodes": [control, core, *[app] * first]})]
+    configs = [KindConfig({**main.document, "nodes": [control, core, *[app] * first]})]
     for index, app_nodes in enumerate(further):
         neighbour = neighbour_config(index)
         # The control plane forwards the ports, because it has no CPU cap and no fault.
         ports = {**neighbour.ports, APP_NODE_PORT: main.ports[APP_NODE_PORT] + 1 + index}
         mappings = [{"listenAddress": "127.0.0.1", "hostPort": port, "containerPort": node_port} for node_port, port in ports.items()]
         nodes = [{**control, "extraPortMappings": mappings}, *[app] * app_nodes]
-        configs.append(Config({**main.document, "name": neighbour.name, "networking": neighbour.networking, "nodes": nodes}))
+        configs.append(KindConfig({**main.document, "name": neighbour.name, "networking": neighbour.networking, "nodes": nodes}))
     return configs
 
 
-def _with(runtime: NodeRuntime, node: dict[str, Any]) -> dict[str, Any]:
+def _node_with_runtime(runtime: NodeRuntime, node: dict[str, Any]) -> dict[str, Any]:
     name, _, tag = node["image"].rpartition(":")
     if name != CONTAINERD.image or runtime == CONTAINERD:
         return node

@@ -30,7 +30,7 @@ GIB = memory.GIB
 CORES_NEEDED = 2
 OPEN_FILES_NEEDED = 8192
 """containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
-PORTS = (16443, *sorted(DEFAULT_ENDPOINTS.services))
+REQUIRED_PORTS = (16443, *sorted(DEFAULT_ENDPOINTS.services))
 """kind-config.yaml publishes these ports on the host."""
 
 Level = Literal["ok", "warn", "missing"]
@@ -104,7 +104,7 @@ def read_host(
         distribution=packages.host_distribution(),
         cores=engine_info.get("NCPU") or usable_cores(),
         memory=_memory_bytes(engine_info),
-        disk_free=shutil.disk_usage(_existing(paths.cache())).free,
+        disk_free=shutil.disk_usage(_nearest_existing_path(paths.cache())).free,
         cgroup=f"v{engine_info['CgroupVersion']}" if engine_info.get("CgroupVersion") else "",
         capabilities_withheld=() if is_remote(engine_info) else tuple(missing_capabilities()),
         open_files=_hard_open_files(),
@@ -114,7 +114,7 @@ def read_host(
         obstacle=obstacle,
         conflicts=tuple(conflicts),
         lab_is_up=lab_is_up,
-        ports_taken=() if lab_is_up else tuple(port for port in PORTS if not is_port_free(port)),
+        ports_taken=() if lab_is_up else tuple(port for port in REQUIRED_PORTS if not is_port_free(port)),
         tools_missing=tuple(tools_missing),
         kubectl_missing=_kubectl_missing(engine_info),
         images_made=images_made,
@@ -189,7 +189,9 @@ def _check_memory(total_bytes: int, needed_bytes: int, *, engine_is_elsewhere: b
     # Rounding in opposite directions keeps the two figures of a refusal apart.
     saw = f"{math.floor(total_bytes / GIB * 10) / 10:.1f} GiB, {math.ceil(needed_bytes / GIB * 10) / 10:.1f} GiB needed"
     if total_bytes < needed_bytes:
-        return Finding("memory", "missing", saw, f"{_resize_advice(engine_is_elsewhere)} at least {memory.setting_gb(needed_bytes)} GB")
+        return Finding(
+            "memory", "missing", saw, f"{_resize_advice(engine_is_elsewhere)} at least {memory.recommended_machine_gb(needed_bytes)} GB"
+        )
     return Finding("memory", "ok", saw)
 
 
@@ -216,7 +218,7 @@ def _check_disk(host: Host) -> Finding:
 def _check_engine(host: Host) -> Finding:
     if host.obstacle:
         return Finding("engine", "missing", host.obstacle.why, host.obstacle.fix)
-    if _answers(host):
+    if _engine_answers(host):
         apart = "; processor and memory are those of its machine" if host.engine_is_elsewhere else ""
         return Finding("engine", "ok", f"Docker {host.engine} at {host.engine_address}{apart}")
     saw = "Docker is not running" if host.engine else "Docker is not installed"
@@ -226,25 +228,28 @@ def _check_engine(host: Host) -> Finding:
     if host.engine:
         return Finding("engine", "missing", saw, start)
     return Finding(
-        "engine", "missing", saw, f"{_install(host, ['docker', 'dockerd'])}{' && ' if host.distribution.install else '; then: '}{start}"
+        "engine",
+        "missing",
+        saw,
+        f"{_install_advice(host, ['docker', 'dockerd'])}{' && ' if host.distribution.install else '; then: '}{start}",
     )
 
 
-def _install(host: Host, programs: Sequence[str]) -> str:
+def _install_advice(host: Host, programs: Sequence[str]) -> str:
     command = packages.install_command(programs, host.distribution)
     return f"sudo {command}" if host.distribution.install else command
 
 
-def _answers(host: Host) -> bool:
+def _engine_answers(host: Host) -> bool:
     return bool(host.engine) and host.engine != "installed"
 
 
 def _check_tools(host: Host) -> Finding:
-    unneeded = {*(packages.BUILD_TOOLS if host.images_made else ()), *(packages.DAEMON_ONLY_TOOLS if _answers(host) else ())}
+    unneeded = {*(packages.BUILD_TOOLS if host.images_made else ()), *(packages.DAEMON_ONLY_TOOLS if _engine_answers(host) else ())}
     needed = [name for name in host.tools_missing if name not in unneeded]
     if not needed:
         return Finding("tools", "ok", "all installed")
-    saw, fix = f"missing: {' '.join(needed)}", _install(host, needed)
+    saw, fix = f"missing: {' '.join(needed)}", _install_advice(host, needed)
     if host.root and host.distribution.has_apt:
         return Finding("tools", "warn", saw, "lab up installs them")
     if set(needed) <= set(packages.BUILD_TOOLS):
@@ -303,7 +308,7 @@ def _describe_busy_ports(ports: Sequence[int]) -> tuple[str, str]:
     return f"in use on 127.0.0.1: {', '.join(taken)}", f"find the processes: ss -ltnp | grep -E ':({'|'.join(taken)}) '"
 
 
-def _existing(path: Path) -> Path:
+def _nearest_existing_path(path: Path) -> Path:
     while not path.exists():
         path = path.parent
     return path

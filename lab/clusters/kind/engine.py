@@ -18,7 +18,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.adapters.engine_address import DEFAULT_HOST, SOCKET, address, ping
 from lab.clusters.kind import firewall
-from lab.clusters.kind.obstacles import obstacle
+from lab.clusters.kind.obstacles import find_engine_obstacle
 from lab.core.clock import Clock
 from lab.core.errors import Refused, Unavailable
 from lab.core.files import write_atomically
@@ -29,7 +29,7 @@ ENGINE_RUN_FOLDER = Path("/run/cascade-lab-engine")
 """This folder holds the pid file, sockets and saved state of the lab's engine; a reboot removes it."""
 
 BRIDGE_ADDRESS = "198.19.177.1/24"
-"""Like all of the lab's addresses, this one is in `lab.clusters.kind.host.RANGE`."""
+"""Like all of the lab's addresses, this one is in `lab.clusters.kind.host.LAB_ADDRESS_RANGE`."""
 
 NETWORK_POOL = "base=198.19.184.0/21,size=24"
 """Networks without a given range get one from this pool, which does not overlap with the lab's own ranges."""
@@ -52,36 +52,38 @@ class Engine:
     ours: bool
 
 
-def find() -> Engine | None:
+def find_running_engine() -> Engine | None:
     """Return the engine that the user has chosen, if it answers."""
     host = address().host
-    return Engine(host, ours=host == DEFAULT_HOST and our_pid() is not None) if ping(address().unencrypted_host) == "answers" else None
+    return (
+        Engine(host, ours=host == DEFAULT_HOST and own_dockerd_pid() is not None) if ping(address().unencrypted_host) == "answers" else None
+    )
 
 
-def ensure(progress: Progress, clock: Clock | None = None) -> Engine:
+def ensure_engine(progress: Progress, clock: Clock | None = None) -> Engine:
     """Find a running engine, or start one for the lab. Installs Docker first if possible, and reports it.
 
     Raises:
         Refused: the lab cannot use the chosen engine, or none is running, and this user cannot install or start one.
         Unavailable: the started engine does not answer.
     """
-    running = find()
-    if problem := obstacle(info(running), ours=running is not None and running.ours):
+    running = find_running_engine()
+    if problem := find_engine_obstacle(read_engine_info(running), ours=running is not None and running.ours):
         raise Refused(f"use the container engine at {address().description}", problem.why, problem.fix)
     if running:
         packages.install_missing([name for name in packages.ENGINE_TOOLS if name not in packages.DAEMON_ONLY_TOOLS], progress)
         return running
     packages.install_missing(packages.ENGINE_TOOLS, progress)
-    running = find()  # With systemd, the installation starts the engine.
-    return running or _start(progress, clock or SystemClock())
+    running = find_running_engine()  # With systemd, the installation starts the engine.
+    return running or _start_own_engine(progress, clock or SystemClock())
 
 
-def stop(progress: Progress, clock: Clock | None = None) -> bool:
+def stop_own_engine(progress: Progress, clock: Clock | None = None) -> bool:
     """Stop the lab's engine and remove its mounts, bridge, firewall rules and sockets. Returns False if there was none.
 
     The images stay in the cache. An engine that the lab did not start is never stopped.
     """
-    pid = our_pid()
+    pid = own_dockerd_pid()
     if pid is None and (os.geteuid() != 0 or not ENGINE_RUN_FOLDER.exists()):
         return False
     with progress.step("Stopping the lab's own container engine", STOP_S_MAX) as step:
@@ -93,11 +95,15 @@ def stop(progress: Progress, clock: Clock | None = None) -> bool:
 
 
 def has_leftovers() -> bool:
-    """Return whether the lab's engine ended without `stop` (a reboot, SIGKILL). Only a running engine can remove its leftovers."""
-    return os.geteuid() == 0 and our_pid() is None and (ENGINE_RUN_FOLDER.exists() or any((cache() / "engine" / "containers").glob("*")))
+    """Return whether the lab's engine ended without `stop_own_engine` (a reboot, SIGKILL). Only a running engine can clean up."""
+    return (
+        os.geteuid() == 0
+        and own_dockerd_pid() is None
+        and (ENGINE_RUN_FOLDER.exists() or any((cache() / "engine" / "containers").glob("*")))
+    )
 
 
-def our_pid() -> int | None:
+def own_dockerd_pid() -> int | None:
     """Return the pid of this user's own dockerd for the lab, or None if it is not running. Detects a pid that another program has
     reused.
     """
@@ -109,7 +115,7 @@ def our_pid() -> int | None:
     return pid if str(ENGINE_RUN_FOLDER / "dockerd.pid").encode() in words else None
 
 
-def info(running: Engine | None) -> dict[str, Any]:
+def read_engine_info(running: Engine | None) -> dict[str, Any]:
     """Return the output of `docker info` and `docker version`, or an empty dict if no engine is running."""
     if running is None:
         return {}
@@ -117,7 +123,7 @@ def info(running: Engine | None) -> dict[str, Any]:
         return docker.info()
 
 
-def names_taken() -> list[str]:
+def find_name_conflicts() -> list[str]:
     """Return the foreign containers, networks and volumes that have names that the lab needs."""
     with contextlib.closing(Docker()) as docker:
         return docker.name_conflicts()
@@ -129,7 +135,7 @@ def has_agent() -> bool:
         return docker.has_agent()
 
 
-def _start(progress: Progress, clock: Clock) -> Engine:
+def _start_own_engine(progress: Progress, clock: Clock) -> Engine:
     if os.geteuid() != 0:
         raise Unavailable(
             "reach a container engine", f"none is running at {SOCKET}, and starting one requires root", "sudo systemctl start docker"
@@ -140,10 +146,10 @@ def _start(progress: Progress, clock: Clock) -> Engine:
     ENGINE_RUN_FOLDER.mkdir(mode=0o700, parents=True, exist_ok=True)
     (ENGINE_RUN_FOLDER / "dockerd.pid").unlink(missing_ok=True)  # dockerd does not start if another program has this pid now
     if not (ENGINE_RUN_FOLDER / "before.json").exists():  # After a killed engine, keep the state from before its start.
-        write_atomically(ENGINE_RUN_FOLDER / "before.json", json.dumps(firewall.state()))
+        write_atomically(ENGINE_RUN_FOLDER / "before.json", json.dumps(firewall.read_network_settings()))
     with progress.step("Starting the lab's own container engine", READY_S_MAX) as step:
         step.say(f"log {log}")
-        pid = shell.spawn(_command(), log=log)
+        pid = shell.spawn(_dockerd_command(), log=log)
         end_s = clock.now_s() + READY_S_MAX
         while clock.now_s() < end_s:
             if ping(DEFAULT_HOST) == "answers":
@@ -155,7 +161,7 @@ def _start(progress: Progress, clock: Clock) -> Engine:
     raise Unavailable("start the container engine", said, f"read {log}")
 
 
-def _command() -> list[str]:
+def _dockerd_command() -> list[str]:
     argv = ["dockerd", "--host", f"unix://{SOCKET}", "--data-root", str(cache() / "engine"), "--exec-root", str(ENGINE_RUN_FOLDER / "exec")]
     argv += ["--pidfile", str(ENGINE_RUN_FOLDER / "dockerd.pid"), "--bip", BRIDGE_ADDRESS, "--default-address-pool", NETWORK_POOL]
     argv += ["--log-opt", "max-size=16m", "--log-opt", "max-file=2"]
@@ -178,7 +184,7 @@ def _stop_daemons(pid: int, clock: Clock) -> None:
     pids = [pid, *([int(containerd_pid.read_text())] if containerd_pid.exists() else [])]
     for sign in (signal.SIGTERM, signal.SIGKILL):
         for daemon in pids if sign == signal.SIGKILL else [pid]:
-            _kill(daemon, sign)
+            _signal_if_running(daemon, sign)
         end_s = clock.now_s() + STOP_S_MAX
         while clock.now_s() < end_s and any(_is_running(daemon) for daemon in pids):
             clock.sleep(0.1)
@@ -189,7 +195,7 @@ def _stop_daemons(pid: int, clock: Clock) -> None:
     )
 
 
-def _kill(pid: int, sign: signal.Signals) -> None:
+def _signal_if_running(pid: int, sign: signal.Signals) -> None:
     if _is_running(pid):
         os.kill(pid, sign)
 
@@ -210,7 +216,9 @@ def _remove_leftovers() -> None:
     for mount in sorted((place for place in mounts if any(place == root or place.startswith(f"{root}/") for root in below)), reverse=True):
         shell.run_unchecked(["umount", "--lazy", mount], timeout_s=10)
     _remove_cgroup(PARENT_CGROUP)
-    firewall.restore(json.loads((ENGINE_RUN_FOLDER / "before.json").read_text()) if (ENGINE_RUN_FOLDER / "before.json").exists() else {})
+    firewall.restore_network_settings(
+        json.loads((ENGINE_RUN_FOLDER / "before.json").read_text()) if (ENGINE_RUN_FOLDER / "before.json").exists() else {}
+    )
     SOCKET.unlink(missing_ok=True)
     shell.run_unchecked(["rm", "-rf", str(ENGINE_RUN_FOLDER)], timeout_s=30)
 

@@ -16,23 +16,23 @@ RULE_MARKERS = ("DOCKER", "docker0", "198.18.", "198.19.")
 """A rule with one of these strings belongs to Docker or the lab; nobody else uses these addresses."""
 
 
-def state() -> dict[str, Any]:
+def read_network_settings() -> dict[str, Any]:
     """Return the settings to restore later: IP forwarding, the policy of the FORWARD chain, whether Docker's chains exist, and the
     address of its bridge.
     """
-    rules = _rules("iptables", "filter")
+    rules = _list_iptables_rules("iptables", "filter")
     policy = next((line.split()[2] for line in rules if line.startswith("-P FORWARD")), "ACCEPT")
     docker_before = any("DOCKER" in line for line in rules)
     return {
         "ip_forward": IP_FORWARD_FILE.read_text().strip(),
         "forward_policy": policy,
         "docker_before": docker_before,
-        "veths": veths(),
-        "bridge": bridge(),
+        "veths": list_veths(),
+        "bridge": docker_bridge_address(),
     }
 
 
-def bridge() -> str | None:
+def docker_bridge_address() -> str | None:
     """Return the address of Docker's bridge: "" if it has none, None if there is no bridge. dockerd reuses an existing bridge and
     changes its address.
     """
@@ -43,7 +43,7 @@ def bridge() -> str | None:
     return address[1] if address else ""
 
 
-def routes(cidr: str) -> list[str]:
+def routes_into_range(cidr: str) -> list[str]:
     """Return the routes into an address range, from all routing tables. Much wider routes, such as a VPN's default route, do not count."""
     wanted, overlapping = ipaddress.IPv4Network(cidr), []
     listed = shell.run_unchecked(["ip", "-4", "route", "show", "table", "all"], timeout_s=10).out if shell.which("ip") else ""
@@ -55,7 +55,7 @@ def routes(cidr: str) -> list[str]:
     return overlapping
 
 
-def veths() -> list[str]:
+def list_veths() -> list[str]:
     """Return the host's virtual interfaces (veth) of containers."""
     return sorted(place.name for place in INTERFACES_FOLDER.glob("veth*"))
 
@@ -65,10 +65,10 @@ def orphaned_veths(earlier: list[str]) -> list[str]:
 
     Interfaces of other engines are on a bridge, and older ones stay.
     """
-    return [name for name in veths() if name not in earlier and not (INTERFACES_FOLDER / name / "master").exists()]
+    return [name for name in list_veths() if name not in earlier and not (INTERFACES_FOLDER / name / "master").exists()]
 
 
-def restore(before: dict[str, Any]) -> None:
+def restore_network_settings(before: dict[str, Any]) -> None:
     """Remove Docker's rules, chains and bridge, and restore policy and forwarding. Failures are ignored."""
     for name in orphaned_veths(before.get("veths", [])):
         shell.run_unchecked(["ip", "link", "delete", name], timeout_s=10)
@@ -77,7 +77,7 @@ def restore(before: dict[str, Any]) -> None:
         return  # Another engine was here before, so its chains stay.
     for program in ("iptables", "ip6tables"):
         for table in TABLES if shell.which(program) else ():
-            for argv in undo(_rules(program, table)):
+            for argv in iptables_undo_arguments(_list_iptables_rules(program, table)):
                 shell.run_unchecked([program, "-w", "-t", table, *argv], timeout_s=10)
     if "forward_policy" in before and shell.which("iptables"):
         shell.run_unchecked(["iptables", "-w", "-P", "FORWARD", before["forward_policy"]], timeout_s=10)
@@ -95,7 +95,7 @@ def _restore_bridge(address: str | None) -> None:
         shell.run_unchecked(["ip", "address", "add", address, "broadcast", "+", "dev", BRIDGE], timeout_s=10)
 
 
-def undo(rules: list[str]) -> list[list[str]]:
+def iptables_undo_arguments(rules: list[str]) -> list[list[str]]:
     """Return the iptables arguments that remove Docker's rules and chains from a table.
 
     Args:
@@ -108,7 +108,7 @@ def undo(rules: list[str]) -> list[list[str]]:
     return [["-D", *shlex.split(line)[1:]] for line in jumps] + [["-F", chain] for chain in chains] + [["-X", chain] for chain in chains]
 
 
-def _rules(program: str, table: str) -> list[str]:
+def _list_iptables_rules(program: str, table: str) -> list[str]:
     if not shell.which(program):
         return []
     ran = shell.run_unchecked([program, "-w", "-t", table, "-S"], timeout_s=10)

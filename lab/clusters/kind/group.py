@@ -74,7 +74,7 @@ class ClusterGroup(KindCluster):
     def _create_members(self, progress: Progress, overlay: Overlay) -> None:
         first, *further = self.members
         doctor.require_free_ports([port for member in self.members for port in member.config.host_ports], "create the clusters")
-        host.prepare(self.nodes.transport)
+        host.apply_host_settings(self.nodes.transport)
         self.docker.ensure_network(network.SUBNET)  # Otherwise each cluster would try to create it.
         self.delete_tallies()
         with ThreadPoolExecutor(len(further)) as pool:
@@ -131,7 +131,7 @@ class ClusterGroup(KindCluster):
                 return f"cluster {number}: its pool has {alive} members instead of {pods_each + 1}"
         return None
 
-    def _ids(self) -> dict[str, str]:
+    def _node_ids(self) -> dict[str, str]:
         return {node.name: node.id for member in self.members for node in self.docker.nodes(member.name)}
 
 
@@ -145,7 +145,7 @@ def remove_group(progress: Progress, clusters: Sequence[KindCluster]) -> bool:
 
 
 def _remove_in_parallel(progress: Progress, clusters: Sequence[KindCluster]) -> None:
-    if present := [cluster for cluster in clusters if cluster.exists() or cluster.creating_pids()]:
+    if present := [cluster for cluster in clusters if cluster.exists() or cluster.kind_create_pids()]:
         with progress.step(f"Removing {', '.join(cluster.name for cluster in present)}"), ThreadPoolExecutor(len(present)) as pool:
             list(pool.map(lambda cluster: cluster.remove(), present))
 

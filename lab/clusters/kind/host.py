@@ -12,10 +12,10 @@ from lab.core import paths
 
 INOTIFY_INSTANCES = 512
 """kind's documentation recommends this value (known issues, "pod errors due to too many open files")."""
-RANGE = "198.19.0.0/16"
+LAB_ADDRESS_RANGE = "198.19.0.0/16"
 """This is the upper half of RFC 2544's benchmark range, which no real network uses. Proxies that hand out fake addresses (sing-box,
 Clash) start in the lower half."""
-EARLIER_RANGE = "198.18.0.0/15"
+LEGACY_ADDRESS_RANGE = "198.18.0.0/15"
 """A saved record without the key `blackhole` stands for a route to this range."""
 
 
@@ -29,26 +29,26 @@ def _saved_settings(agent: Transport) -> str:
     return send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
 
 
-def prepare(agent: Transport) -> None:
+def apply_host_settings(agent: Transport) -> None:
     """Save the old values, then raise the inotify limit and add the route. Repeating the call changes nothing."""
     if not _saved_settings(agent):
         before = {
             "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),
-            "blackhole": send(agent, Handlers.has_blackhole, cidr=RANGE),
+            "blackhole": send(agent, Handlers.has_blackhole, cidr=LAB_ADDRESS_RANGE),
         }
         send(agent, Handlers.save_text, name=SAVED_SETTINGS_NAME, text=json.dumps(before))
     send(agent, Handlers.raise_inotify, at_least=INOTIFY_INSTANCES)
-    send(agent, Handlers.blackhole, cidr=RANGE, there=True)
+    send(agent, Handlers.blackhole, cidr=LAB_ADDRESS_RANGE, there=True)
 
 
-def restore(agent: Transport) -> None:
-    """Undo `prepare`. Idempotent."""
+def restore_host_settings(agent: Transport) -> None:
+    """Undo `apply_host_settings`. Idempotent."""
     saved = _saved_settings(agent)
     if not saved:
         return
     before = json.loads(saved)
     send(agent, Handlers.restore_inotify, instances=before["inotify_instances"])
     if "blackhole" not in before:
-        send(agent, Handlers.blackhole, cidr=EARLIER_RANGE, there=False)
+        send(agent, Handlers.blackhole, cidr=LEGACY_ADDRESS_RANGE, there=False)
     if not before.get("blackhole"):
-        send(agent, Handlers.blackhole, cidr=RANGE, there=False)
+        send(agent, Handlers.blackhole, cidr=LAB_ADDRESS_RANGE, there=False)

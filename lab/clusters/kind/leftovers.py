@@ -11,7 +11,7 @@ from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.ledger import Ledger
 
-WATCHDOG = "lab.runner.watchdog"
+WATCHDOG_MODULE = "lab.runner.watchdog"
 LOADTESTS_PREFIX = f"{paths.project() / 'loadtests'}/"
 
 
@@ -24,7 +24,7 @@ class Status:
     leftovers: Sequence[str]
 
 
-def status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
+def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
     """Read the state of this machine.
 
     Args:
@@ -33,17 +33,17 @@ def status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
     """
     faults = [entry.fault for entry in Ledger(paths.LEDGER).open_entries()]
     if not clusters:
-        return Status([], faults, _files())
+        return Status([], faults, _list_state_folder())
     docker = clusters[0].docker
     first, *neighbours = [(cluster.name, docker.nodes(cluster.name)) for cluster in clusters]
     main_is_up = _all_running(first[1])
-    left = [] if main_is_up else [*docker.leftovers(), *_files()]
+    left = [] if main_is_up else [*docker.leftovers(), *_list_state_folder()]
     if not run_is_alive:
         left += [f"container {node.name}" for _, nodes in neighbours for node in nodes if main_is_up]
-    if not main_is_up and docker.has_agent() and clusters[0].nodes.send(Handlers.has_blackhole, cidr=host.RANGE):
-        left.append(f"route blackhole {host.RANGE}")
+    if not main_is_up and docker.has_agent() and clusters[0].nodes.send(Handlers.has_blackhole, cidr=host.LAB_ADDRESS_RANGE):
+        left.append(f"route blackhole {host.LAB_ADDRESS_RANGE}")
     if not run_is_alive:
-        left += processes()
+        left += list_lab_processes()
     running = [name for name, nodes in (first, *(neighbours if run_is_alive else ())) if main_is_up and _all_running(nodes)]
     return Status(running, faults, left)
 
@@ -52,15 +52,15 @@ def _all_running(nodes: Sequence[NodeContainer]) -> bool:
     return bool(nodes) and all(node.state == "running" for node in nodes)
 
 
-def processes() -> list[str]:
+def list_lab_processes() -> list[str]:
     """Return the lab's background processes, of all users, as `process PID COMMAND`."""
-    return [f"process {pid} {' '.join(argv)[:100]}" for pid, argv in local_processes.find_by_command_line(_is_ours).items()]
+    return [f"process {pid} {' '.join(argv)[:100]}" for pid, argv in local_processes.find_by_command_line(_is_lab_process).items()]
 
 
-def _is_ours(argv: Sequence[str]) -> bool:
+def _is_lab_process(argv: Sequence[str]) -> bool:
     """Return whether this command line belongs to the watchdog, Locust or the Consul watchers."""
-    return "python" in argv[0] and (WATCHDOG in argv or any(word.startswith(LOADTESTS_PREFIX) for word in argv)) if argv else False
+    return "python" in argv[0] and (WATCHDOG_MODULE in argv or any(word.startswith(LOADTESTS_PREFIX) for word in argv)) if argv else False
 
 
-def _files() -> list[str]:
+def _list_state_folder() -> list[str]:
     return [f"files {paths.STATE}"] if paths.STATE.exists() else []

@@ -37,6 +37,6 @@ def needed_bytes_for(experiment: Experiment) -> int:
     return base_bytes + round(containers * COMPARED_SHIPPER_GIB * GIB)
 
 
-def setting_gb(needed: int) -> int:
+def recommended_machine_gb(needed: int) -> int:
     """Return a machine size that is enough. A machine reports about 5 % less than its setting, and a GB is 7 % less than a GiB."""
     return math.ceil(needed / GIB * 1.15)

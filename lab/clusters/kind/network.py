@@ -22,7 +22,7 @@ ROUTES_ALLOWED_S = 60.0
 CNI_CONFIG_FILE = "/etc/cni/net.d/10-lab.conflist"
 
 
-def ranges(nodes: Sequence[str], pods: str) -> dict[str, str]:
+def assign_pod_cidrs(nodes: Sequence[str], pods: str) -> dict[str, str]:
     """Return the pod range of each node by name, cut from `pods` in the order of the nodes.
 
     Raises:
@@ -34,7 +34,7 @@ def ranges(nodes: Sequence[str], pods: str) -> dict[str, str]:
     return {node: str(subnets[place]) for place, node in enumerate(nodes)}
 
 
-def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str], services: str) -> None:
+def configure_nodes(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str], services: str) -> None:
     """Write the routes and the CNI configuration of each node, in parallel.
 
     Service addresses are "unreachable" until kube-proxy serves them. Otherwise packets would be lost, and a CoreDNS that starts before
@@ -51,7 +51,7 @@ def connect(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[str, str]
         routes = [f"ip route replace unreachable {services}"]
         routes += [f"ip route replace {cidr} via {addresses[other]}" for other, cidr in cidrs.items() if other != node]
         nodes.shell(node, "\n".join(routes), timeout_s=ROUTES_ALLOWED_S)
-        nodes.write(node, CNI_CONFIG_FILE, conflist(cidrs[node]))
+        nodes.write(node, CNI_CONFIG_FILE, cni_config(cidrs[node]))
 
     in_parallel(cidrs, one)
 
@@ -68,7 +68,7 @@ def remove_routes(nodes: Nodes, names: Sequence[str], cidrs: Sequence[str]) -> N
     in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_ALLOWED_S))
 
 
-def conflist(cidr: str) -> str:
+def cni_config(cidr: str) -> str:
     """Return the CNI configuration of a node with the pod range `cidr`."""
     ipam = {"type": "host-local", "ranges": [[{"subnet": cidr}]], "routes": [{"dst": "0.0.0.0/0"}], "dataDir": "/run/cni-ipam-state"}
     ptp = {"type": "ptp", "ipMasq": False, "mtu": 1500, "ipam": ipam}

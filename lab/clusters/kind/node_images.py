@@ -36,7 +36,7 @@ class EngineImage:
     id: str
 
 
-def load(progress: Progress, nodes: Nodes, runtimes: Mapping[str, NodeRuntime], image: EngineImage) -> list[str]:
+def load_into_nodes(progress: Progress, nodes: Nodes, runtimes: Mapping[str, NodeRuntime], image: EngineImage) -> list[str]:
     """Load the image into all nodes that do not have it; returns their names.
 
     Args:
@@ -68,7 +68,7 @@ def load(progress: Progress, nodes: Nodes, runtimes: Mapping[str, NodeRuntime], 
 
 def has_image(nodes: Nodes, node: str, image: EngineImage) -> bool:
     """Return whether this build of the image has been loaded into the node."""
-    return nodes.run(node, ["cat", _mark(image)], timeout_s=EXEC_TIMEOUT_S).output.strip() == image.id
+    return nodes.run(node, ["cat", _loaded_marker_path(image)], timeout_s=EXEC_TIMEOUT_S).output.strip() == image.id
 
 
 def _import_image(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage, archive: Path) -> None:
@@ -82,9 +82,9 @@ def _import_image(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage,
     names = nodes.run(node, runtime.listing, timeout_s=EXEC_TIMEOUT_S).output.split()
     if not any(f"/{name}".endswith(f"/{image.tag}") for name in names):
         raise LabError(f"load {image.tag} into {node}", f"the node only has {', '.join(names)[:300]}", "lab down && lab up")
-    note = f"mkdir -p {LOADED_IMAGES_FOLDER} && printf %s {image.id} > {_mark(image)}"
+    note = f"mkdir -p {LOADED_IMAGES_FOLDER} && printf %s {image.id} > {_loaded_marker_path(image)}"
     nodes.shell(node, note, timeout_s=EXEC_TIMEOUT_S)
 
 
-def _mark(image: EngineImage) -> str:
+def _loaded_marker_path(image: EngineImage) -> str:
     return f"{LOADED_IMAGES_FOLDER}/{image.tag.replace('/', '_')}"

@@ -10,7 +10,7 @@ from lab.adapters import shell
 from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.engine_address import Address, address, ping
 
-DOCKERD_PID = Path("/var/run/docker.pid")
+DOCKERD_PID_FILE = Path("/var/run/docker.pid")
 """A dockerd that the lab did not start writes this pid file; the lab's own uses another."""
 
 
@@ -22,7 +22,7 @@ class Obstacle:
     fix: str
 
 
-LOCAL = "use the engine of this machine: unset DOCKER_HOST DOCKER_CONTEXT && sudo systemctl start docker"
+USE_LOCAL_ENGINE_ADVICE = "use the engine of this machine: unset DOCKER_HOST DOCKER_CONTEXT && sudo systemctl start docker"
 PODMAN = Obstacle(
     "it is Podman, and the lab needs Docker itself", "remove the package podman-docker, or unset DOCKER_HOST; then: lab doctor"
 )
@@ -34,33 +34,33 @@ MISSING_CAPABILITIES = Obstacle(
 )
 
 
-def obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
+def find_engine_obstacle(info: Mapping[str, Any], *, ours: bool) -> Obstacle | None:
     """Return what keeps the lab from using the running engine, or from starting its own if none runs.
 
     Args:
-        info: what the running engine says about itself (`lab.clusters.kind.engine.info`); empty if none answers.
+        info: what the running engine says about itself (`lab.clusters.kind.engine.read_engine_info`); empty if none answers.
         ours: did the lab start it?
     """
     if _is_podman(shell.which("docker")):
         return PODMAN
     if not info:
         return _why_unreachable(address())
-    return None if ours else unsupported(info, () if is_remote(info) else missing_capabilities())
+    return None if ours else why_engine_unsupported(info, () if is_remote(info) else missing_capabilities())
 
 
-def unsupported(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:
+def why_engine_unsupported(info: Mapping[str, Any], withheld: Sequence[int] = ()) -> Obstacle | None:
     """Return why the lab cannot use a running engine, if it cannot. The node agent must be able to reach all processes of the nodes.
 
     Args:
-        info: as for `obstacle`.
+        info: as for `find_engine_obstacle`.
         withheld: capabilities that the engine's machine lacks.
     """
     options, parts = info.get("SecurityOptions") or (), info.get("Components") or ()
-    return _first(
+    return _first_applicable(
         (any("podman" in part["Name"].lower() for part in parts), PODMAN),
         (
             any("rootless" in option for option in options),
-            Obstacle("it is rootless, so it can't give nodes the privileges that they need", LOCAL),
+            Obstacle("it is rootless, so it can't give nodes the privileges that they need", USE_LOCAL_ENGINE_ADVICE),
         ),
         (str(info.get("DockerRootDir")).startswith("/var/snap/"), SNAP),
         (bool(withheld) and info.get("DefaultRuntime") == "runc", MISSING_CAPABILITIES),
@@ -76,23 +76,23 @@ def _why_unreachable(chosen: Address) -> Obstacle | None:
     """Return why the engine does not answer, or None if Docker's default socket is unused, so that the lab may start an engine."""
     how, host, described = ping(chosen.unencrypted_host), chosen.host, chosen.description
     group = "sudo usermod -aG docker $USER, then log out and in again"
-    return _first(
-        (not host, Obstacle(f"there is no {chosen.chosen_by}", f"docker context ls, or {LOCAL}")),
+    return _first_applicable(
+        (not host, Obstacle(f"there is no {chosen.chosen_by}", f"docker context ls, or {USE_LOCAL_ENGINE_ADVICE}")),
         (host.startswith("/"), Obstacle(f"DOCKER_HOST has no unix:// before {host}", f"export DOCKER_HOST=unix://{host}")),
         (
             not host.startswith(("unix://", "tcp://", "ssh://")),
-            Obstacle(f"the lab can't reach {described}, only unix://, tcp:// and ssh://", LOCAL),
+            Obstacle(f"the lab can't reach {described}, only unix://, tcp:// and ssh://", USE_LOCAL_ENGINE_ADVICE),
         ),
         (how == "denied", Obstacle(f"your user may not use Docker at {described}", group)),
-        (bool(chosen.chosen_by), Obstacle(f"no engine answers at {described}", f"docker version shows why. Or {LOCAL}")),
+        (bool(chosen.chosen_by), Obstacle(f"no engine answers at {described}", f"docker version shows why. Or {USE_LOCAL_ENGINE_ADVICE}")),
         (
-            how == "silent" or _is_dockerd_running(DOCKERD_PID),
+            how == "silent" or _is_dockerd_running(DOCKERD_PID_FILE),
             Obstacle(f"Docker runs, but does not answer at {described}", "sudo systemctl restart docker"),
         ),
     )
 
 
-def _first(*candidates: tuple[bool, Obstacle]) -> Obstacle | None:
+def _first_applicable(*candidates: tuple[bool, Obstacle]) -> Obstacle | None:
     return next((candidate for applies, candidate in candidates if applies), None)
 
 

@@ -22,7 +22,7 @@ def test_the_reaper_heals_first_with_a_time_limit(heals: bool, monkeypatch: pyte
     ledger = SimpleNamespace(open_entries=lambda: [] if clock.now_s() >= healed_s else ["a fault"])
     monkeypatch.setattr(reaper, "Ledger", lambda _: ledger)
     monkeypatch.setattr(reaper, "take_lab_down", lambda _, engine_too: told.append((clock.now_s() - begun_s, engine_too)))
-    reaper.remove(clock, engine_too=False)
+    reaper.remove_lab_when_healed(clock, engine_too=False)
     assert told == [(5 if heals else reaper.HEAL_ALLOWED_S, False)]
 
 
@@ -46,7 +46,7 @@ def test_the_reaper_notices_a_killed_session(tmp_path: Path) -> None:
         from lab.clusters.kind import bring_up
         from lab.clusters.kind import engine
         bring_up.is_up = lambda: False
-        engine.find = lambda: None
+        engine.find_running_engine = lambda: None
         sys.executable = {str(tmp_path / "python")!r}
         lab = testing.CascadeLabFixture(keep=False, say=print)
         lab._prepare_cluster()

@@ -50,7 +50,7 @@ class FakeBackends:
             "lab.backends.simulator.ensure_compiled": lambda _: None,
             "lab.backends.provenance.git_state": dict,
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,
-            "lab.clusters.kind.engine.find": lambda: True,
+            "lab.clusters.kind.engine.find_running_engine": lambda: True,
             "lab.images.containers.image_ids": lambda: self.images,
             "lab.platform.sizing.Sizing.of_run": lambda folder: json.loads((folder / "sizing").read_text()),
         }

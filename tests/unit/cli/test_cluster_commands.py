@@ -21,9 +21,9 @@ def no_engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     state.mkdir()
     for name, place in {"STATE": state, "LOCK": state / "run.lock", "KUBECONFIG": state / "kubeconfig"}.items():
         monkeypatch.setattr(paths, name, place)
-    monkeypatch.setattr(local_lab.engine, "find", lambda: None)
+    monkeypatch.setattr(local_lab.engine, "find_running_engine", lambda: None)
     monkeypatch.setattr(local_lab.engine, "has_leftovers", lambda: False)
-    monkeypatch.setattr(local_lab.engine, "stop", lambda _: False)
+    monkeypatch.setattr(local_lab.engine, "stop_own_engine", lambda _: False)
     monkeypatch.setattr(local_lab.bring_up, "down", lambda *_: None)
     return state
 
@@ -47,7 +47,7 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
     for place in ("stamps/node.json", "logs/up.log", "tools/bin/uv", "sizing.json", "of-somebody-else"):
         (tmp_path / "cache" / place).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "cache" / place).touch()
-    monkeypatch.setattr(local_lab.engine, "ensure", lambda _: None)
+    monkeypatch.setattr(local_lab.engine, "ensure_engine", lambda _: None)
     monkeypatch.setattr(local_lab.build, "remove_built_images", lambda _: shutil.rmtree(tmp_path / "cache" / "stamps"))
     assert lab("down", "--all").code == 0
     assert {place.name for place in (tmp_path / "cache").iterdir()} == {"tools", "of-somebody-else"}

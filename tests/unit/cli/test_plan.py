@@ -24,7 +24,7 @@ def _measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def planned(name: str, *changes: str) -> list[str]:
-    return list(dry_run.lines(load_experiment(name, changes)))
+    return list(dry_run.plan_lines(load_experiment(name, changes)))
 
 
 def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> None:

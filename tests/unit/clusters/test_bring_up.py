@@ -71,12 +71,12 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
 )
 def test_vault_is_unsealed_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):
     seen = []
-    monkeypatch.setattr(bring_up.host, "prepare", lambda _: None)
+    monkeypatch.setattr(bring_up.host, "apply_host_settings", lambda _: None)
     monkeypatch.setattr(bring_up, "needs_recreate", lambda *_, keep: why)
     monkeypatch.setattr(overlays, "read_applied_annotation", lambda _: carried)
     monkeypatch.setattr(bring_up, "recreate", lambda *call: seen.append(f"renew: {call[2]}"))
     cluster.kube = lambda: SimpleNamespace(close=lambda: None)
-    cluster.open_vault = lambda _, storage: seen.append(storage)
+    cluster.unseal_vault = lambda _, storage: seen.append(storage)
     bring_up.up(FakeProgress(), cluster)
     assert seen == [done]
 

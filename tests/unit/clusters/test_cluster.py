@@ -34,7 +34,7 @@ def docker(monkeypatch):
             docker.clusters[SMALL] = [f"{SMALL}-control-plane"]
             raise Aborted("run kind", "exit 1")
 
-    monkeypatch.setattr(kind, "program", lambda: "kind")
+    monkeypatch.setattr(kind, "require_kind_binary", lambda: "kind")
     monkeypatch.setattr(kind, "shell", SimpleNamespace(run=run))
     return docker
 
@@ -64,28 +64,28 @@ def test_a_removed_neighbour_leaves_no_node_route_or_file(docker):
     agent = FakeAgent()
     main, small, second = clusters(docker, agent)
     small.kubeconfig.touch()
-    assert prepare.remove_neighbours(FakeProgress(), [main, small, second])
+    assert prepare.remove_temporary_clusters(FakeProgress(), [main, small, second])
     assert list(docker.clusters) == [MAIN]
     assert not small.kubeconfig.exists()
     for node in main.roles:
         assert set(agent.ran[f"id-{node}"]) == {
             f"ip route del {cidr} 2>/dev/null || true"
-            for cidr in (*small.ranges.values(), "198.19.208.0/20", *second.ranges.values(), "198.19.224.0/20")
+            for cidr in (*small.pod_cidrs.values(), "198.19.208.0/20", *second.pod_cidrs.values(), "198.19.224.0/20")
         }
-    assert not prepare.remove_neighbours(FakeProgress(), [main, small, second])
+    assert not prepare.remove_temporary_clusters(FakeProgress(), [main, small, second])
 
 
 def test_a_cluster_is_removed_even_if_its_nodes_do_not_answer(docker):
-    assert prepare.remove_neighbours(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
+    assert prepare.remove_temporary_clusters(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
     assert list(docker.clusters) == [MAIN]
 
 
 def test_down_removes_all_clusters_before_their_network(docker):
     agent = FakeAgent()
-    host.prepare(agent)
+    host.apply_host_settings(agent)
     bring_up.down(FakeProgress(), clusters(docker, agent))
     assert (docker.clusters, docker.network, docker.agent) == ({}, False, False)
-    assert agent.asked[-1] == ("blackhole", {"cidr": host.RANGE, "there": False})
+    assert agent.asked[-1] == ("blackhole", {"cidr": host.LAB_ADDRESS_RANGE, "there": False})
 
 
 def test_a_cluster_that_kind_could_not_create_is_removed(docker):
@@ -102,7 +102,7 @@ def test_the_nodes_reach_each_other_without_the_user_s_proxy(docker, monkeypatch
     monkeypatch.setattr(kind, "shell", SimpleNamespace(run=lambda argv, **more: seen.update(more["env"])))
     monkeypatch.setenv("NO_PROXY", "intranet.example")
     clusters(docker)[1].create(FakeProgress())
-    assert seen["NO_PROXY"].split(",") == ["intranet.example", host.RANGE]
+    assert seen["NO_PROXY"].split(",") == ["intranet.example", host.LAB_ADDRESS_RANGE]
 
 
 def test_an_orphaned_kind_create_is_killed_but_a_similar_process_is_not(docker, monkeypatch, tmp_path):
@@ -120,7 +120,7 @@ def test_an_orphaned_kind_create_is_killed_but_a_similar_process_is_not(docker, 
             return process
 
         lab_s, user_s = start(tmp_path / "bin" / "kind"), start("kubectl")
-        assert prepare.remove_neighbours(FakeProgress(), [main, small, second])
+        assert prepare.remove_temporary_clusters(FakeProgress(), [main, small, second])
         assert lab_s.wait(5) == -signal.SIGKILL
         assert user_s.poll() is None
 
@@ -150,7 +150,7 @@ def test_a_neighbour_without_a_run_is_left_over(monkeypatch, tmp_path, here, ali
     monkeypatch.setattr(paths, "STATE", tmp_path / "none")
     monkeypatch.setattr(paths, "LEDGER", tmp_path / "ledger.jsonl")
     monkeypatch.setattr(local_processes, "find_by_command_line", lambda _: {})  # a run of this machine's lab may be active
-    found = leftovers.status(clusters(FakeDocker(*here)), alive)
+    found = leftovers.read_status(clusters(FakeDocker(*here)), alive)
     assert (list(found.clusters), list(found.leftovers)) == (running, left)
 
 
@@ -166,29 +166,29 @@ def test_background_processes_are_left_over_without_a_run(monkeypatch, tmp_path)
     monkeypatch.setattr(
         local_processes, "find_by_command_line", lambda wanted: {pid: words for pid, words in there.items() if wanted(words)}
     )
-    found = leftovers.status(clusters(FakeDocker(MAIN)), run_is_alive=False)
+    found = leftovers.read_status(clusters(FakeDocker(MAIN)), run_is_alive=False)
     assert found.leftovers == ["process 7 python -m lab.runner.watchdog", f"process 9 python -f {load}"]
-    assert leftovers.status(clusters(FakeDocker(MAIN)), run_is_alive=True).leftovers == []
+    assert leftovers.read_status(clusters(FakeDocker(MAIN)), run_is_alive=True).leftovers == []
 
 
 def test_settings_of_the_machine_are_restored_as_they_were_before_the_first_change(docker):
     agent = FakeAgent(raise_inotify=128, has_blackhole=False)
-    host.prepare(agent)
+    host.apply_host_settings(agent)
     agent.answers |= {"raise_inotify": 512, "has_blackhole": True}
-    host.prepare(agent)
-    host.restore(agent)
-    assert agent.asked[-2:] == [("restore_inotify", {"instances": 128}), ("blackhole", {"cidr": host.RANGE, "there": False})]
+    host.apply_host_settings(agent)
+    host.restore_host_settings(agent)
+    assert agent.asked[-2:] == [("restore_inotify", {"instances": 128}), ("blackhole", {"cidr": host.LAB_ADDRESS_RANGE, "there": False})]
 
 
 def test_a_foreign_route_is_kept():
     agent = FakeAgent(has_blackhole=True)
-    host.prepare(agent)
-    host.restore(agent)
-    assert ("blackhole", {"cidr": host.RANGE, "there": False}) not in agent.asked
+    host.apply_host_settings(agent)
+    host.restore_host_settings(agent)
+    assert ("blackhole", {"cidr": host.LAB_ADDRESS_RANGE, "there": False}) not in agent.asked
 
 
 def test_the_route_of_an_earlier_version_is_removed():
     agent = FakeAgent()
     (paths.STATE / "host.json").write_text('{"inotify_instances": 128}')
-    host.restore(agent)
+    host.restore_host_settings(agent)
     assert ("blackhole", {"cidr": "198.18.0.0/15", "there": False}) in agent.asked

@@ -7,7 +7,7 @@ from itertools import combinations
 import pytest
 
 from lab.clusters.kind import config, host, network
-from lab.clusters.kind.doctor import PORTS
+from lab.clusters.kind.doctor import REQUIRED_PORTS
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
@@ -20,7 +20,7 @@ def test_the_main_cluster_has_five_app_nodes_and_the_doctor_checks_its_ports():
     roles = list(config.main_config().roles.items())
     assert [role for _, role in roles] == ["control-plane", "core", *["app"] * 5]
     assert [name for name, _ in roles[:3]] == ["cascade-lab-control-plane", "cascade-lab-worker", "cascade-lab-worker2"]
-    assert set(config.main_config().host_ports) == set(PORTS)
+    assert set(config.main_config().host_ports) == set(REQUIRED_PORTS)
 
 
 def test_clusters_share_no_name_port_or_address():
@@ -29,10 +29,10 @@ def test_clusters_share_no_name_port_or_address():
     assert len(set(ports)) == len(ports)
     ranges = [ipaddress.ip_network(one.networking[name]) for one in CLUSTERS for name in ("podSubnet", "serviceSubnet")]
     ranges.append(ipaddress.ip_network(network.SUBNET))
-    assert all(one.subnet_of(ipaddress.ip_network(host.RANGE)) for one in ranges)
+    assert all(one.subnet_of(ipaddress.ip_network(host.LAB_ADDRESS_RANGE)) for one in ranges)
     assert [pair for pair in combinations(ranges, 2) if pair[0].overlaps(pair[1])] == []
     for one in CLUSTERS:
-        network.ranges(list(one.roles), one.networking["podSubnet"])
+        network.assign_pod_cidrs(list(one.roles), one.networking["podSubnet"])
 
 
 def test_a_neighbour_reuses_the_node_images_and_publishes_its_agent_port():

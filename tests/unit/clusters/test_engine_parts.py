@@ -27,7 +27,7 @@ RULES = """\
 
 
 def test_docker_rules_are_deleted_before_its_chains_and_other_rules_stay():
-    assert firewall.undo(RULES) == [
+    assert firewall.iptables_undo_arguments(RULES) == [
         ["-D", "FORWARD", "-j", "DOCKER-USER"],
         ["-D", "FORWARD", "-o", "docker0", "-j", "DOCKER"],
         ["-D", "POSTROUTING", "-s", "198.18.1.0/24", "!", "-o", "br-1", "-m", "comment", "--comment", "of the lab", "-j", "MASQUERADE"],
@@ -46,13 +46,13 @@ def run(tmp_path, monkeypatch):
 
 def test_a_reused_pid_is_not_mistaken_for_the_engine(run):
     (run / "dockerd.pid").write_text(str(os.getpid()))
-    assert engine.our_pid() is None
+    assert engine.own_dockerd_pid() is None
 
 
 @pytest.mark.parametrize("text", ["", "no number", "4194305"])
 def test_an_invalid_pid_file_means_that_the_engine_is_not_running(run, text):
     (run / "dockerd.pid").write_text(text)
-    assert engine.our_pid() is None
+    assert engine.own_dockerd_pid() is None
 
 
 def test_a_user_without_root_is_shown_the_install_command(monkeypatch):
@@ -84,7 +84,7 @@ blackhole 10.0.0.0/8
 
 def test_only_routes_into_the_range_count(monkeypatch):
     monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, ROUTES, "")))
-    assert [line.split(" dev ")[1].split()[0] for line in firewall.routes(host.RANGE)] == ["fakeip", "tun0"]
+    assert [line.split(" dev ")[1].split()[0] for line in firewall.routes_into_range(host.LAB_ADDRESS_RANGE)] == ["fakeip", "tun0"]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="a network of its own takes root")
@@ -98,12 +98,12 @@ def test_docker_s_bridge_gets_its_address_back(address):
         address = {address!r}
         if address is not None: ip("link add docker0 type bridge")
         if address: ip(f"address add {{address}} dev docker0")
-        before = {{"bridge": firewall.bridge(), "docker_before": True}}
+        before = {{"bridge": firewall.docker_bridge_address(), "docker_before": True}}
         if address is None: ip("link add docker0 type bridge")
         ip("address flush dev docker0")
         ip("address add 198.19.177.1/24 dev docker0")
-        firewall.restore(before | {{"docker_before": address is not None}})
-        assert firewall.bridge() == address, firewall.bridge()
+        firewall.restore_network_settings(before | {{"docker_before": address is not None}})
+        assert firewall.docker_bridge_address() == address, firewall.docker_bridge_address()
     """
     subprocess.run(["unshare", "--net", sys.executable, "-c", textwrap.dedent(program)], check=True, timeout=60)
 

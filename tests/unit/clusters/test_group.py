@@ -66,7 +66,7 @@ def test_caps_and_load_reach_all_clusters_with_pods(docker, experiment, further_
     group.cap(dict.fromkeys(group.app_nodes, 0.1))
     assert len(docker.caps) == 6
     assert group.app_nodes[0] == "cascade-lab-worker2", "both arms stress the same node"
-    assert len(LoadSettings.of(experiment.workload, tmp_path, 0, group.endpoints).further_hosts) == further_hosts
+    assert len(LoadSettings.for_workload(experiment.workload, tmp_path, 0, group.endpoints).further_hosts) == further_hosts
 
 
 def test_only_calibrated_clusters_of_the_same_layout_are_reused(docker):
@@ -87,18 +87,18 @@ def test_cleanup_removes_the_first_cluster_too_even_after_a_failed_start(docker,
     with pytest.raises(Aborted):
         start(docker, SPLIT)
     assert not paths.CLUSTER_STAMP.exists()
-    assert prepare.remove_neighbours(FakeProgress(), clusters(docker))
+    assert prepare.remove_temporary_clusters(FakeProgress(), clusters(docker))
     assert not docker.clusters
     docker.clusters = FakeDocker("cascade-lab").clusters
-    assert not prepare.remove_neighbours(FakeProgress(), clusters(docker))
+    assert not prepare.remove_temporary_clusters(FakeProgress(), clusters(docker))
     assert docker.clusters
 
 
 def test_further_control_planes_count_for_cpu_and_memory():
     use = caps.SteadyCpuUse(0.16)
-    assert caps.plan(use, SPLIT.shape, 6, 2).app_cap_cores == 0.2
+    assert caps.plan_cpu_caps(use, SPLIT.shape, 6, 2).app_cap_cores == 0.2
     with pytest.raises(Refused, match=r"needs 2\.10 cores"):
-        caps.plan(use, SPLIT.shape, 6, 2, clusters=3)
+        caps.plan_cpu_caps(use, SPLIT.shape, 6, 2, clusters=3)
     assert memory.needed_bytes_for(LARGE) > memory.needed_bytes(30) + memory.GIB
 
 
@@ -130,8 +130,8 @@ def test_simulator_and_existing_clusters_refuse_several_clusters():
 
 
 def test_the_dry_run_shows_the_layout_and_no_probe_of_the_balancer(monkeypatch):
-    monkeypatch.setattr(dry_run, "_images", lambda _: ())
-    plan = "\n".join(dry_run.lines(LARGE))
+    monkeypatch.setattr(dry_run, "_image_lines", lambda _: ())
+    plan = "\n".join(dry_run.plan_lines(LARGE))
     assert "cluster 1: 6 app nodes, 30 pods\n    cluster 2: only a control plane" in plan
     assert "probe gossip:" in plan
     assert "probe lb" not in plan

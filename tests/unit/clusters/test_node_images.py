@@ -3,7 +3,7 @@
 import pytest
 
 from lab.adapters import shell
-from lab.clusters.kind.node_images import EngineImage, load
+from lab.clusters.kind.node_images import EngineImage, load_into_nodes
 from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.runtime import CONTAINERD, DOCKERD
@@ -36,7 +36,7 @@ class Machine:
             self.stores[argv[3]] = f"docker.io/library/other:1\ndocker.io/{self.imports}\n"
 
     def load(self, **runtimes):
-        return load(FakeProgress(), Nodes(self.call, lambda: dict(zip("abc", "abc", strict=True))), runtimes, IMAGE)
+        return load_into_nodes(FakeProgress(), Nodes(self.call, lambda: dict(zip("abc", "abc", strict=True))), runtimes, IMAGE)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 
 from lab.adapters.engine_address import Address, address
 from lab.clusters.kind import engine, obstacles
-from lab.clusters.kind.obstacles import obstacle, unsupported
+from lab.clusters.kind.obstacles import find_engine_obstacle, why_engine_unsupported
 from lab.core.errors import Refused
 from tests.fakes import FakeProgress
 from tests.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
@@ -18,10 +18,10 @@ from tests.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
 def _bare(monkeypatch, tmp_path):
     """Fake a machine with neither a docker command nor a dockerd."""
     monkeypatch.setattr(obstacles.shell, "which", lambda _: None)
-    monkeypatch.setattr(obstacles, "DOCKERD_PID", tmp_path / "docker.pid")
+    monkeypatch.setattr(obstacles, "DOCKERD_PID_FILE", tmp_path / "docker.pid")
     monkeypatch.setattr(engine, "ENGINE_RUN_FOLDER", tmp_path / "run")
     monkeypatch.setattr(engine.packages, "install_missing", lambda *_: [])
-    monkeypatch.setattr(engine, "_start", lambda *_: pytest.fail("a second engine"))
+    monkeypatch.setattr(engine, "_start_own_engine", lambda *_: pytest.fail("a second engine"))
 
 
 def choose(name, host, tmp_path):
@@ -47,24 +47,24 @@ def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path,
     monkeypatch.setattr(obstacles, "missing_capabilities", list)
     with served(MockEngine(info, version), tmp_path / "s") as host:
         monkeypatch.setenv("DOCKER_HOST", host)
-        found = obstacle(engine.info(engine.find()), ours=False)
+        found = find_engine_obstacle(engine.read_engine_info(engine.find_running_engine()), ours=False)
         if says is None:
             assert found is None
             return
         assert says in found.why
         with pytest.raises(Refused, match="DOCKER_HOST") as refused:
-            engine.ensure(FakeProgress())
+            engine.ensure_engine(FakeProgress())
         assert (refused.value.cause, refused.value.next_step) == (found.why, found.fix)
 
 
 def test_an_engine_that_lacks_capabilities_is_refused():
-    assert unsupported(INFO, [24]) == obstacles.MISSING_CAPABILITIES
-    assert unsupported(INFO | {"DefaultRuntime": "boundcaps"}, [24]) is None
+    assert why_engine_unsupported(INFO, [24]) == obstacles.MISSING_CAPABILITIES
+    assert why_engine_unsupported(INFO | {"DefaultRuntime": "boundcaps"}, [24]) is None
 
 
 def test_the_capabilities_of_a_container_that_the_lab_runs_in_say_nothing_about_the_engine(monkeypatch):
     monkeypatch.setattr(obstacles, "missing_capabilities", lambda: [24])
-    assert obstacle(INFO | {"Name": "the-host"}, ours=False) is None
+    assert find_engine_obstacle(INFO | {"Name": "the-host"}, ours=False) is None
 
 
 @pytest.mark.parametrize("host", ["ssh://me@127.0.0.1", "tcp://127.0.0.1:2376"])
@@ -76,17 +76,17 @@ def test_the_docker_command_proxies_the_connections_to_a_context_with_ssh_or_tls
     command.chmod(0o755)
     monkeypatch.setenv("PATH", str(command.parent), prepend=":")
     monkeypatch.setenv("DOCKER_CONTEXT", "far")
-    assert engine.find() == engine.Engine(host, ours=False)
+    assert engine.find_running_engine() == engine.Engine(host, ours=False)
 
 
 def test_without_an_engine_the_lab_may_start_one(docker_socket):
-    assert engine.find() is None
-    assert obstacle({}, ours=False) is None
+    assert engine.find_running_engine() is None
+    assert find_engine_obstacle({}, ours=False) is None
 
 
 def test_a_user_without_access_is_told_to_join_the_docker_group(docker_socket, monkeypatch):
     monkeypatch.setattr(obstacles, "ping", lambda _: "denied")  # root may open any socket
-    assert obstacle({}, ours=False).fix.startswith("sudo usermod -aG docker $USER")
+    assert find_engine_obstacle({}, ours=False).fix.startswith("sudo usermod -aG docker $USER")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_a_user_without_access_is_told_to_join_the_docker_group(docker_socket, m
 def test_no_engine_is_started_if_another_is_selected(given, says, monkeypatch):
     monkeypatch.setenv("DOCKER_HOST", given)
     with pytest.raises(Refused) as refused:
-        engine.ensure(FakeProgress())
+        engine.ensure_engine(FakeProgress())
     assert says in refused.value.next_step
     assert given in refused.value.cause
 
@@ -110,9 +110,9 @@ def test_no_engine_is_started_if_another_is_slow_or_starting(docker_socket, tmp_
         line.bind(str(docker_socket))
         line.listen()
         monkeypatch.setattr(obstacles, "ping", lambda host: engine.ping(host, timeout_s=0.01))
-        assert "does not answer" in obstacle({}, ours=False).why
+        assert "does not answer" in find_engine_obstacle({}, ours=False).why
     monkeypatch.setattr(obstacles, "_is_dockerd_running", lambda _: True)
-    assert "does not answer" in obstacle({}, ours=False).why
+    assert "does not answer" in find_engine_obstacle({}, ours=False).why
 
 
 @pytest.mark.parametrize("text", ['#!/bin/sh\nexec /usr/bin/podman "$@"\n', None])
@@ -120,14 +120,14 @@ def test_a_docker_command_that_is_podman_is_refused(text, tmp_path, monkeypatch)
     (tmp_path / "podman").write_text("\x7fELF")
     (tmp_path / "docker").write_text(text) if text else (tmp_path / "docker").symlink_to(tmp_path / "podman")
     monkeypatch.setattr(obstacles.shell, "which", lambda _: tmp_path / "docker")
-    assert obstacle(INFO, ours=True) == obstacles.PODMAN
+    assert find_engine_obstacle(INFO, ours=True) == obstacles.PODMAN
 
 
 def test_the_lab_s_own_engine_is_not_the_one_that_was_chosen(tmp_path, monkeypatch):
-    monkeypatch.setattr(engine, "our_pid", lambda: 1)
+    monkeypatch.setattr(engine, "own_dockerd_pid", lambda: 1)
     with served(MockEngine(), tmp_path / "s") as host:
         monkeypatch.setenv("DOCKER_HOST", host)
-        assert engine.find() == engine.Engine(host, ours=False)
+        assert engine.find_running_engine() == engine.Engine(host, ours=False)
 
 
 def test_a_saved_context_is_used_if_the_default_socket_is_unusable(docker_socket, tmp_path):

@@ -62,7 +62,7 @@ def api(replies, tmp_path, monkeypatch):
     monkeypatch.setattr(remote.ExistingCluster, "forward_ports", lambda _: contextlib.nullcontext())
     monkeypatch.setattr(remote.forwarder, "is_port_free", lambda _: True)
     monkeypatch.setattr(remote.reset, "reset_platform", lambda *_: None)
-    monkeypatch.setattr(plan.engine, "find", lambda: None)
+    monkeypatch.setattr(plan.engine, "find_running_engine", lambda: None)
     monkeypatch.setattr(install, "CLOCK", FakeClock())
     return api
 
@@ -73,7 +73,7 @@ def install_and_exit(console, target=TARGET, experiments=(CASCADE,)):
 
 
 def test_missing_fluent_bit_image_is_noticed_before_the_installation(console, monkeypatch):
-    monkeypatch.setattr(plan.engine, "find", lambda: True)
+    monkeypatch.setattr(plan.engine, "find_running_engine", lambda: True)
     monkeypatch.setattr("lab.images.containers.image_id", lambda _: None)
     compared = remote.without_unavailable_shippers(load_experiment("log-loss"), console).workload.compared_shippers
     assert ("filebeat" in compared, "fluent-bit" in compared, "left out fluent-bit" in console.text) == (True, False, True)
@@ -185,7 +185,7 @@ def test_every_pod_tolerates_a_taint_that_the_user_has_allowed(api, console):
 
 @pytest.mark.parametrize(("architecture", "source"), [("amd64", "will be pushed"), ("arm64", "must be there already")])
 def test_the_plan_pushes_local_images_only_if_the_nodes_can_run_them(api, console, monkeypatch, architecture, source):
-    monkeypatch.setattr(plan.engine, "find", SimpleNamespace)
+    monkeypatch.setattr(plan.engine, "find_running_engine", SimpleNamespace)
     monkeypatch.setattr(plan.target, "engine_architecture", lambda: architecture)
     monkeypatch.setattr(push.containers, "image_id", lambda _: "sha256:local")
     remote.print_plan(TARGET, [CASCADE], console)

@@ -12,7 +12,7 @@ from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, runti
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING
 from lab.probes.stolen import StealTimeProbe
-from lab.workload.locust import argv, watchers_argv
+from lab.workload.locust import locust_argv, watchers_argv
 from tests.fakes import silent
 
 LONG_AGO, JUST_NOW = "2019-01-15T00:01:00Z", "2019-01-15T00:01:38.500000Z"
@@ -111,7 +111,7 @@ def test_stolen_time_is_a_share_of_the_time_since_the_last_sample(clock):
 def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_counts_from_zero(clock):
     commands = [
         "lab run",
-        " ".join(argv("steady", "URL")),
+        " ".join(locust_argv("steady", "URL")),
         " ".join(watchers_argv(450, "ADDRESS")),
         "/usr/sbin/dockerd --host x",
         "kubectl get",

@@ -8,7 +8,7 @@ from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.load import load_experiment
 from lab.platform.shipped import TopicFollower
-from lab.probes.neighbour import NeighbourContext, NeighbourWatch, by_pool, neighbour_probes, neighbour_watches
+from lab.probes.neighbour import NeighbourContext, NeighbourWatch, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.polling import FIRST_READING
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.shippers.table import SHIPPERS
@@ -104,7 +104,7 @@ def test_agents_are_expected_only_in_their_own_pool():
     everybody = {"app-1", "neighbour-app-1"}
 
     def pools(*experiment):
-        return [running_agents() for running_agents in by_pool(lambda: everybody, load_experiment(*experiment))]
+        return [running_agents() for running_agents in split_agents_by_pool(lambda: everybody, load_experiment(*experiment))]
 
     assert pools("shared-gossip", ["neighbour.pool=own"]) == pools("small-clusters") == [{"app-1"}, {"neighbour-app-1"}]
     assert pools("shared-gossip") == pools("cascade") == [everybody, everybody]

@@ -8,38 +8,38 @@ from lab.experiments.experiment import Workload
 from lab.platform.shipped import TopicFollower
 from lab.platform.tally import parse
 from lab.workload import delivered
-from lab.workload.accounting import Accounting, account, missing_periods
+from lab.workload.accounting import LineCounts, account_for_lines, missing_periods
 from tests.fakes import FakeClock
 from tests.topics import FakeTopics, arrived, line, tally_file
 
 CASES = {
-    "all delivered": (3, 3, [1, 2, 3], True, Accounting(3, 3)),
-    "waiting in a running pod": (5, 2, [1, 2], True, Accounting(5, 2, backlog=3)),
-    "deleted with its pod": (5, 0, [1, 3], False, Accounting(5, 2, gone_with_pod=3)),
-    "skipped by the shipper": (6, 0, [1, 4, 5], True, Accounting(6, 3, backlog=1, dropped=2)),
-    "sent again": (3, 3, [1, 2, 2, 3, 1], True, Accounting(3, 3, duplicates=2)),
-    "acknowledged but missing": (5, 4, [1, 3], True, Accounting(5, 2, backlog=1, unaccounted=2)),
-    "topic wiped": (4, 4, [], True, Accounting(4, unaccounted=4)),
-    "app killed before it counted": (3, 3, [1, 2, 3, 4], False, Accounting(4, 4)),
+    "all delivered": (3, 3, [1, 2, 3], True, LineCounts(3, 3)),
+    "waiting in a running pod": (5, 2, [1, 2], True, LineCounts(5, 2, backlog=3)),
+    "deleted with its pod": (5, 0, [1, 3], False, LineCounts(5, 2, gone_with_pod=3)),
+    "skipped by the shipper": (6, 0, [1, 4, 5], True, LineCounts(6, 3, backlog=1, dropped=2)),
+    "sent again": (3, 3, [1, 2, 2, 3, 1], True, LineCounts(3, 3, duplicates=2)),
+    "acknowledged but missing": (5, 4, [1, 3], True, LineCounts(5, 2, backlog=1, unaccounted=2)),
+    "topic wiped": (4, 4, [], True, LineCounts(4, unaccounted=4)),
+    "app killed before it counted": (3, 3, [1, 2, 3, 4], False, LineCounts(4, 4)),
 }
 
 
 @pytest.mark.parametrize(("written", "acknowledged", "topic", "running", "expected"), CASES.values(), ids=CASES)
 def test_lines_of_one_pod(written, acknowledged, topic, running, expected):
     tallies = {"a": parse(tally_file(written, acknowledged))}
-    assert account(tallies, arrived(a=topic), ["a"] if running else [], acks=True, settled=True) == expected
+    assert account_for_lines(tallies, arrived(a=topic), ["a"] if running else [], acks=True, settled=True) == expected
 
 
 def test_pods_add_up_and_a_pod_without_a_tally_counts():
     tallies = dict.fromkeys("ab", parse(tally_file(4, 2)))
-    lines = account(tallies, arrived(a=[1, 2], b=[1, 2], c=[1, 1]), {"a"}, acks=True, settled=True)
-    assert lines == Accounting(written=9, delivered=5, backlog=2, gone_with_pod=2, duplicates=1)
+    lines = account_for_lines(tallies, arrived(a=[1, 2], b=[1, 2], c=[1, 1]), {"a"}, acks=True, settled=True)
+    assert lines == LineCounts(written=9, delivered=5, backlog=2, gone_with_pod=2, duplicates=1)
 
 
 @settings(derandomize=True, deadline=None)
 @given(st.integers(0, 40), st.integers(0, 45), st.lists(st.integers(1, 42), max_size=60), st.booleans())
 def test_counts_equal_those_of_plain_sets(written, acknowledged, topic, settled):
-    lines = account({"a": parse(tally_file(written, acknowledged))}, arrived(a=topic), ["a"], acks=True, settled=settled)
+    lines = account_for_lines({"a": parse(tally_file(written, acknowledged))}, arrived(a=topic), ["a"], acks=True, settled=settled)
     missing = set(range(1, max([written, *topic]) + 1)) - set(topic)
     unaccounted = {seq for seq in missing if seq <= acknowledged}
     dropped = {seq for seq in missing - unaccounted if settled and seq < max(topic, default=0)}

@@ -15,7 +15,7 @@ import pytest
 from lab.adapters.child_process import ChildProcess
 from lab.core.errors import Unavailable
 from lab.workload import locust
-from lab.workload.locust import Load, LoadSettings
+from lab.workload.locust import LoadSettings, LocalLoadGenerator
 from tests.fakes import eventually, has_ended
 
 
@@ -51,7 +51,9 @@ def server():
 def start(tmp_path, server, request):
     def start(profile="steady", port=server.server_port, watches=0):
         consul = f"127.0.0.1:{server.server_port}"
-        load = Load(LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul))
+        load = LocalLoadGenerator(
+            LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul)
+        )
         request.addfinalizer(load.stop)
         load.start(profile, 120)
         return load
@@ -74,7 +76,7 @@ def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, s
     load = start("flood")
     eventually(lambda: {row["name"] for row in rows(tmp_path)} == {"page", "log"})
     assert server.pages == {("/", "close"), ("/log?lines=200", "close")}
-    assert (load.problem(), load.unanswered(), list(tmp_path.glob("mine*"))) == (None, None, [])
+    assert (load.problem(), load.describe_unanswered(), list(tmp_path.glob("mine*"))) == (None, None, [])
     row = rows(tmp_path)[0]
     assert (row["profile"], row["status"], row["error"]) == ("flood", "200", "")
     assert 0 < float(row["at_s"]) < time.monotonic()
@@ -83,7 +85,7 @@ def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, s
 def test_a_host_that_hangs_does_not_take_the_requests_of_a_further_host(tmp_path, server, request):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         hanging, answering = (f"http://127.0.0.1:{port}" for port in (silent.getsockname()[1], server.server_port))
-        load = Load(LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_hosts=(answering,)))
+        load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_hosts=(answering,)))
         request.addfinalizer(load.stop)
         load.start("steady", 120)
         eventually(lambda: len(rows(tmp_path)) >= 10)
@@ -150,7 +152,8 @@ def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
 import pathlib
 from lab.workload import locust
 address = "127.0.0.1:{server.server_port}"
-load = locust.Load(locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, watches=2000, consul=address))
+settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, watches=2000, consul=address)
+load = locust.LocalLoadGenerator(settings)
 load.start("steady", 120)
 input()
 """

@@ -67,6 +67,7 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
 
 
 def test_load_program_exits_without_heartbeats():
-    script = "import sys, leash; leash.SILENCE_S = 0.2; sys.argv[1:] = ['-c', 'import time; time.sleep(600)']; sys.exit(leash.main())"
-    with subprocess.Popen([sys.executable, "-c", script], cwd=project() / "loadtests", stdin=subprocess.PIPE) as leash:
-        assert leash.wait(60) == 0
+    script = "import sys, kill_on_disconnect as wrapper; wrapper.SILENCE_S = 0.2; "
+    script += "sys.argv[1:] = ['-c', 'import time; time.sleep(600)']; sys.exit(wrapper.main())"
+    with subprocess.Popen([sys.executable, "-c", script], cwd=project() / "loadtests", stdin=subprocess.PIPE) as wrapper:
+        assert wrapper.wait(60) == 0

@@ -145,7 +145,9 @@ def test_collector_tails_only_the_app_logs_and_has_no_service_account_token():
 def test_the_load_goes_to_the_node_ports_of_its_services():
     mapped = YAML(typ="safe").load((MANIFESTS.parent / "kind-config.yaml").read_text())["nodes"][1]["extraPortMappings"]
     ports = {mapping["hostPort"]: mapping["containerPort"] for mapping in mapped}
-    direct, balanced = (LoadSettings.of(workload, Path(), 0) for workload in (Workload(), Workload(through="balancer", watches=30)))
+    direct, balanced = (
+        LoadSettings.for_workload(workload, Path(), 0) for workload in (Workload(), Workload(through="balancer", watches=30))
+    )
     assert balanced.watches == 30
     for address, service in {direct.host: "app-service", balanced.host: "balancer-external", direct.consul: "consul-external"}.items():
         assert ports[int(address.rpartition(":")[2])] == OBJECTS[f"{service}.yaml"][0]["spec"]["ports"][0]["nodePort"]

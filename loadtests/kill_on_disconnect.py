@@ -1,6 +1,6 @@
 """Runs a program of this folder in a pod, and kills it as soon as the lab is gone: when standard input ends, or is silent for 10 s.
 
-    python loadtests/leash.py PROGRAM ARGUMENT...
+    python loadtests/kill_on_disconnect.py PROGRAM ARGUMENT...
 
 Locust's workers alone would go on for a minute without their master.
 """
@@ -17,7 +17,7 @@ SILENCE_S = 10.0
 
 def main() -> int:
     """Run the program and return its exit code, or 0 if it was killed."""
-    with subprocess.Popen([sys.executable, *sys.argv[1:]], stdin=subprocess.PIPE, env={**os.environ, "LOAD_LEASH_FD": "0"}) as program:
+    with subprocess.Popen([sys.executable, *sys.argv[1:]], stdin=subprocess.PIPE, env={**os.environ, "LOAD_PARENT_FD": "0"}) as program:
         heard_s = time.monotonic()
         while program.poll() is None and time.monotonic() - heard_s < SILENCE_S:
             if select([0], [], [], 0.5)[0]:
