@@ -1,8 +1,6 @@
-# This component keeps the workload's pods on a lost node, because a toleration without tolerationSeconds never expires.
+# This component keeps the workload's pods on a lost node.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
-  - target: {kind: Deployment, name: app}
-    patch: |
-      - {op: remove, path: /spec/template/spec/tolerations/0/tolerationSeconds}
-      - {op: remove, path: /spec/template/spec/tolerations/1/tolerationSeconds}
+  - path: pods.yaml
+    target: {kind: Deployment, name: app}
