@@ -50,8 +50,8 @@ def markdown_section(fields: Sequence[str], runs: VerdictsByVariant) -> list[str
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:
-    """Return the CSV columns of the figures that this run has."""
-    return {figure.name: f"{value:g}" for figure in BLAST_RADIUS_FIGURES if (value := figure.of(verdict)) is not None}
+    """Return the CSV columns of a run. A figure that it lacks is empty, so that every sweep has the same columns."""
+    return {figure.name: "" if (value := figure.of(verdict)) is None else f"{value:g}" for figure in BLAST_RADIUS_FIGURES}
 
 
 def _format_cell(figure: Figure, runs: Sequence[Verdict]) -> str:
