@@ -61,7 +61,7 @@ def test_edited_config_is_another_overlay(tmp_path):
         experiment = load_experiment("log-loss", ["workload.shipper=fluent-bit", f"workload.shipper_config={tmp_path}/mine.yaml"])
         fingerprints.add(overlays.hash_overlay_files(Overlay.from_experiment(experiment), paths.project() / "manifests"))
     assert len(fingerprints) == 2
-    assert [shipper.name for shipper in experiment.workload.shippers[:3]] == ["own", "rsyslog", "filebeat"]
+    assert [shipper.name for shipper in experiment.workload.shippers[:3]] == ["own", "rsyslog", "rsyslog-daemonset"]
 
 
 def test_nodes_are_sized_for_the_shipper_under_test():
@@ -94,7 +94,7 @@ def test_missing_fluent_bit_image_is_left_out_of_a_comparison_but_refused_alone(
     monkeypatch.setattr(containers, "image_id", lambda _: None)
     monkeypatch.setattr(pull, "pulled_parts", frozenset)
     experiment, lines = shippers.without_unavailable_shippers(FakeProgress(), load_experiment("log-loss"))
-    assert (len(experiment.workload.shippers), len(lines)) == (13, 1)
+    assert (len(experiment.workload.shippers), len(lines)) == (14, 1)
     assert lines[0].endswith("docker pull fluent/fluent-bit:5.1.1")
     with pytest.raises(Refused, match="does not have the image"):
         shippers.ensure_shipper_images(FakeProgress(), [SHIPPERS["fluent-bit"]])

@@ -6,7 +6,8 @@ from ruamel.yaml import YAML
 from lab.adapters.kube import NAME_LABEL
 from lab.clusters.kind.config import main_config
 from lab.experiments.experiment import Workload
-from lab.platform import overlays, reset
+from lab.platform import overlays
+from lab.shippers.objects import COLLECTOR_NAME
 from lab.workload.locust import LoadSettings
 
 MANIFESTS = Path(__file__).parents[3] / "manifests"
@@ -139,7 +140,7 @@ def test_collector_tails_only_the_app_logs_and_has_no_service_account_token():
     assert env["WORK"] in mounts
     tally = next(entry for entry in PODS["app.yaml"]["volumes"] if entry["name"] == "tally")
     assert volumes[mounts["/var/lib/cascade-lab/tally"]]["hostPath"] == tally["hostPath"]
-    assert collector["metadata"]["name"] == reset.COLLECTOR == collector["spec"]["template"]["metadata"]["labels"][NAME_LABEL]
+    assert collector["metadata"]["name"] == COLLECTOR_NAME == collector["spec"]["template"]["metadata"]["labels"][NAME_LABEL]
 
 
 def test_the_load_goes_to_the_node_ports_of_its_services():
