@@ -26,6 +26,8 @@ BACKLOG_GROWTH_FACTOR = 10
 """The link fires at this multiple of the steady backlog. Normal batches easily double it."""
 BACKLOG_SHIPPING_S_MIN = 10
 """The backlog must also equal this many seconds of steady shipping, because a stalled host causes 2 to 5 s."""
+BACKLOG_GROWTH_S_MAX = 30
+"""Growth by this many seconds of steady shipping is always enough. Filebeat flushes every 10 s, so ten times its backlog is 100 s."""
 BACKLOG_BYTES_MIN = 20_000
 """With almost idle loggers, the backlog must still reach about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
@@ -90,7 +92,9 @@ def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:
     It uses the means of the steady state, because loggers that send at the same time make single samples vary between nothing and twice
     the usual.
     """
-    return max(BACKLOG_GROWTH_FACTOR * steady_bytes, BACKLOG_SHIPPING_S_MIN * shipped_lines_per_s * LINE_BYTES, BACKLOG_BYTES_MIN)
+    bytes_per_s = shipped_lines_per_s * LINE_BYTES
+    grown = min(BACKLOG_GROWTH_FACTOR * steady_bytes, steady_bytes + BACKLOG_GROWTH_S_MAX * bytes_per_s if bytes_per_s else math.inf)
+    return max(grown, BACKLOG_SHIPPING_S_MIN * bytes_per_s, BACKLOG_BYTES_MIN)
 
 
 def total_backlog(history: History) -> list[Sample]:

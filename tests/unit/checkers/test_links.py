@@ -194,6 +194,15 @@ def test_loggers_that_all_send_in_the_same_second_hide_no_queue() -> None:
     assert (found.status, found.fired_at_s) == ("fired", OUTAGE + 10)
 
 
+def test_the_backlog_of_a_shipper_that_is_always_ten_seconds_behind_fires_after_30_more() -> None:
+    story = baseline().series("shipped_lines_per_s", "logs", constant(100.0 * len(APP_NODES)))
+    for node in APP_NODES:
+        growing = between(OUTAGE, OUTAGE + 40, lambda at_s: 20_000 * (10 + at_s - OUTAGE), constant(200_000))
+        story.series("log_backlog_bytes", node, growing)
+    found = story.link(1)
+    assert (found.status, found.fired_at_s) == ("fired", OUTAGE + 30)
+
+
 def test_the_cpu_that_kubelet_and_runtime_got_is_told_as_a_share_of_their_use_at_rest() -> None:
     story = contained()
     lost, other = APP_NODES[:2]
