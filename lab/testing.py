@@ -96,7 +96,7 @@ class CascadeLabFixture:
         self._say(local_lab.startup_notice())
         if self._keep or self._reaper is not None:
             return
-        leave = [reaper.LEAVE_ENGINE] if engine.find_running_engine() else []
+        leave = [reaper.KEEP_ENGINE_OPTION] if engine.find_running_engine() else []
         self._reaper = ChildProcess([sys.executable, "-m", reaper.__name__, *leave], log=Path(os.devnull))
 
 

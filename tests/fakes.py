@@ -147,7 +147,7 @@ class FakeAgent:
     def kill_shippers(self, nodes: Sequence[str]) -> int:
         return len(nodes)
 
-    def states(self, nodes: Sequence[str], program: str) -> list[str]:
+    def process_states(self, nodes: Sequence[str], program: str) -> list[str]:
         return ["T" if program in self.frozen else "S"]
 
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str) -> None:

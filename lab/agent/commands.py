@@ -142,7 +142,7 @@ class Handlers:
         return {str(pid): (argv, processes.cpu_used_s(pid)) for pid, argv in processes.process_tree(os.getpid()).items()}
 
     @command(on_existing=True, merge=_concatenate_replies)
-    def states(self, nodes: Sequence[str], program: str) -> list[str]:
+    def process_states(self, nodes: Sequence[str], program: str) -> list[str]:
         """Return the state, as in proc(5), of every process of a program in these nodes."""
         return [process.state for process in processes.find_by_program(self._cgroup_markers(nodes), program)]
 

@@ -91,7 +91,7 @@ class Lifeguard:
     buddy: bool = True
 
 
-SWIM = Lifeguard(probe=False, suspicion=False, buddy=False)
+LIFEGUARD_OFF = Lifeguard(probe=False, suspicion=False, buddy=False)
 
 PUSH_PULLS_MAX = 128
 """From Consul 1.2.3 on (2018-08-08), a member serves at most this many concurrent push/pulls; before, there was no limit (memberlist

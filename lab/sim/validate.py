@@ -15,7 +15,7 @@ from numpy.random import default_rng
 from numpy.typing import NDArray
 
 from lab.sim import formulas
-from lab.sim.constants import ALIVE_BYTES, SWIM, Lifeguard, Rules, Timing
+from lab.sim.constants import ALIVE_BYTES, LIFEGUARD_OFF, Lifeguard, Rules, Timing
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import Action, GossipPool, PoolSize
 
@@ -52,7 +52,7 @@ PAPER_START_S = 5.0
 """Anomalies begin when the first probes are under way."""
 
 LIFEGUARD_VARIANTS = {
-    "SWIM": SWIM,
+    "SWIM": LIFEGUARD_OFF,
     "LHA-Probe": Lifeguard(probe=True, suspicion=False, buddy=False),
     "LHA-Suspicion": Lifeguard(probe=False, suspicion=True, buddy=False),
     "Buddy System": Lifeguard(probe=False, suspicion=False, buddy=True),
@@ -163,7 +163,7 @@ def swim_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
 
 def timer_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
     """Yield the rows for suspicion timers and push/pull periods, measured in complete pools."""
-    rules = paper_rules(SWIM)
+    rules = paper_rules(LIFEGUARD_OFF)
     noted_s = tuple(measure_detection_s(128, rules, default_rng(seed), 40)[1] for seed in seeds)
     expected = formulas.suspicion_timeout_ms(128, 1000, 5) / 1000 + 1.75
     caveat = "derived: shortest suspicion and 1.5 to 2 s for the probe"
@@ -237,7 +237,7 @@ def simulate_anomaly(anomaly: BlockingPattern, lifeguard: Lifeguard, rng: np.ran
     return Counter({**counts, "healthy": pool.sum_counter("false_positives", ~anomalous)})
 
 
-SWIM_RULES = Rules(Timing(probe_interval_ms=2000, relays=1, gossip_nodes=0, retransmit_mult=3), SWIM)
+SWIM_RULES = Rules(Timing(probe_interval_ms=2000, relays=1, gossip_nodes=0, retransmit_mult=3), LIFEGUARD_OFF)
 """These rules are SWIM as its paper ran it: period 2 s, one relay, updates only on pings and acks (DSN 2002 section 5)."""
 SWIM_PERIOD_S = SWIM_RULES.timing.probe_interval_ms / 1000
 

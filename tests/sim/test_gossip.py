@@ -5,7 +5,7 @@ import hashlib
 import numpy as np
 import pytest
 
-from lab.sim.constants import PUSH_PULLS_MAX, SWIM, Rules
+from lab.sim.constants import LIFEGUARD_OFF, PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import Action, GossipPool, PoolSize
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
@@ -96,7 +96,7 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
         pool.run_until(120)
         return pool.sum_counter("false_positives")
 
-    assert wrong(Rules()) < wrong(Rules(lifeguard=SWIM))
+    assert wrong(Rules()) < wrong(Rules(lifeguard=LIFEGUARD_OFF))
 
 
 def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:

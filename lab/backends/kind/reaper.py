@@ -15,7 +15,7 @@ from lab.core.ledger import Ledger
 from lab.live import command_log
 from lab.live.console import terminal
 
-LEAVE_ENGINE = "--leave-engine"
+KEEP_ENGINE_OPTION = "--leave-engine"
 HEAL_ALLOWED_S = 120.0
 """The watchdog heals within seconds, and without nodes there is nothing left to heal."""
 POLL_S = 1.0
@@ -46,7 +46,7 @@ def main() -> int:
     sys.stdin.buffer.read()
     code = 0
     try:
-        remove_lab_when_healed(SystemClock(), engine_too=LEAVE_ENGINE not in sys.argv)
+        remove_lab_when_healed(SystemClock(), engine_too=KEEP_ENGINE_OPTION not in sys.argv)
     except LabError as error:
         terminal().error(error)
         code = error.exit_code

@@ -81,13 +81,13 @@ def _link_mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, 
     text = f"{at_s - time.origin_s:.0f} s"
     if result.after is None or result.lag_s is None or result.link == metastable.LINK_NUMBER:
         return LinkMark(result, text, time.percent_at(at_s), width)
-    text += f", {result.lag_s:+.0f} s after {describe_lag_origin(result, links)}"
+    text += f", {result.lag_s:+.0f} s after {name_preceding_link(result, links)}"
     return LinkMark(
         result, text, time.percent_at(at_s), width, [link.link for link in links].index(result.after), time.percent_at(at_s - result.lag_s)
     )
 
 
-def describe_lag_origin(result: LinkResult, links: Sequence[LinkResult]) -> str:
+def name_preceding_link(result: LinkResult, links: Sequence[LinkResult]) -> str:
     """Name what a link's lag counts from. That is its cause, or the flood if the cause is a backlog that Kafka's return released."""
     cause = next((link for link in links if link.link == result.after), None)
     flood_s = cause.evidence.get("flood_at_s") if cause else None

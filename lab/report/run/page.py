@@ -237,7 +237,7 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
     unit = result.unit
     steady = result.steady
     lag = (
-        f"{result.lag_s:+.1f} s after {chain.describe_lag_origin(result, links)}"
+        f"{result.lag_s:+.1f} s after {chain.name_preceding_link(result, links)}"
         if result.lag_s is not None and result.link != metastable.LINK_NUMBER
         else "-"
     )

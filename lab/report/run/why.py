@@ -18,7 +18,7 @@ from lab.core.errors import Refused
 from lab.core.formatting import seconds, short_node
 from lab.history.history import Event, History
 from lab.report.events import describe_event
-from lab.report.run.chain import describe_lag_origin
+from lab.report.run.chain import name_preceding_link
 from lab.report.run.pod_moves import describe_losses, find_node_losses
 
 REPORTED_WITHIN_S = 1.0
@@ -114,7 +114,7 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     shown = evidence_event(history, result) or _evidence_of_cause(history, verdict, result)
     answer = f"fired at {seconds(result.fired_at_s - history.origin_s)}"
     if result.after is not None:
-        answer += f", {result.lag_s or 0:+.1f} s after {describe_lag_origin(result, verdict.links)} ({verdict.link(result.after).title})"
+        answer += f", {result.lag_s or 0:+.1f} s after {name_preceding_link(result, verdict.links)} ({verdict.link(result.after).title})"
     answer += f": {result.reason}"
     if shown and (late_s := shown.at_s - result.fired_at_s) > REPORTED_WITHIN_S:
         answer += f". A link dates from the start of its condition; the first sample that proves it came {seconds(late_s)} later"
