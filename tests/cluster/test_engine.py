@@ -22,7 +22,7 @@ engine_address.DEFAULT_HOST = f"unix://{engine_address.SOCKET}"
 from lab.clusters.kind import engine, firewall, obstacles
 from tests.fakes import FakeProgress
 
-engine.ENGINE_RUN_FOLDER, obstacles.DOCKERD_PID = place / "run", place / "docker.pid"
+engine.ENGINE_RUN_FOLDER, obstacles.DOCKERD_PID_FILE = place / "run", place / "docker.pid"
 
 
 def seen():
