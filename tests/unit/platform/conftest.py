@@ -139,7 +139,7 @@ class FakePlatform(ManagedCluster):
     def works(self, *_):
         return True
 
-    leader = broker_answers = open_vault = load_image = works
+    leader = broker_answers = unseal_vault = load_image = works
 
 
 @pytest.fixture
