@@ -8,7 +8,7 @@ hypothesis_links: [3, 4]
 seed: 20190115
 
 # This file has the small clusters and the common cause. The local cause is the lost node of domino. All four combinations:
-#   lab sweep small-clusters --repeat 3 --vary clusters.split=false,true \
+#   lab sweep small-clusters --repeat 3 --out clusters --vary clusters.split=false,true \
 #     --arm kafka --arm 'node: faults.0.fault=stress-node faults.0.freeze_kubelet=true'
 steady_s: 20
 outage_s: 75      # Kafka is away for as long as in cascade.
