@@ -8,7 +8,7 @@ seed: 20190115
 
 # Its control is the same run without evictions: --set kubernetes.evict_pods=false
 steady_s: 20
-outage_s: 120     # The first node is lost after about 15 s, and the second 40 to 70 s later.
+outage_s: 120     # The first node is lost after about 15 s, and a second one can follow 40 to 80 s later.
 recovery_s: 0     # The recovery is not measured. To see it: --set recovery_s=90 --set metastable_after_s=60
 metastable_after_s: 0
 
@@ -26,7 +26,7 @@ shape:
 
 faults:
   - fault: stress-node
-    freeze_kubelet: true   # CPU load alone does not reliably take down a node with a higher cap.
+    freeze_kubelet: true   # The node is then lost whatever its cap.
     inject_at_s: 0
     heal_at_s: 120
 
