@@ -78,7 +78,7 @@ class FakeStep:
     def __init__(self) -> None:
         self.said: list[str] = []
 
-    def say(self, text: str) -> None:
+    def set_detail(self, text: str) -> None:
         self.said.append(text)
 
 
@@ -147,7 +147,7 @@ class FakeAgent:
     def kill_shippers(self, nodes: Sequence[str]) -> int:
         return len(nodes)
 
-    def process_states(self, nodes: Sequence[str], program: str) -> list[str]:
+    def read_process_states(self, nodes: Sequence[str], program: str) -> list[str]:
         return ["T" if program in self.frozen else "S"]
 
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str) -> None:

@@ -5,7 +5,7 @@ import struct
 
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
-from lab.platform.shipped import Arrivals
+from lab.platform.shipped import LineArrivals
 
 
 def line(pod, seq):
@@ -22,7 +22,7 @@ def batch(values, base=0, codec=0):
 
 def arrived(**pods):
     """Return the arrivals of these sequence numbers by pod, with one record each."""
-    arrivals = Arrivals()
+    arrivals = LineArrivals()
     if values := [line(pod, seq) for pod, numbers in pods.items() for seq in numbers]:
         arrivals.add(batch(values), 0.0)
     return arrivals

@@ -32,17 +32,17 @@ class NodesClock(SystemClock):
         self._agent = agent
 
     @cached_property
-    def ahead_s(self) -> float:
+    def clock_offset_s(self) -> float:
         """Return how many seconds the nodes' clock is ahead of the local one, or 0 if that is within the measurement error.
 
         Raises:
             Unavailable: the node agent does not answer. A successful measurement is cached.
         """
-        error_s, ahead_s = min(self._measure_offset() for _ in range(OFFSET_SAMPLES))
-        return round(ahead_s, 3) if abs(ahead_s) > error_s else 0.0
+        error_s, clock_offset_s = min(self._measure_offset() for _ in range(OFFSET_SAMPLES))
+        return round(clock_offset_s, 3) if abs(clock_offset_s) > error_s else 0.0
 
     def utc(self) -> datetime:
-        return super().utc() + timedelta(seconds=self.ahead_s)
+        return super().utc() + timedelta(seconds=self.clock_offset_s)
 
     def _measure_offset(self) -> tuple[float, float]:
         before_s = time.time()

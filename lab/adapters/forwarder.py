@@ -24,7 +24,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 
 MODULE_NAME = "lab.adapters.forwarder"
-EXIT_WITH_STDIN = "--exit-with-stdin"
+EXIT_WITH_STDIN_OPTION = "--exit-with-stdin"
 """With this first argument, the forwarder exits when its standard input closes. The remote end's command follows as JSON."""
 LISTEN_TIMEOUT_S = 30.0
 """The forwarder starts in under a second, or in several while nodes boot."""
@@ -89,7 +89,7 @@ async def forward_ports(remote_command: Sequence[str], ports: dict[int, int]) ->
 if __name__ == "__main__":
     with contextlib.suppress(ValueError):  # `lab doctor` reports a hard limit that is too low.
         resource.setrlimit(resource.RLIMIT_NOFILE, (CONNECTIONS_MAX, CONNECTIONS_MAX))
-    if sys.argv[1] == EXIT_WITH_STDIN:
+    if sys.argv[1] == EXIT_WITH_STDIN_OPTION:
         command, wanted = json.loads(sys.argv[2]), sys.argv[3:]
         threading.Thread(target=lambda: (os.read(0, 1), os._exit(0)), daemon=True).start()
     else:

@@ -18,7 +18,7 @@ DAEMON_ONLY_TOOLS = frozenset({"dockerd", "containerd", "runc", "iptables", "ip"
 BUILD_TOOLS = ("debootstrap", "mvn")
 """Building the images from package registries requires these programs; pulling them does not."""
 
-INSTALL_S_MAX = 900.0
+INSTALL_TIMEOUT_S = 900.0
 """Installing the engine takes 15 s with a fast mirror; the rest allows for a slow one."""
 
 
@@ -113,10 +113,10 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
         raise Refused(f"install {', '.join(missing)}", why, f"sudo {command}" if system.install else command)
     wanted = packages_for(missing, system)
     quiet = {"DEBIAN_FRONTEND": "noninteractive"}
-    with progress.step(f"Installing {', '.join(wanted)} with apt-get", INSTALL_S_MAX) as step:
-        step.say("reading the package lists")
+    with progress.step(f"Installing {', '.join(wanted)} with apt-get", INSTALL_TIMEOUT_S) as step:
+        step.set_detail("reading the package lists")
         # One broken source may not matter; if it does, the installation fails.
-        shell.run_unchecked(["apt-get", "update", "--quiet"], timeout_s=INSTALL_S_MAX, env=quiet)
-        step.say(" ".join(wanted))
-        shell.run(command.split(), timeout_s=INSTALL_S_MAX, env=quiet)
+        shell.run_unchecked(["apt-get", "update", "--quiet"], timeout_s=INSTALL_TIMEOUT_S, env=quiet)
+        step.set_detail(" ".join(wanted))
+        shell.run(command.split(), timeout_s=INSTALL_TIMEOUT_S, env=quiet)
     return wanted

@@ -55,7 +55,7 @@ class ScopedKube(Kube):
         return [KubeCollection(self, LEASES, {"fieldSelector": f"metadata.name={node['metadata']['name']}"}) for node in self.nodes()]
 
     def events_collection(self) -> KubeCollection:
-        """Return the collection of new events in the lab's namespace."""
+        """Return a watch source for the Kubernetes events that occur in the lab's namespace from now on."""
         return KubeCollection(self, f"{NAMESPACES}/{NAMESPACE}/events", from_now=True)
 
     def find(self, path: str) -> Object | None:

@@ -75,7 +75,7 @@ class Vault:
         """Unseal this instance if it is sealed."""
         self._request_json("PUT", "sys/unseal", {"key": key})
 
-    def make_deployer(self, root: SecretStr) -> AppRoleCredentials:
+    def create_deployer_role(self, root: SecretStr) -> AppRoleCredentials:
         """Create or update a role whose short-lived tokens can only look up and revoke themselves."""
         try:
             self._request_json("POST", "sys/auth/approle", {"type": "approle"}, token=root)

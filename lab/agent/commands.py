@@ -20,7 +20,7 @@ from .loops import Loops
 from .machine import MachineCpu
 from .nodes import CpuCounters, CpuSettings
 from .protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request, command
-from .undo import RETRY_FOR_S, UNDO_DIR, Undo
+from .undo import RETRY_DURATION_S, UNDO_DIR, Undo
 from .usage import CgroupUsage
 
 COUNTERS_DIR = UNDO_DIR / "tally"
@@ -142,7 +142,7 @@ class Handlers:
         return {str(pid): (argv, processes.cpu_used_s(pid)) for pid, argv in processes.process_tree(os.getpid()).items()}
 
     @command(on_existing=True, merge=_concatenate_replies)
-    def process_states(self, nodes: Sequence[str], program: str) -> list[str]:
+    def read_process_states(self, nodes: Sequence[str], program: str) -> list[str]:
         """Return the state, as in proc(5), of every process of a program in these nodes."""
         return [process.state for process in processes.find_by_program(self._cgroup_markers(nodes), program)]
 
@@ -216,7 +216,7 @@ class Handlers:
     def clear_undo(self, name: str) -> None:
         self.undo.clear(name)
 
-    @command(on_existing=True, merge=_concatenate_replies, wait_s=RETRY_FOR_S + 10)
+    @command(on_existing=True, merge=_concatenate_replies, wait_s=RETRY_DURATION_S + 10)
     def undo_all(self) -> list[str]:
         """Undo the faults of this session and of dead ones, and return the names of those that could not be undone."""
         self.undo.adopt(any_owner=True)

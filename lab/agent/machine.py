@@ -14,7 +14,7 @@ from . import processes
 from .processes import PROC, TICKS_PER_S
 
 INOTIFY_LIMIT_FILE = PROC / "sys/fs/inotify/max_user_instances"
-START_TOLERANCE_S = 2.0
+START_TIME_TOLERANCE_S = 2.0
 """The kernel recomputes its boot time when the clock is corrected, so start times can shift a little."""
 LAB_NETWORK = ipaddress.IPv4Network("198.18.0.0/15")
 """All addresses of the lab are in RFC 2544's benchmarking range."""
@@ -91,7 +91,7 @@ def set_niceness(pid: int, started_s: float, niceness: int) -> None:
     """Set the priority of all threads of a process. Do nothing if the start time differs: the process has exited, or runs on another
     machine.
     """
-    if abs(started_s - processes.start_time_s(pid)) < START_TOLERANCE_S:
+    if abs(started_s - processes.start_time_s(pid)) < START_TIME_TOLERANCE_S:
         with contextlib.suppress(ProcessLookupError, FileNotFoundError):
             for thread in (PROC / str(pid) / "task").iterdir():
                 os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)

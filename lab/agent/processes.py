@@ -19,7 +19,7 @@ PROC = Path("/proc")
 CGROUPS = Path("/sys/fs/cgroup")
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 POLL_INTERVAL_S = 0.05
-RECHECK_FOR_S = 10.0
+RECHECK_DURATION_S = 10.0
 """A new process is rechecked for this long, because on a starved node a container runs `runc` for seconds before it becomes Consul."""
 POD_CGROUP_PATTERN = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
 """This matches the uid in a pod's cgroup, where systemd replaces `-` by `_`."""
@@ -166,7 +166,7 @@ class ConsulAgents:
         with self._lock:
             pids = set(all_pids(self._proc))
             self._others_since_s = {pid: since_s for pid, since_s in self._others_since_s.items() if pid in pids}
-            old_s = self._now_s() - RECHECK_FOR_S
+            old_s = self._now_s() - RECHECK_DURATION_S
             names = {
                 pid: self._agent_name_of(pid) for pid in pids - {pid for pid, since_s in self._others_since_s.items() if since_s < old_s}
             }

@@ -21,7 +21,7 @@ from .failure import CommandFailed, NodeGone
 from .protocol import COMMAND_KEY, Request
 
 UNDO_DIR = Path(os.environ.get("LAB_AGENT_FOLDER", "/var/lib/lab-agent"))
-RETRY_FOR_S = 120.0
+RETRY_DURATION_S = 120.0
 """A starved node answers within seconds. After this time, `lab heal` has to try again."""
 RETRY_INTERVAL_S = 0.5
 UNDO_THREADS = 64
@@ -114,7 +114,7 @@ class Undo:
             return undoing
 
     def _run_undo_commands(self, name: str) -> bool:
-        until_s = time.monotonic() + RETRY_FOR_S
+        until_s = time.monotonic() + RETRY_DURATION_S
         registered = self._registered.get(name)
         pending = list(registered.commands) if registered else []
         while pending and name in self._registered:  # The lab may heal the fault in the meantime.

@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab.adapters.clock import SystemClock
-from lab.backends.judging import Judged
+from lab.backends.judging import JudgedRun
 from lab.backends.sidecar_limit import find_kustomization, sidecar_limit_cores
 from lab.core.errors import Refused
 from lab.core.series import NOT_SIMULATED, split_statistic
@@ -23,7 +23,7 @@ PODS_MAX = 110
 
 def run_experiment(
     experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole, target: "RemoteTarget | None" = None
-) -> Judged:
+) -> JudgedRun:
     """Run the experiment in a world that supports it, judge it and write the report.
 
     Args:

@@ -18,7 +18,7 @@ from lab.report.run.page import render_report
 from lab.report.run.sentence import extra_sentences, summarize_run
 
 
-class Judged(NamedTuple):
+class JudgedRun(NamedTuple):
     """Holds a stored run together with its verdict."""
 
     folder: Path
@@ -27,16 +27,16 @@ class Judged(NamedTuple):
 
 
 @gc_disabled()
-def judge(folder: Path) -> Judged:
+def judge(folder: Path) -> JudgedRun:
     """Read and judge a stored run without writing files.
 
     Raises:
         Refused: there is no history.
     """
-    return Judged(folder, *read_and_judge(folder))
+    return JudgedRun(folder, *read_and_judge(folder))
 
 
-def write_verdict(run: Judged) -> None:
+def write_verdict(run: JudgedRun) -> None:
     """Write verdict.json.
 
     Raises:
@@ -46,7 +46,7 @@ def write_verdict(run: Judged) -> None:
 
 
 @gc_disabled()
-def judge_and_report(folder: Path) -> Judged:
+def judge_and_report(folder: Path) -> JudgedRun:
     """Judge a stored run, and write verdict.json and report.html.
 
     Raises:
@@ -58,13 +58,13 @@ def judge_and_report(folder: Path) -> Judged:
     return run
 
 
-def print_summary(run: Judged, console: LabConsole) -> None:
+def print_summary(run: JudgedRun, console: LabConsole) -> None:
     """Print the summary of a run on the terminal."""
     for line in summary_lines(run):
         console.line(line)
 
 
-def summary_lines(run: Judged) -> Iterator[str]:
+def summary_lines(run: JudgedRun) -> Iterator[str]:
     """Yield the terminal's summary of a run: the result with all links, and where to read more."""
     yield from result_lines(run.history, run.verdict)
     page = run.folder / "report.html"
@@ -95,7 +95,7 @@ def link_lines(verdict: Verdict, origin_s: float) -> Iterator[str]:
         yield f"  link {link.link:<3}{link.title:<34}{when}"
 
 
-def _write_run_file(path: Path, text: str, run: Judged) -> None:
+def _write_run_file(path: Path, text: str, run: JudgedRun) -> None:
     """Write one of the run's files."""
     try:
         write_atomically(path, text)

@@ -12,7 +12,7 @@ from lab.core.series import SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
-from lab.platform.shipped import Arrivals, TopicFollower
+from lab.platform.shipped import LineArrivals, TopicFollower
 from lab.platform.shipper_pods import nothing_shipped_error
 from lab.platform.tally import parse_tallies
 from lab.probes.neighbour import split_agents_by_pool
@@ -21,7 +21,7 @@ from lab.shippers.table import DEFAULT_SHIPPER
 from lab.workload.accounting import account_for_lines
 from lab.workload.delivered import count_acknowledged, count_arrived
 
-FIRST_LINE_ALLOWED_S = 45.0
+FIRST_LINE_TIMEOUT_S = 45.0
 """Locust needs up to 12 s for its first request, and most shippers flush within 10 s."""
 
 
@@ -72,7 +72,7 @@ def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
     if (topics := context.topics) is None:
         return True
     silent = [shipper for shipper in topics.shippers if not topics.arrivals[shipper.name].seen]
-    if silent and waited_s >= FIRST_LINE_ALLOWED_S:
+    if silent and waited_s >= FIRST_LINE_TIMEOUT_S:
         raise nothing_shipped_error(context.kube, silent[0], topics.arrivals[silent[0].name], waited_s)
     return not silent
 
@@ -84,7 +84,7 @@ def count_log_lines(
     running = {pod["metadata"]["name"] for client in (kube, *further) for pod in client.pods(label_selector("app"))}
     counted = parse_tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
-        return asdict(account_for_lines(counted, Arrivals(), running, acks=True, settled=False))
+        return asdict(account_for_lines(counted, LineArrivals(), running, acks=True, settled=False))
     follower = topics or _topic_follower(experiment, cluster)
     try:
         return (count_arrived if topics else count_acknowledged)(follower, counted, running, cluster.clock)

@@ -31,7 +31,7 @@ def run_on_all_cores(jobs: Jobs[Key, Result], progress: Progress, title: str, al
     with progress.step(title, allowed_s) as step:
         for key, result in results_as_completed(jobs, allowed_s, next_step):
             results[key] = result
-            step.say(f"{len(results)} of {len(jobs)}")
+            step.set_detail(f"{len(results)} of {len(jobs)}")
     return {key: results[key] for key in jobs}
 
 

@@ -18,7 +18,7 @@ import numpy as np
 from lab.adapters.clock import SystemClock
 from lab.backends import provenance
 from lab.backends.gc_control import gc_disabled
-from lab.backends.judging import Judged, judge, judge_and_report
+from lab.backends.judging import JudgedRun, judge, judge_and_report
 from lab.backends.parallel import Key, run_on_all_cores
 from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.checkers.verdict import Verdict
@@ -67,7 +67,7 @@ class SimulationJob:
     code: str
 
 
-def simulate_and_report(experiment: Experiment, out: Path | None, console: LabConsole) -> Judged:
+def simulate_and_report(experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
     """Simulate the experiment, judge it and write the report.
 
     Raises:
@@ -119,7 +119,7 @@ def _progress_callback(step: Step, clock: Clock) -> ProgressCallback:
     started_s = clock.now_s()
 
     def on_progress(at_s: int, end_s: int) -> None:
-        step.say(f"{at_s} of {end_s} simulated seconds")
+        step.set_detail(f"{at_s} of {end_s} simulated seconds")
         if clock.now_s() - started_s > RUN_TIMEOUT_S:
             saw = f"{at_s} of {end_s} simulated seconds finished within {RUN_TIMEOUT_S:.0f} s"
             raise Aborted("simulate the experiment", saw, FEWER_AGENTS_HINT)
@@ -136,7 +136,7 @@ def create_jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, SimulationJo
 
 
 @gc_disabled()
-def execute_job(job: SimulationJob, folder: Path, on_progress: ProgressCallback | None = None) -> Judged:
+def execute_job(job: SimulationJob, folder: Path, on_progress: ProgressCallback | None = None) -> JudgedRun:
     """Simulate the run, judge it and write its files into `folder`.
 
     Raises:

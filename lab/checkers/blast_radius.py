@@ -15,10 +15,10 @@ from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
 
-GAP_S = 30.0
+POD_DOWN_AFTER_S = 30.0
 """A pod is down if it answers no request for longer than this. Losing a node and replacing its pods takes about as long."""
 REQUESTS_PER_GAP_MIN = 9.0
-"""A pod must get this many requests in `GAP_S` on average. Requests go to random pods, so with fewer a healthy pod may get none."""
+"""A pod must get this many requests in `POD_DOWN_AFTER_S` on average. With fewer, a healthy pod may get none by chance."""
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
 
@@ -69,8 +69,8 @@ def unknown_reasons(history: History, times: RunTimes) -> list[str]:
         return [f"the pods' answers were not observed for {unobserved_s:.0f} s"]
     if not any(event.at_s < times.steady_end_s for event in history.events_of("pod")):
         return ["the pods of the steady phase were not recorded"]
-    if workload.get("requests_per_s", 0) < (needed := REQUESTS_PER_GAP_MIN * workload["pods"] / GAP_S):
-        return [f"a healthy pod may get no request for {GAP_S:.0f} s: raise workload.requests_per_s to {needed:g}"]
+    if workload.get("requests_per_s", 0) < (needed := REQUESTS_PER_GAP_MIN * workload["pods"] / POD_DOWN_AFTER_S):
+        return [f"a healthy pod may get no request for {POD_DOWN_AFTER_S:.0f} s: raise workload.requests_per_s to {needed:g}"]
     return []
 
 
@@ -117,7 +117,11 @@ def _judge_cluster(
         while (latest := successors[-1]) in replacements:
             successors.append(replacements.pop(latest or ""))
         moments_s = sorted(at_s for name in successors for at_s in answers_s.get(name or "", ()))
-        gaps_s = [(begin_s, end_s) for begin_s, end_s in pairwise([times.steady_end_s, *moments_s, times.end_s]) if end_s - begin_s > GAP_S]
+        gaps_s = [
+            (begin_s, end_s)
+            for begin_s, end_s in pairwise([times.steady_end_s, *moments_s, times.end_s])
+            if end_s - begin_s > POD_DOWN_AFTER_S
+        ]
         results.append(PodResult(pod=pod, node=node, hit=node in hit_nodes, gaps_s=gaps_s))
         trouble_ends_s += [end_s for _, end_s in gaps_s]
         if latest != pod:

@@ -24,12 +24,12 @@ from lab.checkers.series import (
 from lab.core.agents import parse_member_name
 from lab.history.history import Event, History
 
-EXTRA_CHANGES_MAX = 1
+EXTRA_MEMBER_CHANGES_MAX = 1
 """The pool still counts as calm if this many more members change in a window than in the steady state, because a large pool always flaps
 a little."""
-PRESENT_SHARE_MIN = 0.9
+PRESENT_MEMBERS_SHARE_MIN = 0.9
 """A calm pool must have this share of its steady members, because an almost empty pool has no changes either."""
-CALM_DURATION_S = 30.0
+SETTLED_AFTER_S = 30.0
 """The pool must stay calm for this many seconds, which is longer than the pause between two waves."""
 SERVER_FP_SERIES, ANY_AGENT_FP_SERIES, HEALTHY_AGENT_FP_SERIES = "gossip_false_positives", "gossip_fp", "gossip_fp_minus"
 """These series count running members that are marked as failed, as seen by one server, by random agents, and by healthy agents."""
@@ -111,7 +111,7 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     return Pool(
         last_kill_at_s=killed_s,
         watched_s=watched_s,
-        calm_after_s=None if unstable_s is None or unstable_s > watched_s - CALM_DURATION_S else unstable_s,
+        calm_after_s=None if unstable_s is None or unstable_s > watched_s - SETTLED_AFTER_S else unstable_s,
         restless_until_s=unstable_s,
         phantoms=returned.total(),
         phantom_members=len(returned),
@@ -170,11 +170,13 @@ def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> flo
     if not seen or not size:
         return None
     usual = max((count_changed_members(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
-    unstable_at_s = [at_s for at_s, _ in changes if at_s > killed_s and count_changed_members(changes, at_s) > usual + EXTRA_CHANGES_MAX]
+    unstable_at_s = [
+        at_s for at_s, _ in changes if at_s > killed_s and count_changed_members(changes, at_s) > usual + EXTRA_MEMBER_CHANGES_MAX
+    ]
     false_positives = history.samples(SERVER_FP_SERIES)
     slack = max(steady_values(false_positives, times), default=0) + FALSE_POSITIVES_ALLOWED
     unstable_at_s += [at_s for at_s, count in timed_values(samples_between(false_positives, killed_s, times.end_s)) if count > slack]
-    unstable_at_s += [at_s for at_s, alive in timed_values(seen) if alive < PRESENT_SHARE_MIN * size]
+    unstable_at_s += [at_s for at_s, alive in timed_values(seen) if alive < PRESENT_MEMBERS_SHARE_MIN * size]
     unstable_at_s += [point.at_s for point in seen[-1:] if point.value is None]  # A missing sample does not prove calm.
     return round(max(unstable_at_s, default=killed_s) - killed_s, 3)
 

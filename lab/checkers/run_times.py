@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from lab.faults.table import REMEDIES
 from lab.history.history import Event, History
 
-SETTLE_S_MAX = 15.0
-SETTLE_SHARE = 1 / 3
-"""The steady range leaves out this share of the steady phase, at most `SETTLE_S_MAX` seconds, because on a busy host the load generator
+WARM_UP_S_MAX = 15.0
+WARM_UP_SHARE = 1 / 3
+"""The steady range leaves out this share of the steady phase, at most `WARM_UP_S_MAX` seconds, because on a busy host the load generator
 needs 12 s until its first request."""
 
 
@@ -56,7 +56,7 @@ class RunTimes:
 
 def settled_at_s(begin_s: float, end_s: float) -> float:
     """Return the time at which the load has settled in a steady phase with this start and end."""
-    return begin_s + min(SETTLE_S_MAX, SETTLE_SHARE * (end_s - begin_s))
+    return begin_s + min(WARM_UP_S_MAX, WARM_UP_SHARE * (end_s - begin_s))
 
 
 def has_kafka(history: History) -> bool:

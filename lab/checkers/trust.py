@@ -19,27 +19,27 @@ from lab.core.requests import LoadRequest
 from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
 
-LATE_SHARE_MAX = 0.01
+LATE_SAMPLES_SHARE_MAX = 0.01
 """A larger share of late samples causes a warning. Late samples are marked but still valid."""
-LATE_SHARE_OF_BUSY_MACHINE = 0.1
+BUSY_MACHINE_LATE_SAMPLES_SHARE = 0.1
 """A larger share of late samples means that the machine was busy with other work, because the nodes' caps normally leave enough CPU for
 the probes.
 """
 LAB_CPU_CORES_MAX = 0.05
 """If samples were late and the lab's own processes used more cores than this, the lab may have delayed them itself."""
 
-STOLEN_SHARE_MAX = 0.1
+STEAL_TIME_SHARE_MAX = 0.1
 """The hypervisor may take this share of the machine's CPU during a run. Results do not change at 6 %, but do at 29 %."""
 
 CAP_FACTOR_MAX = 6 / 5
 """An app node's cap may differ from the intended multiple of its steady use by this factor. A higher cap can prevent the cascade."""
 
-SYSTEM_SHARE_MAX, SYSTEM_SHARE_SURVIVED = 0.2, 1 / 3
+SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.2, 1 / 3
 """Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
 
 DEFAULT_PODS_WEIGHT = 96.0
 """This is the default for histories without `shape.pods_weight`."""
-WEIGHT_SHARE_MIN = 0.5
+PODS_WEIGHT_SHARE_MIN = 0.5
 """The pods must have this share of their intended weight. With the kubelet's default for 2 cores, no node is lost."""
 
 SATURATED_REASON = "the machine itself was saturated, so this run proves nothing about nodes"
@@ -111,13 +111,13 @@ def why_inconclusive(history: History) -> list[str]:
     cost = measure_lab_cost(history)
     busy = (
         [f"this machine was busy with other work: {_describe_late_samples(cost)}; stop it, then run again"]
-        if cost.late_share > LATE_SHARE_OF_BUSY_MACHINE
+        if cost.late_share > BUSY_MACHINE_LATE_SAMPLES_SHARE
         else []
     )
-    return [*gap, *_no_effect_reasons(history), *busy, *_wrong_weight_reasons(history), *_node_loss_doubts(history)]
+    return [*gap, *_no_effect_reasons(history), *busy, *_wrong_weight_reasons(history), *_untrusted_node_loss_reasons(history)]
 
 
-def _node_loss_doubts(history: History) -> list[str]:
+def _untrusted_node_loss_reasons(history: History) -> list[str]:
     """Check that the injected nodes were lost, and that the machine had CPU left when the first other node was.
 
     The verdict rests on that first loss. Later losses, and those of nodes without caps, only cause `_saturation_warnings`.
@@ -141,7 +141,7 @@ def _saturation_warnings(history: History, times: RunTimes) -> list[str]:
     settings, injected = _prepared_settings(history), injected_nodes(history)
     lost_s = first_loss_times_s(history, times)
     doubtful = [node for node, at_s in lost_s.items() if node not in injected and describe_saturation(history, settings, node, at_s)]
-    if not doubtful or _node_loss_doubts(history):
+    if not doubtful or _untrusted_node_loss_reasons(history):
         return []
     return [f"the machine itself was saturated before it lost {join_names(doubtful)}, so the number of lost nodes may be too high"]
 
@@ -150,14 +150,14 @@ def explain_surviving_nodes(share: float) -> str:
     """Explain that kubelet and runtime keep too much CPU on a full node for it to be lost."""
     return (
         f"kubelet and runtime keep {share:.0%} of their normal CPU on a full node, and nodes are reliably lost only up to "
-        f"{SYSTEM_SHARE_MAX:.0%}; a longer shape.cap_period_s or a higher shape.pods_weight lowers it"
+        f"{SYSTEM_CPU_SHARE_MAX:.0%}; a longer shape.cap_period_s or a higher shape.pods_weight lowers it"
     )
 
 
 def why_not_starved(history: History) -> list[str]:
     """Return what the check before the fault says about nodes that should have been lost and were not."""
     share = _prepared_settings(history).get("machine_check", {}).get("system_cpu_share", 0.0)
-    return [explain_surviving_nodes(share)] if share > SYSTEM_SHARE_MAX else []
+    return [explain_surviving_nodes(share)] if share > SYSTEM_CPU_SHARE_MAX else []
 
 
 def _wrong_weight_reasons(history: History) -> list[str]:
@@ -167,7 +167,7 @@ def _wrong_weight_reasons(history: History) -> list[str]:
         return []
     ratio = weights[PODS] / weights[KUBELET]
     wanted = history.header["experiment"]["shape"].get("pods_weight", DEFAULT_PODS_WEIGHT)
-    if ratio >= WEIGHT_SHARE_MIN * wanted:
+    if ratio >= PODS_WEIGHT_SHARE_MIN * wanted:
         return []
     return [
         (
@@ -196,7 +196,7 @@ def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) ->
         if times
         else []
     )
-    if LATE_SHARE_MAX < cost.late_share <= LATE_SHARE_OF_BUSY_MACHINE:
+    if LATE_SAMPLES_SHARE_MAX < cost.late_share <= BUSY_MACHINE_LATE_SAMPLES_SHARE:
         sentences.append(_describe_late_samples(cost))
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
             sentences.append(f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core")
@@ -206,7 +206,7 @@ def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) ->
 def _steal_time_warnings(history: History) -> list[str]:
     """Warn if the hypervisor gave CPU time to other virtual machines, because that changes all figures."""
     shares = present_values(read_series(history, "host_stolen_ratio"))
-    if not shares or fmean(shares) <= STOLEN_SHARE_MAX:
+    if not shares or fmean(shares) <= STEAL_TIME_SHARE_MAX:
         return []
     return [f"the hypervisor gave {fmean(shares):.0%} of this machine's CPU to other machines: run again at a quieter time"]
 

@@ -127,7 +127,7 @@ def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str,
     costs = Calibration(estimates, [], {}).costs()
     with console.step(f"Simulating {first.name} until it matches {len(alike)} runs", SIMULATE_TIMEOUT_S) as step:
         real = [sum_run_measures(History.read(folder / HISTORY_FILE)) for folder in alike]
-        return fit_dynamics(real, first, costs, range(seeds), step.say)
+        return fit_dynamics(real, first, costs, range(seeds), step.set_detail)
 
 
 @register_command("lab compare-worlds runs/20260101T120000Z-cascade --out worlds.html", see=("lab calibrate", "lab validate", "lab run"))

@@ -143,7 +143,7 @@ def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> 
         return
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
-        ledger = Ledger(paths.LEDGER)
+        ledger = Ledger(paths.FAULT_LEDGER_FILE)
         healed = healing.claim_and_heal(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
         alone = not prepare.remove_temporary_clusters(console, clusters)
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")

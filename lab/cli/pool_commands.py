@@ -88,7 +88,7 @@ def validate(
         with console.step(title, VALIDATION_STEP_TIMEOUT_S) as step:
             for row in part(range(QUICK_VALIDATION_SEEDS if quick else DEFAULT_VALIDATION_SEEDS)):
                 rows.append(row)
-                step.say(row.target)
+                step.set_detail(row.target)
     if not quick:
         rows += validation.lifeguard_rows(_simulate_lifeguard_grid(console, seeds))
     console.line("SIMULATED, compared with published results:")

@@ -119,7 +119,7 @@ class Nodes:
 
     def stopped(self, nodes: Sequence[str], program: str) -> bool:
         """Return whether any process of a program in these nodes is stopped by a signal."""
-        return "T" in self.send(Handlers.process_states, self._ids_of(nodes), program)
+        return "T" in self.send(Handlers.read_process_states, self._ids_of(nodes), program)
 
     def start(self, loop: BackgroundScript) -> None:
         """Start a background script, unless it is already running."""

@@ -14,7 +14,7 @@ from pathlib import Path
 STATE = Path("/var/tmp/cascade-lab")
 """This path is fixed because there is one lab per machine. /var/tmp survives a reboot, as open faults do."""
 
-LEDGER = STATE / "ledger.jsonl"
+FAULT_LEDGER_FILE = STATE / "ledger.jsonl"
 LOCK = STATE / "run.lock"
 KUBECONFIG = STATE / "kubeconfig"
 VAULT_KEYS = STATE / "vault.json"

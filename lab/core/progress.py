@@ -10,7 +10,7 @@ from typing import Protocol
 class Step(Protocol):
     """Represents a running step."""
 
-    def say(self, text: str) -> None:
+    def set_detail(self, text: str) -> None:
         """Replace the step's detail, such as its last state or its log file."""
 
 

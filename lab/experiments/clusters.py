@@ -11,7 +11,7 @@ from lab.experiments.traits import Traits
 SUPPORTED_FAULTS = ("pause-broker", "stress-node")
 STRESSED_NODES_MAX = 5
 """The watchdog and `lab heal` know only the nodes of the usual cluster, so a fault may act only on nodes that it has too."""
-FIXED_FIELDS = (
+UNSUPPORTED_FIELDS = (
     *(f"workload.{name}" for name in ("agents_per_pod", "gossip_slowdown", "logging", "consul_and_vault", "watches", "through")),
     *(f"workload.{name}" for name in ("shipper", "shipper_config", "shipper_image", "shipper_command", "compared_shippers")),
     *(f"kubernetes.{name}" for name in Kubernetes.model_fields),

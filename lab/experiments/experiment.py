@@ -11,7 +11,7 @@ from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, RUNTIME_SERIES, SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.core.strict import Strict
-from lab.experiments.clusters import FIXED_FIELDS, STRESSED_NODES_MAX, SUPPORTED_FAULTS, Clusters
+from lab.experiments.clusters import STRESSED_NODES_MAX, SUPPORTED_FAULTS, UNSUPPORTED_FIELDS, Clusters
 from lab.experiments.consul import Consul
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
@@ -332,7 +332,7 @@ class Experiment(Strict):
             if spec.fault == "stress-node" and spec.nodes > (most := min(STRESSED_NODES_MAX, self.clusters.app_nodes // count)):
                 raise ValueError(f"faults.{number}.nodes ({spec.nodes}) must be at most {most}, to stay within the first cluster")
         for setting in iter_settings(self):
-            if setting.path in FIXED_FIELDS and not setting.is_default:
+            if setting.path in UNSUPPORTED_FIELDS and not setting.is_default:
                 raise ValueError(f"{setting.path} must keep its default with several clusters, because it would change only the first")
 
     def _check_limit_times(self) -> None:

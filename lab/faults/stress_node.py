@@ -11,7 +11,7 @@ from lab.faults.fault import Fault
 
 STRESS_LOOP = "lab-stress-node"
 KUBELET_PROGRAM = "kubelet"
-EFFECT_CPU_S = 0.2
+CPU_S_PROVING_EFFECT = 0.2
 """This much CPU time proves the effect. A node with 0.1 core uses it in two seconds, and starting the script takes a tenth of it."""
 
 
@@ -53,4 +53,4 @@ class StressNode(Fault):
         )
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return cluster.nodes.used_s(STRESS_LOOP) > EFFECT_CPU_S
+        return cluster.nodes.used_s(STRESS_LOOP) > CPU_S_PROVING_EFFECT

@@ -66,7 +66,7 @@ def _pull_or_build(progress: Progress, wanted: Collection[str], registry: str) -
             require_disk_space("build", state.missing_image_share())
             left.discard(refused.part)
             with progress.step(f"Cannot pull {refused.source}; building it instead") as step:
-                step.say(refused.cause)
+                step.set_detail(refused.cause)
         else:
             return
 
@@ -79,7 +79,7 @@ def _check_registry(progress: Progress, registry: str, timeout_s: float) -> str 
     """
     with progress.step("Asking the container registry", timeout_s) as step:
         refusal = registry_error(registry, timeout_s)
-        step.say("no answer, so images are built from package registries" if refusal else "it answers, so images are pulled")
+        step.set_detail("no answer, so images are built from package registries" if refusal else "it answers, so images are pulled")
     _require_login(refusal, registry)
     return refusal
 

@@ -202,11 +202,11 @@ def remove_built_images(progress: Progress) -> None:
         for stamp in (cache() / "stamps").glob("*.json"):  # The stamps also cover other versions of each image.
             made = last_build_result(stamp.stem)
             if "tag" in made and containers.image_id(made["tag"]) == made["image"]:
-                step.say(made["tag"])
+                step.set_detail(made["tag"])
                 shell.run_unchecked(["docker", "image", "rm", "--force", made["tag"]], timeout_s=120)
         shell.run_unchecked(["docker", "image", "prune", "--force", "--filter", f"label={containers.BUILD_STAGE_LABEL}"], timeout_s=600)
         for name in ("stamps", "bin", "jars", "maven", "go"):
-            step.say(name)
+            step.set_detail(name)
             _empty_folder(cache() / name)
 
 

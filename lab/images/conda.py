@@ -11,7 +11,7 @@ from lab.core.paths import cache, project
 from lab.images import golang, lockfile, target, versions, wheel
 from lab.images.parts import BuildContext
 
-FETCH_S_MAX = 600.0
+FETCH_TIMEOUT_S = 600.0
 """This allows for 130 MB at 2 Mbit/s."""
 
 
@@ -47,12 +47,12 @@ def download_programs(context: BuildContext, recipe: str, names: Sequence[str]) 
     """
     if target.HOST_ARCH != "amd64" or not target.is_native_platform():
         raise Unavailable(f"download {recipe} from conda-forge", "only its linux/amd64 build is pinned", "nothing: it is compiled instead")
-    context.step.say(f"conda-forge, log {context.log}")
+    context.step.set_detail(f"conda-forge, log {context.log}")
     work = cache() / "work" / f"{context.log.stem}-prebuilt"
     try:
         wheel.install_into_venv(versions.CONDA_WHEEL, work / "venv")
         argv = [str(work / "venv" / "bin" / "python"), str(project() / "images" / "kubernetes" / "install.py")]
-        shell.run([*argv, str(work / "env"), *PREBUILT_PACKAGES[recipe].packages], timeout_s=FETCH_S_MAX, log=context.log)
+        shell.run([*argv, str(work / "env"), *PREBUILT_PACKAGES[recipe].packages], timeout_s=FETCH_TIMEOUT_S, log=context.log)
         programs = work / "env" / "bin"
         lockfile.verify_checksums(programs, lockfile.read_checksums(recipe, "programs.lock"))
         program, *arguments = PREBUILT_PACKAGES[recipe].smoke_test

@@ -19,7 +19,7 @@ from lab.images.parts import BuildContext, BuildFunction, last_build_result
 CLASSIC_BUILDER = {"DOCKER_BUILDKIT": "0"}
 """This selects the engine's built-in builder, which needs no extra package and finds base images in the engine's store."""
 
-BUILD_S_MAX = 1800.0
+BUILD_TIMEOUT_S = 1800.0
 """The largest Dockerfile takes 2 minutes; the rest allows for a slow mirror."""
 
 REMOVE_TRIES = 3
@@ -78,7 +78,7 @@ def build_image(
         extra: additional files or folders for the build context, by their name there. The checkout is not changed.
         image_labels: labels for the image.
     """
-    context.step.say(f"docker build, log {context.log}")
+    context.step.set_detail(f"docker build, log {context.log}")
     argv = ["docker", "build", "--network", "host", "--force-rm", "--pull=false", "--tag", tag]
     for name, text in (image_labels or {}).items():
         argv += ["--label", f"{name}={text}"]
@@ -86,7 +86,7 @@ def build_image(
         argv += ["--build-arg", name] if name in os.environ else []
     with temporary_tar_path(f"context-{recipe}") as context_tar:
         _pack_build_context(context_tar, project() / "images" / recipe, extra)
-        shell.run([*argv, "-"], timeout_s=BUILD_S_MAX, log=context.log, env=CLASSIC_BUILDER, stdin=context_tar)
+        shell.run([*argv, "-"], timeout_s=BUILD_TIMEOUT_S, log=context.log, env=CLASSIC_BUILDER, stdin=context_tar)
     return image_stamp(tag)
 
 

@@ -9,7 +9,7 @@ from lab.images import containers, versions
 from lab.images.parts import BuildContext
 from lab.images.table import image_of_part
 
-BOOTSTRAP_S_MAX = 1800.0
+BOOTSTRAP_TIMEOUT_S = 1800.0
 """debootstrap takes 35 s with a fast mirror."""
 
 EMPTIED_FOLDERS = ("usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info", "var/lib/apt/lists", "var/cache/apt", "var/log")
@@ -27,10 +27,10 @@ def build_debian_image(context: BuildContext) -> dict[str, Any]:
     root = cache() / "work" / "debian"
     shutil.rmtree(root, ignore_errors=True)
     root.mkdir(parents=True)
-    context.step.say(f"debootstrap, log {context.log}")
+    context.step.set_detail(f"debootstrap, log {context.log}")
     keyring = f"--keyring={project() / 'images' / 'debian' / 'release-key.gpg'}"
     argv = ["unshare", "--mount", "debootstrap", "--variant=minbase", keyring, versions.DEBIAN, str(root)]
-    shell.run(argv, timeout_s=BOOTSTRAP_S_MAX, log=context.log, env={"DPKG_FORCE": "unsafe-io"})
+    shell.run(argv, timeout_s=BOOTSTRAP_TIMEOUT_S, log=context.log, env={"DPKG_FORCE": "unsafe-io"})
     for path in EMPTIED_FOLDERS:
         for entry in (root / path).iterdir() if (root / path).is_dir() else ():
             shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
@@ -39,7 +39,7 @@ def build_debian_image(context: BuildContext) -> dict[str, Any]:
     for name in ("etc/resolv.conf", "etc/hostname"):
         (root / name).unlink(missing_ok=True)
     tag = image_of_part("debian").tag
-    context.step.say("importing it as an image")
+    context.step.set_detail("importing it as an image")
     pack = ["tar", "--create", "--numeric-owner", "--one-file-system", "--directory", str(root), "."]
     shell.pipe(pack, ["docker", "import", "--change", 'CMD ["bash"]', "-", tag], timeout_s=600, log=context.log)
     shutil.rmtree(root)

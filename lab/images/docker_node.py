@@ -26,8 +26,8 @@ def build_dockerd_node(context: BuildContext) -> dict[str, Any]:
     with containers.temporary_container(tag) as container:
         with nodes.running_containerd(container) as ctr:
             stored = select_app_node_images(shell.run([*ctr, "list", "--quiet"], timeout_s=60).split())
-            context.step.say(f"packing {len(stored)} images, log {context.log}")
-            shell.run([*ctr, "export", IMAGE_ARCHIVE_PATH, *stored], timeout_s=nodes.IMPORT_S_MAX)
+            context.step.set_detail(f"packing {len(stored)} images, log {context.log}")
+            shell.run([*ctr, "export", IMAGE_ARCHIVE_PATH, *stored], timeout_s=nodes.IMPORT_TIMEOUT_S)
         pause = next(name for name in stored if "/pause:" in name)
         # A starting node would copy everything left in the store.
         containers.exec_in_container(container, ["sh", "-ec", f"printf %s {pause} >{PAUSE_IMAGE_NAME_PATH}; rm -rf /var/lib/containerd/*"])

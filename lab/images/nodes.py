@@ -30,13 +30,13 @@ NODE_IMAGE_CHANGES = (
     CLEAR_PROXY_VARIABLES,
     containers.COMMITTED_IMAGE_LABEL,
 )
-IMPORT_S_MAX = 600.0
+IMPORT_TIMEOUT_S = 600.0
 """Importing 1 GB takes 20 s on 2 cores."""
 
-MISSING_LAYER = "Docker's containerd image store did not download a layer that another image had unpacked, so `docker save` lacks it"
+MISSING_LAYER_ERROR = "Docker's containerd image store did not download a layer that another image had unpacked, so `docker save` lacks it"
 MISSING_LAYER_FIX = "lab images build; or upgrade to a Docker that has the fix moby/moby#53615, then: lab down --all && lab up"
 
-CONTAINERD_S_MAX = 60.0
+CONTAINERD_TIMEOUT_S = 60.0
 DYNAMIC_LOADER = Path("/lib64/ld-linux-x86-64.so.2")
 """The kernel needs this dynamic loader to start conda-forge's programs, although they use no library."""
 
@@ -85,7 +85,7 @@ def build_kindest_node(context: BuildContext) -> dict[str, Any]:
     wanted = kubeadm_images()
     ours = {name: f"cascade-lab/{name}:{tag.rpartition(':')[2]}" for name, tag in wanted.items()}
     for name, tag in ours.items():
-        context.step.say(f"image {tag}, log {context.log}")
+        context.step.set_detail(f"image {tag}, log {context.log}")
         _build_program_image(context, name, tag)
     with containers.temporary_container(image_of_part("node-base").tag) as container:
         for name in ("kubeadm", "kubelet", "kubectl"):
@@ -143,15 +143,15 @@ def import_images(
     """
     with running_containerd(container) as ctr:
         _remove_references(ctr, references_to_images(shell.run([*ctr, "list"], timeout_s=60), drop))
-        context.step.say(f"importing {len(tags)} images, log {context.log}")
+        context.step.set_detail(f"importing {len(tags)} images, log {context.log}")
         # --all-platforms would fail: the archive of a pulled image lists platforms whose layers the engine does not have.
         importer = ["docker", "exec", "--interactive", *ctr[2:], "import", "--no-unpack", "--digests", "-"]
         try:
-            shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_S_MAX, log=context.log)
+            shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_TIMEOUT_S, log=context.log)
         except LabError as failed:
             if layer := re.search(r"content digest (\S+): not found", failed.cause):
                 raise Unavailable(
-                    f"copy {', '.join(tags)} into a node image", f"{MISSING_LAYER}: {layer[1]}", MISSING_LAYER_FIX
+                    f"copy {', '.join(tags)} into a node image", f"{MISSING_LAYER_ERROR}: {layer[1]}", MISSING_LAYER_FIX
                 ) from failed
             raise
         for tag, name in (names or {}).items():
@@ -244,7 +244,7 @@ def _owned_by_root(member: tarfile.TarInfo) -> tarfile.TarInfo:
 
 def _wait_for_containerd(container: str) -> None:
     clock = SystemClock()
-    end_s = clock.now_s() + CONTAINERD_S_MAX
+    end_s = clock.now_s() + CONTAINERD_TIMEOUT_S
     while clock.now_s() < end_s:
         ran = shell.run_unchecked(["docker", "exec", container, "ctr", "version"], timeout_s=20)
         if ran.code == 0:

@@ -10,7 +10,7 @@ from lab.images import containers, golang, nodes, target
 from lab.images.parts import BuildContext, Part, are_files_present, files_stamp, last_build_result
 from lab.images.table import IMAGES, Image, image_of_part
 
-PULL_S_MAX = 1800.0
+PULL_TIMEOUT_S = 1800.0
 """This allows for the 350 MB of kindest/node at 2 Mbit/s."""
 
 PULLABLE_PARTS = frozenset(image.part for image in IMAGES if image.pulled_from)
@@ -68,9 +68,9 @@ def _pull_image(context: BuildContext, image: Image, registry: str) -> dict[str,
     name, _, digest = asked.partition("@")
     here = f"{name.rpartition(':')[0]}@{digest}" if digest else name
     was_present = containers.image_id(here) is not None
-    context.step.say(f"pulling {asked}, log {context.log}")
+    context.step.set_detail(f"pulling {asked}, log {context.log}")
     try:
-        shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_S_MAX, log=context.log)
+        shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_TIMEOUT_S, log=context.log)
     except LabError as refused:
         raise ImageNotPulled(image.part, asked, refused.cause) from refused
     if image.part == "kindest-node":

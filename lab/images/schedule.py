@@ -138,7 +138,7 @@ def _build_part(part: Part, made: BuildResults, progress: Progress, clock: Clock
     log.unlink(missing_ok=True)
     start = clock.now_s()
     with progress.step(f"Making {part.name}") as step:
-        step.say(f"log {log}")
+        step.set_detail(f"log {log}")
         result = part.make(BuildContext(step, log, made))
         write_stamp(part, made, result)
     return result, clock.now_s() - start

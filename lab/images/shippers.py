@@ -74,5 +74,5 @@ def _is_image_available(progress: Progress, shipper: Shipper) -> bool:
         return True
     if not has_stock_image(shipper) or not pull.pulled_parts():
         return False
-    with progress.step(f"Pulling {shipper.image}", pull.PULL_S_MAX):
-        return shell.run_unchecked(["docker", "pull", "--quiet", shipper.image], timeout_s=pull.PULL_S_MAX).code == 0
+    with progress.step(f"Pulling {shipper.image}", pull.PULL_TIMEOUT_S):
+        return shell.run_unchecked(["docker", "pull", "--quiet", shipper.image], timeout_s=pull.PULL_TIMEOUT_S).code == 0

@@ -8,7 +8,7 @@ from lab.adapters import shell
 from lab.core.errors import Unavailable
 from lab.core.paths import cache
 
-INSTALL_S_MAX = 900.0
+INSTALL_TIMEOUT_S = 900.0
 """This allows for 60 MB at 0.6 Mbit/s."""
 
 
@@ -28,4 +28,4 @@ def install_into_venv(requirement: str, venv: Path) -> None:
         installer = [str(uv), "pip", "install", "--python", python]
     else:
         raise Unavailable(f"install {requirement}", "this Python has no pip, and there is no uv", f"{sys.executable} -m ensurepip")
-    shell.run([*installer, "--quiet", requirement], timeout_s=INSTALL_S_MAX)
+    shell.run([*installer, "--quiet", requirement], timeout_s=INSTALL_TIMEOUT_S)

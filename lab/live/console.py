@@ -32,7 +32,7 @@ class _RunningStep:
     detail: str = ""
     ended: threading.Event = field(default_factory=threading.Event)
 
-    def say(self, text: str) -> None:
+    def set_detail(self, text: str) -> None:
         """Replace the detail text that is shown next to the step."""
         self.detail = text
 

@@ -8,7 +8,7 @@ from lab.checkers.links.table import LINKS
 from lab.core.formatting import NBSP, number, short_node
 from lab.live.strips import Glyphs, SparklineScale, StyledText, TimeScale, merge_same_style, node_strip, phase_ruler, sparkline
 from lab.report.run.state import LinkStatus, OpenFault, RunState
-from lab.runner.injector import OVERDUE_S
+from lab.runner.injector import WATCHDOG_GRACE_S
 
 StyledLine = list[StyledText]
 
@@ -110,7 +110,7 @@ def describe_active_fault(active: OpenFault, at_s: float, origin_s: float = 0.0)
         return f"{active.name} {active.change}"
     left_s = active.heal_at_s - at_s
     when = f"heals in {format_duration(left_s)}" if left_s > 0 else f"heal due {format_duration(-left_s)} ago"
-    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + OVERDUE_S - origin_s:.0f} s)"
+    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + WATCHDOG_GRACE_S - origin_s:.0f} s)"
 
 
 def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:

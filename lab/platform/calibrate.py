@@ -10,19 +10,19 @@ from lab.platform.cluster import PlatformCluster
 from lab.platform.wait import wait_until
 
 WINDOW_S = 5.0
-PERIOD_WINDOWS = 2
+WINDOWS_PER_PROBE_PERIOD = 2
 """Two windows cover one period of the pods' probes and Consul's checks (10 s), which all run at the same time."""
 WINDOWS_MIN, WINDOWS_MAX = 8, 16
 """For about 20 s after pods and load have started, the use is level but up to half too high, so the first four windows never count."""
-SETTLED_SHARE = 0.95
+SETTLED_CPU_RATIO = 0.95
 """The use has settled when it is at most 5 % lower than one period before. Two measurements normally differ by 6 %."""
 
 IDLE_SHARE_OF_CAP = 0.9
 """An idle node uses 0.6 of its cap, and one that is still starting pods uses all of it."""
-LEVEL_SHARE = 0.9
-LEVEL_WINDOWS = 4
+STABLE_CPU_RATIO = 0.9
+STABLE_CPU_WINDOWS = 4
 """Without known caps, the use must be level for 20 s. With them one period is enough, because the steady phase follows."""
-SETTLE_ALLOWED_S = 120.0
+SETTLE_TIMEOUT_S = 120.0
 """Consul's agents and the loggers settle within half a minute after the last pod starts."""
 
 
@@ -90,12 +90,12 @@ def measure_steady_cpu(cluster: PlatformCluster) -> Calibration:
     while len(readings) <= WINDOWS_MAX and not _has_cpu_settled(readings, cluster.app_nodes):
         cluster.clock.sleep(WINDOW_S)
         readings.append(read_cpu(cluster, nodes))
-    first, last = readings[-1 - 2 * PERIOD_WINDOWS], readings[-1]
+    first, last = readings[-1 - 2 * WINDOWS_PER_PROBE_PERIOD], readings[-1]
     uses, system = zip(*(last[node].cores_since(first[node]) for node in cluster.app_nodes), strict=True)
     return Calibration(
         use_cores=round(fmean(uses), 4),
         use_cores_max=round(max(uses), 4),
-        window_s=2 * PERIOD_WINDOWS * WINDOW_S,
+        window_s=2 * WINDOWS_PER_PROBE_PERIOD * WINDOW_S,
         measured_utc=cluster.clock.utc().isoformat(timespec="seconds"),
         core_use_cores=round(cpu_use_between(first, last)[cluster.core], 4),
         system_cores=round(fmean(system), 4),
@@ -105,9 +105,9 @@ def measure_steady_cpu(cluster: PlatformCluster) -> Calibration:
 def _has_cpu_settled(readings: Sequence[Mapping[str, CpuReading]], nodes: Sequence[str]) -> bool:
     if len(readings) <= WINDOWS_MIN:
         return False
-    first, middle, last = readings[-1 - 2 * PERIOD_WINDOWS :: PERIOD_WINDOWS]
+    first, middle, last = readings[-1 - 2 * WINDOWS_PER_PROBE_PERIOD :: WINDOWS_PER_PROBE_PERIOD]
     earlier, later = cpu_use_between(first, middle), cpu_use_between(middle, last)
-    return sum(later[node] for node in nodes) >= SETTLED_SHARE * sum(earlier[node] for node in nodes)
+    return sum(later[node] for node in nodes) >= SETTLED_CPU_RATIO * sum(earlier[node] for node in nodes)
 
 
 def await_idle(cluster: PlatformCluster, progress: Progress, plan: CpuCaps | None = None) -> None:
@@ -122,7 +122,7 @@ def await_idle(cluster: PlatformCluster, progress: Progress, plan: CpuCaps | Non
         Aborted: a node stays busy, or its use is still falling.
     """
     means: list[float] = []
-    back = LEVEL_WINDOWS if plan is None else PERIOD_WINDOWS
+    back = STABLE_CPU_WINDOWS if plan is None else WINDOWS_PER_PROBE_PERIOD
 
     def busy() -> str | None:
         before = read_cpu(cluster, cluster.app_nodes)
@@ -131,7 +131,7 @@ def await_idle(cluster: PlatformCluster, progress: Progress, plan: CpuCaps | Non
         means.append(fmean(uses.values()))
         if plan is not None and (full := {name: use for name, use in uses.items() if use > IDLE_SHARE_OF_CAP * plan.app_cap_cores}):
             return ", ".join(f"{name} uses {use:.3f} of {plan.app_cap_cores:.3f} cores" for name, use in full.items())
-        level = len(means) > back and means[-1] >= LEVEL_SHARE * means[-1 - back]
+        level = len(means) > back and means[-1] >= STABLE_CPU_RATIO * means[-1 - back]
         return None if level else f"a node uses {means[-1]:.3f} cores, and this may still be falling"
 
-    wait_until(progress, cluster.clock, "the nodes' CPU use to settle", busy, SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "the nodes' CPU use to settle", busy, SETTLE_TIMEOUT_S)

@@ -14,7 +14,7 @@ NEIGHBOUR_CONTROL_USE_CORES = 0.1
 """The neighbour's control plane needs less, because it has only two nodes."""
 CORE_CAP_MULTIPLE = 2.5
 """The core node's cap is this multiple of its steady use. With less, Vault and Consul can fail before any app node is starved."""
-PLANNED_CPU_SHARE = 0.9
+TARGET_CPU_UTILIZATION = 0.9
 """Fewer pods are planned to fill this share of the available CPU, because a part of a node's use does not depend on its pods."""
 LAB_USE_CORES = 0.2
 """These cores are reserved for the lab and Locust, because probes must not wait for the nodes."""
@@ -97,7 +97,7 @@ def pods_that_fit(use: SteadyCpuUse, shape: Shape, app_nodes: int, host_cores: i
     needed_cores = app_nodes * round(use.app_cores * shape.cap_multiple, 3)
     if needed_cores <= room_cores:
         return pods
-    return min(pods, app_nodes * max(1, math.floor(PLANNED_CPU_SHARE * room_cores / needed_cores * pods / app_nodes)))
+    return min(pods, app_nodes * max(1, math.floor(TARGET_CPU_UTILIZATION * room_cores / needed_cores * pods / app_nodes)))
 
 
 def _suggest_smaller_multiple(planned: CpuCaps, use: SteadyCpuUse, host_cores: int) -> str:

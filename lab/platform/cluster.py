@@ -28,7 +28,7 @@ from lab.platform.redeploy import RollingRedeployment
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 
 Role = Literal["control-plane", "core", "app"]
-APPLY_ALLOWED_S = 60.0
+APPLY_TIMEOUT_S = 60.0
 """kubectl takes 1 to 2 s for all objects on an idle machine."""
 PRISTINE_MARKER_FILE = "pristine"
 """This file holds the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
@@ -101,7 +101,7 @@ class PlatformCluster(Cluster):
         kubectl = [str(cache() / "bin" / "kubectl"), "--kubeconfig", str(self.kubeconfig)]
         shell.run(
             [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write_kustomization(overlay, pods=0))],
-            timeout_s=APPLY_ALLOWED_S,
+            timeout_s=APPLY_TIMEOUT_S,
         )
 
     def kube(self) -> Kube:

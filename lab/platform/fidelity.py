@@ -90,7 +90,7 @@ _NEIGHBOUR_NOTE = (
     "In this run a second cluster with one control plane and one app node runs on the same machine. It has {pods} pods with the app and "
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
 )
-_CLUSTERS = (
+_CLUSTER_GROUP_NOTE = (
     "In this run {count} clusters share the machine, with {nodes} app nodes instead of 5. Kafka and the Consul servers of all gossip pools "
     "run on the first cluster's core node. Only the first pool is measured; Vault, the balancer and deploys are not."
 )
@@ -166,6 +166,6 @@ def notes_for_kind(experiment: Experiment) -> list[str]:
     watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches)] if workload.watches else []
     second = [_NEIGHBOUR_NOTE.format(pods=neighbour.pods, pool=_POOL_DESCRIPTIONS[neighbour.pool])] if neighbour.pods else []
     if (layout := experiment.clusters).count > 1:
-        second.append(_CLUSTERS.format(count=layout.count, nodes=" + ".join(map(str, layout.app_nodes_per_cluster))))
+        second.append(_CLUSTER_GROUP_NOTE.format(count=layout.count, nodes=" + ".join(map(str, layout.app_nodes_per_cluster))))
     missing = [text for text, present in absent.items() if not present]
     return [*common, *shared, *slow, *collected, *burst, *watched, *_eviction_notes(experiment), *second, *missing]

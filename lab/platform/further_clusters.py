@@ -17,7 +17,7 @@ from lab.adapters import shell
 from lab.adapters.kube import NAME_LABEL, NAMESPACE
 from lab.core import paths
 from lab.experiments.neighbour import NAME_PREFIX
-from lab.platform.cluster import APPLY_ALLOWED_S, PlatformCluster
+from lab.platform.cluster import APPLY_TIMEOUT_S, PlatformCluster
 from lab.platform.overlays import env_patch, spec_patch
 
 DEPLOYMENT = f"{NAME_PREFIX}-app"
@@ -86,7 +86,7 @@ def stop_coredns(cluster: PlatformCluster) -> None:
 
 
 def _run_kubectl(cluster: PlatformCluster, *arguments: str) -> None:
-    shell.run([str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(cluster.kubeconfig), *arguments], timeout_s=APPLY_ALLOWED_S)
+    shell.run([str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(cluster.kubeconfig), *arguments], timeout_s=APPLY_TIMEOUT_S)
 
 
 def _relative_path(name: str, folder: Path) -> str:

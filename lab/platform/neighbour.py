@@ -16,7 +16,7 @@ from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.progress import Progress
 from lab.experiments.neighbour import Neighbour, is_neighbour
-from lab.platform.cluster import APPLY_ALLOWED_S, PlatformCluster
+from lab.platform.cluster import APPLY_TIMEOUT_S, PlatformCluster
 from lab.platform.overlays import env_patch, spec_patch
 from lab.platform.wait import wait_until
 
@@ -25,7 +25,7 @@ MAIN_SERVERS, OWN_SERVERS = 3, 1
 SERVER_ADDRESS_INDEX = 20
 """The server's address has this index in the service range, like the first server of the main cluster."""
 POOL_DESCRIPTIONS = {"shared": "the shared pool", "own": "their own pool"}
-READY_ALLOWED_S = 240.0
+READY_TIMEOUT_S = 240.0
 """The neighbour's app node unpacks its images while the main cluster is busy."""
 
 
@@ -41,8 +41,8 @@ def apply_neighbour_manifests(cluster: PlatformCluster, wanted: Neighbour, consu
     (folder / "kustomization.yaml").write_text(text, encoding="utf-8")  # JSON is YAML
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(cluster.kubeconfig)]
     # Nothing there uses DNS, so save the CPU.
-    shell.run([*kubectl, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0"], timeout_s=APPLY_ALLOWED_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(folder)], timeout_s=APPLY_ALLOWED_S)
+    shell.run([*kubectl, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0"], timeout_s=APPLY_TIMEOUT_S)
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(folder)], timeout_s=APPLY_TIMEOUT_S)
 
 
 def kustomization(wanted: Neighbour, consul: str, services: str, manifests: Path, folder: Path) -> dict[str, Any]:
@@ -100,7 +100,7 @@ def await_members(progress: Progress, clock: Clock, wanted: Neighbour, own: Cons
             )
         return None if own.leader() else "its agents know no leader"
 
-    wait_until(progress, clock, f"{members} agents of the neighbour in {POOL_DESCRIPTIONS[wanted.pool]}", check, READY_ALLOWED_S)
+    wait_until(progress, clock, f"{members} agents of the neighbour in {POOL_DESCRIPTIONS[wanted.pool]}", check, READY_TIMEOUT_S)
 
 
 def _alive_members(pool: Consul) -> set[str]:

@@ -15,12 +15,12 @@ from lab.platform.cluster import PlatformCluster
 
 CAP_TOLERANCE = 0.01
 """A quota is a whole number of microseconds, so a cap is much more exact than this share."""
-FILL_LOOP = "lab-fill-node"
-FILL_GROUP = f"{PODS}/kubelet-kubepods-besteffort.slice"
+STRESS_LOOP = "lab-fill-node"
+STRESS_CGROUP = f"{PODS}/kubelet-kubepods-besteffort.slice"
 """Best-effort pods take only what the other pods leave, so the fill starves the system services and not the workload."""
-FILL_S = 6
+STRESS_DURATION_S = 6
 """The fill is too short for a node to become NotReady (12 s). Its first second, which uses up the leftover quota, does not count."""
-FILL_S_MAX = 10
+STRESS_TIMEOUT_S = 10
 
 
 def read_cpu_settings(cluster: PlatformCluster) -> dict[str, CpuSettings]:
@@ -54,18 +54,18 @@ def measure_system_cpu_share(progress: Progress, cluster: PlatformCluster, norma
     """
     node, nodes = cluster.app_nodes[-1], cluster.nodes
     undo: list[dict[str, Any]] = []
-    nodes.recording_copy(undo).end(FILL_LOOP)
+    nodes.recording_copy(undo).end(STRESS_LOOP)
     with progress.step("Measuring the CPU that kubelet and runtime keep on a full node") as step:
-        nodes.register_undo(FILL_LOOP, undo, FILL_S_MAX)
+        nodes.register_undo(STRESS_LOOP, undo, STRESS_TIMEOUT_S)
         try:
-            nodes.start(BackgroundScript(FILL_LOOP, [node], "while :; do :; done", FILL_GROUP))
+            nodes.start(BackgroundScript(STRESS_LOOP, [node], "while :; do :; done", STRESS_CGROUP))
             readings = []
-            for _ in range(FILL_S):
+            for _ in range(STRESS_DURATION_S):
                 cluster.clock.sleep(1)
                 readings.append(read_cpu(cluster, [node])[node])
         finally:
-            nodes.end(FILL_LOOP)
-            nodes.clear_undo(FILL_LOOP)
+            nodes.end(STRESS_LOOP)
+            nodes.clear_undo(STRESS_LOOP)
         share = max(0.0, median(after.cores_since(before)[1] for before, after in pairwise(readings))) / normal_cores
-        step.say(f"{share:.0%} of their normal use")
+        step.set_detail(f"{share:.0%} of their normal use")
     return round(share, 3)

@@ -23,9 +23,9 @@ from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, Shipper
 
 OVERLAY_ANNOTATION = "cascade-lab/arm"
 FINGERPRINT_ANNOTATION = "cascade-lab/manifests"
-NOT_IN_OVERLAYS = ("coredns-patch.yaml", "existing", "neighbour")
+MANIFESTS_NOT_IN_OVERLAYS = ("coredns-patch.yaml", "existing", "neighbour")
 """These parts of manifests/ are only applied by `lab up`, on an existing cluster, or by runs with a neighbour."""
-CHANGE_UNFINISHED = "unfinished"
+UNFINISHED_ANNOTATION_VALUE = "unfinished"
 """The annotation has this value during a change. No overlay has this name, so an interrupted change is repeated."""
 GOSSIP_SECRET, GOSSIP_SECRET_FILE = "gossip", "gossip.json"
 """This Secret and file hold the gossip key of servers and agents (manifests/mitigations/gossip-encryption)."""
@@ -133,7 +133,7 @@ def hash_overlay_files(overlay: Overlay, manifests: Path) -> str:
     for folder in (manifests, *map(Path, overlay.components)):
         for path in sorted(path for path in folder.rglob("*") if path.is_file() and "__pycache__" not in path.parts):
             name = path.relative_to(folder)
-            if folder != manifests or name.parts[0] not in NOT_IN_OVERLAYS:
+            if folder != manifests or name.parts[0] not in MANIFESTS_NOT_IN_OVERLAYS:
                 content = path.read_bytes()
                 digest.update(f"{name.as_posix()} {len(content)}\n".encode() + content)
     if overlay.shipper_pods:
@@ -162,7 +162,7 @@ def apply_overlay(overlay: Overlay, kube: Kube, apply_objects: Callable[[Overlay
     Raises:
         LabError: kubectl failed; the message has its output.
     """
-    record_applied(kube, CHANGE_UNFINISHED)
+    record_applied(kube, UNFINISHED_ANNOTATION_VALUE)
     if overlay.encryption:  # The key comes before the servers, so that all of them start with the same key
         key = None if overlay.encryption == "off" else gossip_key(1)
         kube.apply_secret(GOSSIP_SECRET, {GOSSIP_SECRET_FILE: gossip_file(key, verify=overlay.encryption != "on-without-verify")})

@@ -53,7 +53,7 @@ class RollingRedeployment:
             deployment = kube.get(APP_PATH)
             if _annotations(deployment["spec"]["template"]).get(REDEPLOYED_ANNOTATION) == mark:
                 return
-            encryption = _mark_changed(kube, mark)
+            encryption = _mark_overlay_changed(kube, mark)
             if key == "new":
                 self._distribute_key(kube, encryption, mark, verify=verify and encryption != "on-without-verify")
             if not cluster.nodes.signal([cluster.core], SERVER_PROGRAM, signal.SIGTERM):
@@ -117,7 +117,7 @@ class RollingRedeployment:
         return sum(line.startswith(digest) for line in seen.splitlines())
 
 
-def _mark_changed(kube: Kube, mark: str) -> str:
+def _mark_overlay_changed(kube: Kube, mark: str) -> str:
     """Mark the cluster as changed, so that the next run applies its overlay again, and return the overlay's encryption."""
     annotation = overlays.read_applied_annotation(kube)
     overlay: dict[str, Any] = json.loads(annotation) if annotation else {}

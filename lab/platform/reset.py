@@ -24,11 +24,11 @@ from lab.platform.shipper_pods import refuse_crashing_shipper
 from lab.platform.wait import wait_until
 from lab.shippers.objects import COLLECTOR_NAME
 
-SETTLE_ALLOWED_S = 480.0
+SETTLE_TIMEOUT_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""
 DELETE_TRIES = 3
 """On a busy host, deleting 35 pods takes longer than the time-out of one request."""
-AGENTS_AT_ONCE = 25
+AGENT_START_BATCH_SIZE = 25
 """Pods with several agents start in steps of this many agents. A joining agent needs a hundred times the CPU of an idle one, so larger
 steps get healthy agents marked as failed.
 """
@@ -36,11 +36,11 @@ IDLE_SHARE, IDLE_WINDOW_S = 1 / 3, 2.0
 """This share of the host's CPU must be idle before more agents start and before a run. A settled pool leaves half of 2 cores idle, and
 an overloaded one leaves nothing.
 """
-IDLE_POOL_ALLOWED_S = 75.0
+IDLE_POOL_TIMEOUT_S = 75.0
 """A pod's ten agents start within 15 s and are idle members within 27 s. An overloaded pool does not recover."""
-CORE_ALLOWED_S = 120.0
+CORE_RESTART_TIMEOUT_S = 120.0
 """Kafka, Consul and Vault restart within 10 s, or within 30 s on a busy host."""
-BALANCER_ALLOWED_S = 240.0
+BALANCER_TIMEOUT_S = 240.0
 """The balancer has all pods within 28 s. If it queries a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
 CONSUL_SERVERS = 3
 DEPARTED_MEMBER_STATES = ("failed", "left")
@@ -82,7 +82,7 @@ def remove_workload(cluster: PlatformCluster, kube: Kube, progress: Progress) ->
     """Remove all workload pods and wait until they are gone. Idempotent."""
     delete_workload_pods(cluster, kube)
     wait_until(
-        progress, cluster.clock, "the old pods to end", lambda: _describe_remaining(kube.pods(label_selector("app"))), SETTLE_ALLOWED_S
+        progress, cluster.clock, "the old pods to end", lambda: _describe_remaining(kube.pods(label_selector("app"))), SETTLE_TIMEOUT_S
     )
 
 
@@ -94,14 +94,14 @@ def delete_workload_pods(cluster: PlatformCluster, kube: Kube) -> None:
 
 
 def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
-    wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_TIMEOUT_S)
     existing = cluster.pristine_pods() or 0
     cluster.mark_dirty()
     # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
     for count in [*_scale_up_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
         kube.scale("app", count)
         wait_until(
-            progress, cluster.clock, f"{count} of {pods} workload pods", partial(describe_missing_pods, kube, count), SETTLE_ALLOWED_S
+            progress, cluster.clock, f"{count} of {pods} workload pods", partial(describe_missing_pods, kube, count), SETTLE_TIMEOUT_S
         )
         _await_idle_pool(cluster, kube, progress, count * overlay.agents_per_pod)
     kube.scale("app", pods)
@@ -110,7 +110,7 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
         _await_idle_pool(cluster, kube, progress, pods * overlay.agents_per_pod)
     if overlay.consul_and_vault:
         title = f"{pods} pods behind the load balancer"
-        _await_service(cluster, progress, title, lambda: _describe_missing_backends(cluster, pods), BALANCER_ALLOWED_S)
+        _await_service(cluster, progress, title, lambda: _describe_missing_backends(cluster, pods), BALANCER_TIMEOUT_S)
 
 
 def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
@@ -127,13 +127,13 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
         return None if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
 
     try:
-        wait_until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_ALLOWED_S)
+        wait_until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_TIMEOUT_S)
     except Aborted as error:
         with contextlib.suppress(LabError):  # the API server may not answer now; the error below matters more
             delete_workload_pods(cluster, kube)
         raise Aborted(
             f"bring up {agents} agents on this machine",
-            f"{IDLE_POOL_ALLOWED_S:.0f} s after their pods were ready: {error.cause}",
+            f"{IDLE_POOL_TIMEOUT_S:.0f} s after their pods were ready: {error.cause}",
             "stop other work on this machine, or use fewer agents: --set workload.agents_per_pod=N, or slower gossip: "
             "--set workload.gossip_slowdown=N; if `top` shows much steal time (st), wait: the hypervisor is busy",
         ) from error
@@ -141,7 +141,7 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
 
 def _scale_up_steps(existing: int, pods: int, agents_per_pod: int) -> Sequence[int]:
     """Return the intermediate numbers of pods between `existing` and `pods`, excluding both."""
-    more = max(1, AGENTS_AT_ONCE // agents_per_pod)
+    more = max(1, AGENT_START_BATCH_SIZE // agents_per_pod)
     return range(existing + more, pods, more)
 
 
@@ -156,13 +156,13 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         Aborted: the time is up.
     """
     if overlay.logging:
-        wait_until(progress, cluster.clock, "Kafka", lambda: None if cluster.broker_answers(2.0) else "no answer yet", SETTLE_ALLOWED_S)
+        wait_until(progress, cluster.clock, "Kafka", lambda: None if cluster.broker_answers(2.0) else "no answer yet", SETTLE_TIMEOUT_S)
     if overlay.consul_and_vault:
         wait_until(
-            progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_ALLOWED_S
+            progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_TIMEOUT_S
         )
         cluster.unseal_vault(progress, overlay.vault)
-    wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: describe_missing_pods(kube, pods), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: describe_missing_pods(kube, pods), SETTLE_TIMEOUT_S)
     if not overlay.consul_and_vault:
         return
     stale: list[str] = []
@@ -172,10 +172,10 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
         return None if stale else missing
 
     title = f"one pool of {pods * overlay.agents_per_pod + CONSUL_SERVERS} members"
-    wait_until(progress, cluster.clock, title, check, SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, title, check, SETTLE_TIMEOUT_S)
     if stale:
         raise StaleGossipMembers(f"form {title}", f"it remembers {', '.join(stale)}", "run again; if that fails too: lab down && lab up")
-    wait_until(progress, cluster.clock, "the load balancer", lambda: _describe_missing_backends(cluster, 0), SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "the load balancer", lambda: _describe_missing_backends(cluster, 0), SETTLE_TIMEOUT_S)
 
 
 def unready_nodes(kube: Kube) -> str | None:
@@ -222,7 +222,7 @@ def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overl
         progress,
         "Kafka, Consul, Vault and the balancer to restart",
         lambda: _describe_missing_core_pods(kube, old, wanted),
-        CORE_ALLOWED_S,
+        CORE_RESTART_TIMEOUT_S,
     )
 
 
@@ -263,12 +263,13 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
         pods = _describe_remaining([pod for name in (COLLECTOR_NAME, *CORE_PODS) for pod in kube.pods(label_selector(name))])
         return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
 
-    overlays.record_applied(kube, overlays.CHANGE_UNFINISHED)  # if the lab is killed from here on, the next run applies its overlay again
+    # If the lab is killed from here on, the next run applies its overlay again.
+    overlays.record_applied(kube, overlays.UNFINISHED_ANNOTATION_VALUE)
     kube.delete(COLLECTOR_DAEMONSET_PATH)  # applying an overlay does not delete objects
     for name in CORE_PODS:
         kube.scale(name, 0, kind=CORE_KINDS[name])
         _delete_pods_of_service(kube, name)
-    wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_ALLOWED_S)
+    wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_TIMEOUT_S)
     with progress.step(f"Applying the overlay {overlay.annotation or 'with the default manifests'}"):
         restore_deployment(kube)
         overlays.apply_overlay(overlay, kube, cluster.apply)

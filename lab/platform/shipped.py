@@ -21,7 +21,7 @@ CHECKPOINT_INTERVAL_S = 3.0
 """The time at which a lost line was written is known to this precision."""
 
 
-class Arrivals:
+class LineArrivals:
     """Tracks which lines of each pod are in one topic, with one byte per line.
 
     Attributes:
@@ -107,7 +107,7 @@ class TopicFollower:
 
     def __init__(self, shippers: Sequence[Shipper], reader: TopicReader, clock: Clock) -> None:
         self.shippers = shippers
-        self.arrivals = {shipper.name: Arrivals(clock.now_s()) for shipper in shippers}
+        self.arrivals = {shipper.name: LineArrivals(clock.now_s()) for shipper in shippers}
         self.checkpoints: list[tuple[float, Mapping[str, int]]] = []
         self._reader = reader
         self._clock = clock

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from lab.adapters.kube import NAME_LABEL, PODS, Kube, Object
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.nodes import Nodes, in_parallel
-from lab.platform.shipped import Arrivals
+from lab.platform.shipped import LineArrivals
 from lab.shippers.objects import COLLECTOR_NAME, SHIPPER_NAME_VARIABLE
 from lab.shippers.table import DEFAULT_SHIPPER, Shipper
 
@@ -75,7 +75,7 @@ def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
             raise Refused(f"start the shipper {container.shipper}", cause, "correct its config or command, and run again")
 
 
-def nothing_shipped_error(kube: Kube, shipper: Shipper, arrivals: Arrivals, waited_s: float) -> Aborted:
+def nothing_shipped_error(kube: Kube, shipper: Shipper, arrivals: LineArrivals, waited_s: float) -> Aborted:
     """Return the error for a shipper from which no line has arrived, with a sample of its records or the end of its log."""
     if arrivals.unreadable:
         return Aborted(

@@ -66,7 +66,7 @@ def with_corrections(experiment: Experiment, values: Mapping[str, float]) -> Exp
     return experiment
 
 
-def may_correct(experiment: Experiment) -> bool:
+def allows_corrections(experiment: Experiment) -> bool:
     """Return whether the lab may correct the experiment. Only pinned nodes starve their kubelets by weight, as those of `cascade` do."""
     return experiment.shape.pinned or "shape.pinned" in experiment.user_set
 
@@ -88,7 +88,7 @@ def save_to_cache(experiment: Experiment, sizing: Sizing | None) -> None:
 def _cache_key(experiment: Experiment) -> str:
     """Return the cache key, made of the fields that decide the CPU use and those that the user has set."""
     fixed = sorted(experiment.user_set & {"workload.pods", "shape.kubelet_housekeeping_s"})
-    return f"{calibration_key(experiment)} adapts={may_correct(experiment)} fixed={fixed}"
+    return f"{calibration_key(experiment)} adapts={allows_corrections(experiment)} fixed={fixed}"
 
 
 def _read_cache() -> dict[str, Sizing]:

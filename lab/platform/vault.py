@@ -60,7 +60,7 @@ def _next_setup_step(vaults: Sequence[Vault], keys_file: Path) -> str | None:
     if active is None:
         return "no active instance yet"
     if keys.deployer is None:
-        keys.model_copy(update={"deployer": active.make_deployer(keys.root_token)}).save(keys_file)
+        keys.model_copy(update={"deployer": active.create_deployer_role(keys.root_token)}).save(keys_file)
     return None
 
 

@@ -26,11 +26,11 @@ def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[],
     with progress.step(f"Waiting for {title}", allowed_s) as step:
         deadline_s = clock.now_s() + allowed_s
         while missing := _run_check(check):
-            step.say(missing)
+            step.set_detail(missing)
             if clock.now_s() >= deadline_s:
                 raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, "lab status; to start over: lab down && lab up")
             clock.sleep(POLL_S)
-        step.say("")
+        step.set_detail("")
 
 
 def _run_check(check: Callable[[], str | None]) -> str | None:

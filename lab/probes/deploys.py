@@ -18,7 +18,7 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
 from lab.core.protocols import Reading
 from lab.probes.polling import Poller, reason
-from lab.probes.vault import NO_CREDENTIALS
+from lab.probes.vault import NO_CREDENTIALS_REASON
 
 STEPS = ("token", "register", "serve", "deregister", "revoke")
 """A deploy gets a Vault token, registers an instance in Consul, waits for its first response through the balancer, and undoes both."""
@@ -74,7 +74,7 @@ class DeployProbe:
         """Return `deploy_ms` up to the first response (missing if a step failed), and the total `deploys_failed` for each step."""
         deployer, instance = self.deployer, next(self._names)
         if deployer is None:
-            return [Reading("deploy_ms", CANARY_SERVICE, None, NO_CREDENTIALS)]
+            return [Reading("deploy_ms", CANARY_SERVICE, None, NO_CREDENTIALS_REASON)]
         return self._poller.poll(lambda: self._run_deploy(instance, deployer), self.name)
 
     def _run_deploy(self, instance: str, deployer: AppRoleCredentials) -> Sequence[Reading]:

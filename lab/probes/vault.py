@@ -15,7 +15,7 @@ from lab.core.protocols import Probe, Reading
 from lab.experiments.vault import ACTIVE_STATUS
 from lab.probes.polling import Poller, SimpleProbe, missing, reason, timed
 
-NO_CREDENTIALS = "this lab has no credentials for Vault"
+NO_CREDENTIALS_REASON = "this lab has no credentials for Vault"
 
 
 def vault_health(instances: Sequence[Vault]) -> Probe:
@@ -59,7 +59,7 @@ def vault_logins(instances: Sequence[Vault], deployer: AppRoleCredentials | None
     def sample() -> list[Reading]:
         instance = next(rotation)
         if deployer is None:
-            return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS)]
+            return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS_REASON)]
         return poller.poll(lambda: [_time_login(instance, deployer, clock)], "vault_login")
 
     return SimpleProbe("vault_login", interval_s, timeout_s=10.0, sample=sample)

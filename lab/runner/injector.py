@@ -17,7 +17,7 @@ from lab.history.recorder import Recorder
 from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry
 from lab.runner.watchdog_client import Watchdog
 
-OVERDUE_S = 30.0
+WATCHDOG_GRACE_S = 30.0
 """The watchdog heals a fault this long after its planned end, because a busy Docker daemon needs seconds to answer the runner."""
 
 ACTIVE_TIMEOUT_S = 5.0
@@ -80,7 +80,7 @@ class FaultInjector:
             Aborted: the ledger or the agent cannot store the undo step (nothing was injected), or the fault does not become active.
         """
         self._watchdog.ensure_ready()
-        entry = Entry(f"{self._run}/{number}", fault.name, fault.model_dump(mode="json"), heal_by_s + OVERDUE_S)
+        entry = Entry(f"{self._run}/{number}", fault.name, fault.model_dump(mode="json"), heal_by_s + WATCHDOG_GRACE_S)
         try:
             self._ledger.open(entry)
         except OSError as error:

@@ -132,7 +132,7 @@ class Phases:
                     self.record_if_possible("accounting", **self.world.count_log_lines())
                 except Exception as error:  # noqa: BLE001  # The run is over and healed, so a missing count is not fatal.
                     problems.append(f"log lines were not counted: {error}")
-                    step.say(str(error))
+                    step.set_detail(str(error))
         return problems
 
     def record_if_possible(self, kind: str, *, cause: int | None = None, sync: bool = False, **fields: Any) -> int | None:

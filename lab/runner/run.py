@@ -10,7 +10,7 @@ from typing import Any, Literal, Protocol
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, NotHealed
 from lab.core.ledger import Ledger
-from lab.core.paths import LEDGER, LOCK, STATE
+from lab.core.paths import FAULT_LEDGER_FILE, LOCK, STATE
 from lab.core.progress import Progress
 from lab.core.requests import requests_for_history
 from lab.experiments.experiment import Experiment
@@ -96,7 +96,9 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
             folder = choose_folder(request.experiment.name, request.out, Path("runs"), context.clock)
             require_free_space(request.state)
             with context.progress.step("Healing faults of earlier runs") as step:
-                step.say(", ".join(claim_and_heal(Ledger(request.state / LEDGER.name), context.world.cluster)) or "nothing to heal")
+                step.set_detail(
+                    ", ".join(claim_and_heal(Ledger(request.state / FAULT_LEDGER_FILE.name), context.world.cluster)) or "nothing to heal"
+                )
             request = replace(request, experiment=context.world.prepare_machine() or request.experiment)
             facts = context.world.facts()
             make_folder(folder)
@@ -121,7 +123,7 @@ class _Run:
         )
         self._history = HistoryWriter(folder / HISTORY_FILE, context.clock, (gate.observe, *context.observers))
         self._recorder = Recorder(self._history, interrupts.shielded)
-        ledger = Ledger(request.state / LEDGER.name)
+        ledger = Ledger(request.state / FAULT_LEDGER_FILE.name)
         injector = FaultInjector(folder.name, context.world.cluster, ledger, self._recorder, context.watchdog)
         load = context.world.load_generator(folder)
         self._phases = Phases(
@@ -173,7 +175,7 @@ class _Run:
     def _heal_and_finish(self, status: Status, error: BaseException | None) -> RunOutcome:
         with self._context.progress.step("Healing") as step:
             failed = self._phases.heal()
-            step.say("not healed" if failed else "all faults healed")
+            step.set_detail("not healed" if failed else "all faults healed")
         problems = self._phases.finish_recording(completed=status == "completed")
         failure = not_healed_error(failed) if failed else _as_lab_error(status, error)
         if failed and status == "completed":

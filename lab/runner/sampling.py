@@ -11,7 +11,7 @@ from lab.core.errors import Aborted
 from lab.core.protocols import Probe, Reading, Watch
 from lab.history.recorder import Recorder
 
-LATE_RATIO = 0.2
+LATE_AFTER_INTERVAL_SHARE = 0.2
 """A sample that starts later than this share of its interval is marked as late. The lab promises that 99 % of its samples are on time."""
 
 STOP_CHECK_INTERVAL_S = 0.5
@@ -106,7 +106,7 @@ class Sampling:
         sampler = ProbeSampler(probe, self._recorder)
         start_s, tick = self._clock.now_s() + offset_s, 0
         while self._wait_until(due_s := start_s + tick * probe.interval_s):
-            late = self._clock.now_s() - due_s > LATE_RATIO * probe.interval_s
+            late = self._clock.now_s() - due_s > LATE_AFTER_INTERVAL_SHARE * probe.interval_s
             try:
                 sampler.sample(late=late)
             except Aborted:

@@ -13,10 +13,10 @@ from lab.adapters.child_process import ChildProcess
 from lab.core.clock import Clock
 from lab.core.errors import Aborted
 
-READY_WITHIN_S = 30.0
+READY_TIMEOUT_S = 30.0
 """Importing the clients takes 1 to 2 s, and up to ten times as long on a busy machine."""
 
-END_WITHIN_S = 5.0
+EXIT_TIMEOUT_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class Watchdog:
             LabError: the watchdog does not become ready, so nothing may be injected.
         """
         output = self.start().output
-        until_s = self._clock.now_s() + READY_WITHIN_S
+        until_s = self._clock.now_s() + READY_TIMEOUT_S
         while not self._ready and self._clock.now_s() < until_s:
             if select([output], [], [], 1.0)[0]:  # The wait is short, because a signal to another thread does not interrupt it.
                 self._ready = os.read(output.fileno(), 100).startswith(b"ready")
@@ -80,4 +80,4 @@ class Watchdog:
         if process is not None:
             process.send(b"e")
             process.output.close()
-            process.close_stdin_and_wait(END_WITHIN_S)
+            process.close_stdin_and_wait(EXIT_TIMEOUT_S)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from lab.platform.shipped import Arrivals
+from lab.platform.shipped import LineArrivals
 from lab.platform.tally import Tally
 
 
@@ -35,7 +35,7 @@ class LineCounts:
 
 
 def account_for_lines(
-    tallies: Mapping[str, Tally], arrivals: Arrivals, running: Collection[str], *, acks: bool, settled: bool
+    tallies: Mapping[str, Tally], arrivals: LineArrivals, running: Collection[str], *, acks: bool, settled: bool
 ) -> LineCounts:
     """Account for one shipper's lines from all pods that have a tally or a line in the topic.
 
@@ -65,7 +65,7 @@ def account_for_lines(
     return total
 
 
-def missing_periods(arrivals: Arrivals, checkpoints: Sequence[tuple[float, Mapping[str, int]]], now_s: float) -> list[list[float]]:
+def missing_periods(arrivals: LineArrivals, checkpoints: Sequence[tuple[float, Mapping[str, int]]], now_s: float) -> list[list[float]]:
     """Return when the missing lines were written: the begin and end of each period in seconds before now, and its missing share."""
     periods: list[list[float]] = []
     for (begin_s, before), (end_s, after) in pairwise(checkpoints):

@@ -5,7 +5,7 @@ from dataclasses import asdict, fields
 from typing import Any
 
 from lab.core.clock import Clock
-from lab.platform.shipped import Arrivals, TopicFollower
+from lab.platform.shipped import LineArrivals, TopicFollower
 from lab.platform.tally import Tally
 from lab.shippers.table import TOPIC
 from lab.workload.accounting import LineCounts, account_for_lines, missing_periods
@@ -14,7 +14,7 @@ READ_TIMEOUT_S = 120.0
 """Reading a million lines takes 2 s, but much longer from a CPU-capped broker on a busy machine."""
 SETTLE_S = 60.0
 """Missing lines count as dropped if no gap has opened or closed for this long. The Collector's longest retry interval is 45 s."""
-CATCH_UP_ALLOWED_S = 150.0
+CATCH_UP_TIMEOUT_S = 150.0
 """After this time, the lines that are still missing count as backlog."""
 IN_FLIGHT_S, IN_FLIGHT_LINES = 5.0, 1000
 """A logger with a tally gets 5 s for at most 1,000 lines that were written just before the count. A flood's backlog is not waited for."""
@@ -42,7 +42,7 @@ def count_arrived(topics: TopicFollower, tallies: Mapping[str, Tally], running: 
     Raises:
         Unavailable: a topic cannot be read.
     """
-    deadline_s = clock.now_s() + CATCH_UP_ALLOWED_S
+    deadline_s = clock.now_s() + CATCH_UP_TIMEOUT_S
     pods_of_run = {*tallies, *running, *(pod for _, written in topics.checkpoints for pod in written)}
     while True:
         topics.poll(READ_TIMEOUT_S)
@@ -64,5 +64,5 @@ def count_arrived(topics: TopicFollower, tallies: Mapping[str, Tally], running: 
     return {**{field.name: sum(getattr(lines, field.name) for lines in counts.values()) for field in fields(LineCounts)}, "shippers": rows}
 
 
-def _is_stalled(arrivals: Arrivals, now_s: float) -> bool:
+def _is_stalled(arrivals: LineArrivals, now_s: float) -> bool:
     return now_s - arrivals.arrived_s >= SETTLE_S

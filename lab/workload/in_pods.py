@@ -20,7 +20,7 @@ CONSUL_ADDRESS = "consul-external:8500"
 REQUESTS_PER_WORKER = 200
 """One worker can sustain this many requests per second (loadtests/shared.py)."""
 CSV_HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
-FIRST_REQUEST_WITHIN_S = 60.0
+FIRST_REQUEST_TIMEOUT_S = 60.0
 """Master and worker start in 3 s with a core each, but a small core node has a fraction of one."""
 
 Start = Callable[[str, Sequence[str], Path], ChildProcess]
@@ -68,7 +68,7 @@ class LoadInPods:
             self._locust.append(self._start_in_pod(pod, {**variables, "LOAD_ROLE": role}, f"{profile}.py", settings.host))
         if settings.watches and not self._watchers:
             self._watchers.append(self._start_in_pod(first, {}, "watchers.py", str(settings.watches), CONSUL_ADDRESS))
-        for _ in range(round(FIRST_REQUEST_WITHIN_S)):
+        for _ in range(round(FIRST_REQUEST_TIMEOUT_S)):
             if self._began.wait(1.0) or self.problem():
                 return
 

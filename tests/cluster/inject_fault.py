@@ -8,7 +8,7 @@ from lab.adapters.clock import SystemClock
 from lab.backends.kind.runner import WATCHDOG
 from lab.clusters.kind.cluster import open_main
 from lab.core.ledger import Ledger
-from lab.core.paths import LEDGER
+from lab.core.paths import FAULT_LEDGER_FILE
 from lab.faults.fault import Action
 from lab.faults.table import ACTIONS, REMEDIES
 from lab.history.history import HistoryWriter
@@ -31,7 +31,7 @@ def main() -> None:
     guard = Watchdog(WATCHDOG, clock)
     guard.start()
     recorder = Recorder(HistoryWriter(folder / "history.jsonl", clock), Interrupts().shielded)
-    injector = FaultInjector(folder.name, open_main(), Ledger(LEDGER), recorder, guard)
+    injector = FaultInjector(folder.name, open_main(), Ledger(FAULT_LEDGER_FILE), recorder, guard)
     injector.inject(0, action_of(name, settings), clock.now_s() + LONG_S, recorder.record("step", step=name, state="begin"))
     sys.stdout.write("injected\n")
     sys.stdout.flush()

@@ -142,14 +142,14 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
         assert run.stdout is not None
         assert run.stdout.readline() == "injected\n"
         assert fault.is_active(cluster)
-        assert [entry.fault for entry in Ledger(paths.LEDGER).open_entries()] == [name]
+        assert [entry.fault for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries()] == [name]
     finally:
         run.kill()
         run.communicate()
     killed_s = CLOCK.now_s()
     changes = [json.loads(line).get("change") for line in (tmp_path / "history.jsonl").read_text(encoding="utf-8").splitlines()]
     assert changes == [None, "open", "injected", "witnessed"]
-    while Ledger(paths.LEDGER).open_entries():
+    while Ledger(paths.FAULT_LEDGER_FILE).open_entries():
         assert CLOCK.now_s() - killed_s < (HEALED_WITHIN_S if fault.target == "broker" else HEAL_TIMEOUT_S)
         CLOCK.sleep(0.2)
     assert not fault.is_active(cluster)

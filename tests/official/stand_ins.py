@@ -112,7 +112,7 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
         with progress.step(f"Making a stand-in of {name}:{tag}") as step:
             ours = f"{address}/{name}:{tag}"
             _build(image, recipe, ours, place)
-            step.say("pushing it")
+            step.set_detail("pushing it")
             shell.run(["docker", "push", "--quiet", ours], timeout_s=900)
             shell.run(["docker", "image", "rm", ours], timeout_s=60)
             _make_index(f"http://{address}/v2/{name}", tag, FACTS[name]["platforms"])
@@ -153,7 +153,7 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
         shutil.copytree(HOST_ARCH / "containerd", module)
         packages = [f"github.com/containerd/containerd/v2/cmd/{program}" for program in CONTAINERD]
         build = [str(golang.find_go()), "build", "-ldflags=-s -w", "-o", f"{place}/", *packages]
-        shell.run(build, timeout_s=golang.BUILD_S_MAX, env=golang.go_environment(), cwd=module)
+        shell.run(build, timeout_s=golang.BUILD_TIMEOUT_S, env=golang.go_environment(), cwd=module)
     for program in CONTAINERD:
         os.link(place / program, context / program)
     fetched = [str(golang.find_go()), "mod", "download", "-json", f"sigs.k8s.io/kind@v{versions.KIND}"]

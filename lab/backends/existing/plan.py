@@ -20,7 +20,7 @@ from lab.images import push, target
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
-from lab.runner.injector import OVERDUE_S
+from lab.runner.injector import WATCHDOG_GRACE_S
 from lab.runner.steady import SETTLE_TIMEOUT_S
 from lab.runner.timeline import timeline_end_s
 from lab.workload.in_pods import workers_for
@@ -97,7 +97,7 @@ def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> I
         load = f"{workload.requests_per_s:g} requests/s from {pluralize(workers_for(workload), 'Locust worker')}"
         yield f"  load      {experiment.name}: {pluralize(workload.pods, 'pod')}, {load}; app nodes may become NotReady"
         for action in experiment.actions:
-            duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {OVERDUE_S:g} s longer"
+            duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
             yield f"  fault     {action.name} for {duration}: {action.blast_radius}"
     if experiments:
         longest_min = max(experiment.steady_s + SETTLE_TIMEOUT_S + timeline_end_s(experiment) for experiment in experiments) / 60

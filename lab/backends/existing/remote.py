@@ -118,7 +118,7 @@ def status(context: Context, console: LabConsole) -> Status:
     """Return what the lab has on the cluster, and change nothing."""
     with connect(context, console) as kube:
         is_installed, objects = install.find_installation(kube) is not None, install.owned_objects(kube)
-    faults = [entry.fault for entry in Ledger(context.state / paths.LEDGER.name).open_entries()]
+    faults = [entry.fault for entry in Ledger(context.state / paths.FAULT_LEDGER_FILE.name).open_entries()]
     return Status([context.name] if is_installed else [], faults, [] if is_installed else objects)
 
 
@@ -134,7 +134,7 @@ def heal(context: Context, console: LabConsole) -> list[str]:
             return []
         with contextlib.closing(ExistingCluster(context, installation)) as cluster, _hold_run_lock(cluster):
             install.await_agents(console, cluster)
-            return healing.claim_and_heal(Ledger(context.state / paths.LEDGER.name), cluster)
+            return healing.claim_and_heal(Ledger(context.state / paths.FAULT_LEDGER_FILE.name), cluster)
 
 
 def down(context: Context, console: LabConsole) -> None:

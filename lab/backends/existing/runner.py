@@ -38,14 +38,16 @@ SKIPPED_PROBES = ("container_list", "lab_cpu")
 """`container_list` needs `nodes/proxy`, which allows commands in every pod. `lab_cpu` is moot, as the lab does not run on the nodes."""
 
 
-def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, command: str, console: LabConsole) -> judging.Judged:
+def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, command: str, console: LabConsole) -> judging.JudgedRun:
     """Run the experiment, judge it and write the report; the arguments are those of `lab.backends.kind.runner.run`.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
     """
     clock, state = SystemClock(), cluster.state
-    watchdog = WatchdogSpec("lab.clusters.existing.cluster:open_to_heal", state / paths.LEDGER.name, state, astuple(cluster.context))
+    watchdog = WatchdogSpec(
+        "lab.clusters.existing.cluster:open_for_watchdog", state / paths.FAULT_LEDGER_FILE.name, state, astuple(cluster.context)
+    )
     experiment = experiment.model_copy(update={"shape": Shape()})  # The shape is not applied, so the checkers must not rely on it.
     request = Request(experiment, command=command, git=provenance.git_state(), out=out, state=state)
     with contextlib.closing(ExistingWorld(console, experiment, cluster)) as world, live_view(console.rich) as view:
@@ -73,7 +75,7 @@ class ExistingWorld:
         self._kube.scale("load", workers)
         if cluster.pristine_pods() is None:
             reset.remove_workload(cluster, self._kube, self._progress)
-            wait_until(self._progress, cluster.clock, "deleted pods to stop", self._describe_orphans, reset.SETTLE_ALLOWED_S)
+            wait_until(self._progress, cluster.clock, "deleted pods to stop", self._describe_orphans, reset.SETTLE_TIMEOUT_S)
         reset.reset_platform(cluster, self._kube, self._progress, pods, Overlay.from_experiment(self._experiment))
         ready = f"{workers} pods for Locust"
         wait_until(
@@ -81,7 +83,7 @@ class ExistingWorld:
             cluster.clock,
             ready,
             lambda: None if len(self._ready_locust_pods()) == workers else "starting",
-            reset.SETTLE_ALLOWED_S,
+            reset.SETTLE_TIMEOUT_S,
         )
         calibrate.await_idle(cluster, self._progress)
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)

@@ -18,13 +18,13 @@ from lab.experiments.load import load_experiment
 from lab.platform import calibrate, caps, node_check
 from lab.platform.calibrate import Calibration
 from lab.platform.overlays import Overlay
-from lab.platform.sizing import Sizing, may_correct, with_corrections
+from lab.platform.sizing import Sizing, allows_corrections, with_corrections
 from lab.platform.wait import wait_until
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
 LOAD_DURATION_S = 600.0
 """This covers a calibration of at most 80 s after each correction."""
-FIRST_REPLY_ALLOWED_S = 30.0
+FIRST_REPLY_TIMEOUT_S = 30.0
 """On a busy host, Locust needs up to 12 s for its first request."""
 CAP_PERIOD_FIELD, HOUSEKEEPING_FIELD, CORE_CAP_FIELD = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
 CORRECTION_STEPS = ((CAP_PERIOD_FIELD, 0.75), (HOUSEKEEPING_FIELD, 2.0), (CAP_PERIOD_FIELD, 1.0), (HOUSEKEEPING_FIELD, 1.0))
@@ -40,9 +40,9 @@ def calibrate_and_correct(progress: Progress, cluster: KindCluster, experiment: 
     """
     shape = load_experiment("cascade").shape
     _start_workload(progress, cluster, experiment)
-    with _under_load(progress, cluster, experiment):
+    with _with_steady_load(progress, cluster, experiment):
         sizing = Sizing(calibration=_calibrate(progress, cluster))
-        if not may_correct(experiment):
+        if not allows_corrections(experiment):
             return sizing
         pods = caps.pods_that_fit(
             sizing.calibration.use,
@@ -64,7 +64,7 @@ def calibrate_and_correct(progress: Progress, cluster: KindCluster, experiment: 
     )
     smaller = with_corrections(experiment, fewer)
     _start_workload(progress, cluster, smaller)
-    with _under_load(progress, cluster, smaller):
+    with _with_steady_load(progress, cluster, smaller):
         return Sizing(calibration=_calibrate(progress, cluster), corrections=fewer, reasons=(reason,))
 
 
@@ -73,7 +73,7 @@ def _reduce_system_share(progress: Progress, cluster: KindCluster, experiment: E
     calibration, changes = sizing.calibration, dict[str, float]()
     first = share = _measure_system_share(progress, cluster, shape, calibration)
     for field, value in CORRECTION_STEPS:
-        if share <= trust.SYSTEM_SHARE_MAX:
+        if share <= trust.SYSTEM_CPU_SHARE_MAX:
             break
         if field == HOUSEKEEPING_FIELD and field in experiment.user_set:
             continue
@@ -120,12 +120,12 @@ def _start_workload(progress: Progress, cluster: KindCluster, experiment: Experi
 def _calibrate(progress: Progress, cluster: KindCluster) -> Calibration:
     with progress.step("Measuring the steady CPU use of a node", calibrate.WINDOWS_MAX * calibrate.WINDOW_S) as step:
         calibration = calibrate.measure_steady_cpu(cluster)
-        step.say(f"{calibration.use_cores:.3f} cores")
+        step.set_detail(f"{calibration.use_cores:.3f} cores")
     return calibration
 
 
 @contextmanager
-def _under_load(progress: Progress, cluster: KindCluster, experiment: Experiment) -> Iterator[None]:
+def _with_steady_load(progress: Progress, cluster: KindCluster, experiment: Experiment) -> Iterator[None]:
     """Send the steady load during the block. It injects no fault, so the next run can use the same pods."""
     folder = paths.STATE / "calibration"
     shutil.rmtree(folder, ignore_errors=True)
@@ -139,7 +139,7 @@ def _under_load(progress: Progress, cluster: KindCluster, experiment: Experiment
             cluster.clock,
             "the first replies to requests",
             lambda: load.problem() or load.describe_unanswered(),
-            FIRST_REPLY_ALLOWED_S,
+            FIRST_REPLY_TIMEOUT_S,
         )
         yield
         if problem := load.problem():

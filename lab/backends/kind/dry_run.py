@@ -23,7 +23,7 @@ from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
-from lab.runner.injector import OVERDUE_S, undo_commands
+from lab.runner.injector import WATCHDOG_GRACE_S, undo_commands
 from lab.runner.timeline import timeline, timeline_end_s
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
@@ -135,7 +135,7 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
                 continue
             yield f"{at} inject {action.name}, which affects at most {action.blast_radius}"
             if isinstance(action, Fault):
-                yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + OVERDUE_S:g} s at the latest:"
+                yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest:"
                 yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
 
 

@@ -16,7 +16,7 @@ from lab.live import command_log
 from lab.live.console import terminal
 
 KEEP_ENGINE_OPTION = "--leave-engine"
-HEAL_ALLOWED_S = 120.0
+HEAL_TIMEOUT_S = 120.0
 """The watchdog heals within seconds, and without nodes there is nothing left to heal."""
 POLL_S = 1.0
 
@@ -32,8 +32,8 @@ def remove_lab_when_healed(clock: Clock, *, engine_too: bool) -> None:
         Refused: another run uses the cluster.
         LabError: it cannot be removed.
     """
-    until_s = clock.now_s() + HEAL_ALLOWED_S
-    while Ledger(paths.LEDGER).open_entries() and clock.now_s() < until_s:
+    until_s = clock.now_s() + HEAL_TIMEOUT_S
+    while Ledger(paths.FAULT_LEDGER_FILE).open_entries() and clock.now_s() < until_s:
         clock.sleep(POLL_S)
     take_lab_down(terminal(), engine_too=engine_too)
 

@@ -22,12 +22,12 @@ from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 
-WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.LEDGER, paths.STATE)
+WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)
 NICENESS = -15
 """Probes must be on time on a busy machine, and they use little CPU."""
 
 
-def run(experiment: Experiment, out: Path | None, command: str, console: LabConsole, *, sizing: Sizing | None = None) -> judging.Judged:
+def run(experiment: Experiment, out: Path | None, command: str, console: LabConsole, *, sizing: Sizing | None = None) -> judging.JudgedRun:
     """Run the experiment, judge it and write the report.
 
     Args:
@@ -65,7 +65,7 @@ def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
     local_lab.ensure_up(console, experiment)
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
-        claim_and_heal(Ledger(paths.LEDGER), clusters[0])
+        claim_and_heal(Ledger(paths.FAULT_LEDGER_FILE), clusters[0])
         prepare.build_images(console, clusters[0], experiment)
         prepare.remove_temporary_clusters(console, clusters)
         measured = adapt.calibrate_and_correct(console, prepare.cluster_for(experiment, clusters), experiment)
@@ -73,7 +73,7 @@ def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
     return measured
 
 
-def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.Judged:
+def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.JudgedRun:
     """Judge a run that has ended, and write its report.
 
     Raises:
@@ -99,7 +99,8 @@ def _clean_up_clusters(console: LabConsole, *, is_group: bool) -> None:
     """Remove the neighbour, unless another run has started, which then does. Errors here must not hide the run's result."""
     try:
         with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
-            if not (is_group and Ledger(paths.LEDGER).open_entries()):  # `lab heal` needs the nodes of a fault that is not healed.
+            # `lab heal` needs the nodes of a fault that is not healed.
+            if not (is_group and Ledger(paths.FAULT_LEDGER_FILE).open_entries()):
                 prepare.remove_temporary_clusters(console)
     except LabError as error:
         console.line(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")

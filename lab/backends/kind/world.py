@@ -111,7 +111,7 @@ class KindWorld:
         if experiment.shape.pinned and self._sizing.calibration.system_cores:
             share = node_check.measure_system_cpu_share(self._console, cluster, self._sizing.calibration.system_cores)
             check["system_cpu_share"] = share
-            if share > trust.SYSTEM_SHARE_SURVIVED and nodes_not_ready.LINK.number in experiment.expected.links:
+            if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in experiment.expected.links:
                 self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
         self._checked |= {"cpu_weights": cluster.cpu_weights(), "machine_check": check}
         self._cpu_at_start = calibrate.read_cpu(cluster, cluster.app_nodes)

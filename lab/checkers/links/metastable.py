@@ -22,11 +22,11 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
         return LINK.result("unknown", "no fault was healed before the run ended")
     if times.release_s is None and history.first_event("locust", profile="flood") is None:
         return LINK.result("quiet", "there was no fault and no flood to recover from")
-    calm_s = cause_gone_s(history, times)
-    if calm_s is None:
+    ended_at_s = trigger_ended_at_s(history, times)
+    if ended_at_s is None:
         return LINK.result("unknown", "the broker did not answer again before the run ended")
-    judged_s = calm_s + float(history.header["experiment"]["metastable_after_s"])
-    evidence: dict[str, Any] = {"cause_gone_at_s": calm_s, "judged_at_s": judged_s}
+    judged_s = ended_at_s + float(history.header["experiment"]["metastable_after_s"])
+    evidence: dict[str, Any] = {"cause_gone_at_s": ended_at_s, "judged_at_s": judged_s}
     effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
     if judged_s > times.end_s and any(result.status == "fired" and result.recovered_at_s is None for result in effects):
         return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell", evidence=evidence)
@@ -38,11 +38,11 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
         return LINK.result("unknown", f"links {unknown} are unknown", evidence=evidence) if unknown else calm
     back_s = latest_time_s([result.recovered_at_s for result in out])
     names = ", ".join(f"{result.link} ({result.title})" for result in out)
-    reason = f"{judged_s - calm_s:.0f} s after the cause was gone, still out of the steady range: {names}"
+    reason = f"{judged_s - ended_at_s:.0f} s after the cause was gone, still out of the steady range: {names}"
     return LINK.result("fired", reason, fired_at_s=judged_s, peak=float(len(out)), recovered_at_s=back_s, evidence=evidence)
 
 
-def cause_gone_s(history: History, times: RunTimes) -> float | None:
+def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
     """Return the time at which Kafka answered again and the flood was over, or None if the broker never answered. Without Kafka, return
     the time of the last heal.
     """

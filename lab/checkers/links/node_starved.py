@@ -86,7 +86,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     common: dict[str, Any] = {"steady": baseline, "peak": peak_value(later), "evidence": evidence}
     blocked = _blocked_since(history, shortages, times)
     if blocked and min(blocked.values()) < min(onsets.values(), default=math.inf):
-        return _blocked_result(history, blocked, times, common)
+        return _blocked_runtime_result(history, blocked, times, common)
     if onsets:
         fired_at_s, node = min((at_s, node) for node, at_s in onsets.items())
         back_s = recovery_time_s([point for point in later if point.target in onsets], max(MISSED_RENEWAL_GAP_S, baseline.high), fired_at_s)
@@ -140,7 +140,7 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | N
     return {"node": node, "kept_cores": left[node]["kept_cores"], "at_rest_cores": round(at_rest[node], 4)}
 
 
-def _blocked_result(history: History, blocked: dict[str, float], times: RunTimes, common: dict[str, Any]) -> LinkResult:
+def _blocked_runtime_result(history: History, blocked: dict[str, float], times: RunTimes, common: dict[str, Any]) -> LinkResult:
     ages = samples_after_steady(history.samples("kubelet_list_age_s"), times)
     fired_at_s, node = min((at_s, node) for node, at_s in blocked.items())
     oldest_s = peak_value(ages)
@@ -160,16 +160,16 @@ def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTi
     status, ages = (by_target(samples_after_steady(history.samples(name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
     blocked_s = {}
     for node in {*status, *ages}:
-        status_ms = _points_outside_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS))
+        status_ms = _samples_outside_cpu_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS))
         silent = periods_above(status_ms, CRI_TIMEOUT_MS, RUNTIME_BLOCKED_S)
-        old = periods_above(_points_outside_shortage(shortages.get(node, []), ages[node]), STALE_LIST_AGE_S, 0)
+        old = periods_above(_samples_outside_cpu_shortage(shortages.get(node, []), ages[node]), STALE_LIST_AGE_S, 0)
         onsets = [*(first for first, _ in silent), *(first - STALE_LIST_AGE_S for first, _ in old)]
         if onsets:
             blocked_s[node] = round(max(min(onsets), times.steady_end_s), 4)
     return blocked_s
 
 
-def _points_outside_shortage(shortages: Periods, points: list[Sample]) -> list[Sample]:
+def _samples_outside_cpu_shortage(shortages: Periods, points: list[Sample]) -> list[Sample]:
     """Return the points at which the node had CPU, with a margin around each shortage."""
     return [point for point in points if not any(begin - SYMPTOM_LAG_S <= point.at_s <= end + SYMPTOM_LAG_S for begin, end in shortages)]
 

@@ -87,7 +87,7 @@ class ExistingCluster(PlatformCluster):
         tunnel_command = kubectl_exec_command(self.context, COORDINATOR_DEPLOYMENT, ["python3", "-S", "-m", "agent.tunnel", *routes])
         log = self.state / "kubectl.log"
         local_forwarder = ChildProcess(
-            [sys.executable, "-m", forwarder.MODULE_NAME, forwarder.EXIT_WITH_STDIN, json.dumps(tunnel_command), *map(str, ports)],
+            [sys.executable, "-m", forwarder.MODULE_NAME, forwarder.EXIT_WITH_STDIN_OPTION, json.dumps(tunnel_command), *map(str, ports)],
             log,
             self.context.env,
         )
@@ -102,6 +102,6 @@ class ExistingCluster(PlatformCluster):
         self._coordinator.close()
 
 
-def open_to_heal(name: str, files: str, server: str) -> ExistingCluster:
+def open_for_watchdog(name: str, files: str, server: str) -> ExistingCluster:
     """Open the cluster of the `Context` with these fields. The watchdog process calls this."""
     return ExistingCluster(Context(name, files, server), Installation("", ""))

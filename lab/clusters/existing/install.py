@@ -72,7 +72,8 @@ def install(progress: Progress, cluster: ExistingCluster, pull_secret: str | Non
     }
     with contextlib.closing(cluster.kube()) as kube:
         if (previous := kube.find(f"{PATH_BY_KIND['ConfigMap']}/{INSTALLATION_CONFIGMAP}")) and previous["data"] != record:
-            overlays.record_applied(kube, overlays.CHANGE_UNFINISHED)  # The next reset applies the platform again, with the new settings.
+            # The next reset applies the platform again, with the new settings.
+            overlays.record_applied(kube, overlays.UNFINISHED_ANNOTATION_VALUE)
         objects = [manifests.v1_object("ConfigMap", INSTALLATION_CONFIGMAP, data=record)]
         if pull_secret:
             content = {".dockerconfigjson": pull_secret}

@@ -27,7 +27,7 @@ from lab.platform.recreate import needs_recreate
 from lab.platform.reset import await_steady, unready_nodes
 from lab.platform.wait import wait_until
 
-READY_ALLOWED_S = 180.0
+READY_TIMEOUT_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
 API_POLL_S = 1.0
 """The API server answers about 20 s after kind starts, and is polled at this interval until then."""
@@ -73,7 +73,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
             applied = "" if why else overlays.read_applied_annotation(kube)
-        if why or applied == overlays.CHANGE_UNFINISHED:
+        if why or applied == overlays.UNFINISHED_ANNOTATION_VALUE:
             return recreate(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
         cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
         return False
@@ -81,7 +81,7 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     first = first or FirstWorkload(overlays.Overlay.from_experiment(load_experiment("cascade")))
     create_with_manifests(progress, cluster, runtime or CONTAINERD, first)
     with contextlib.closing(cluster.kube()) as kube, with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
-        wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_ALLOWED_S)
+        wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_TIMEOUT_S)
         kube.scale("app", first.pods)  # Pods that are scheduled earlier would crowd the nodes that are Ready first.
         with with_higher_cpu_weight(cluster.docker, _first_pod_node(progress, cluster, kube)):
             await_steady(cluster, kube, progress, first.pods, first.overlay)
@@ -205,9 +205,9 @@ def _apply_manifests(kubeconfig: Path, first: FirstWorkload) -> None:
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
-    shell.run([*kubectl, *patch], timeout_s=READY_ALLOWED_S)
+    shell.run([*kubectl, *patch], timeout_s=READY_TIMEOUT_S)
     shell.run(
-        [*kubectl, "apply", "--server-side", "-k", str(overlays.write_kustomization(first.overlay, pods=1))], timeout_s=READY_ALLOWED_S
+        [*kubectl, "apply", "--server-side", "-k", str(overlays.write_kustomization(first.overlay, pods=1))], timeout_s=READY_TIMEOUT_S
     )
 
 
@@ -219,5 +219,5 @@ def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str
         nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(label_selector("app")) if "nodeName" in pod["spec"])
         return None if nodes else "none yet"
 
-    wait_until(progress, cluster.clock, "a node for the first workload pod", check, READY_ALLOWED_S)
+    wait_until(progress, cluster.clock, "a node for the first workload pod", check, READY_TIMEOUT_S)
     return nodes.pop()

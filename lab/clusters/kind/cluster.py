@@ -25,7 +25,7 @@ from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime, runtime_of_image
 from lab.platform.cluster import ManagedCluster
 
-CREATE_ALLOWED_S = 300.0
+CREATE_TIMEOUT_S = 300.0
 """Seven nodes take 40 s on 2 idle cores, and four times as long on a busy machine."""
 AGENTS_NODE_PORT = 30501
 """This is the NodePort of the service for the pods' Consul agents (manifests/workload)."""
@@ -90,12 +90,12 @@ class KindCluster(ManagedCluster):
         config = self.config.with_runtime(runtime).with_counters(self.docker.counters_folder()).write()
         # With any such variable kind adds its own exceptions to the proxies that the docker command gives to every container.
         direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.LAB_ADDRESS_RANGE]))
-        with progress.step(f"kind create cluster {self.name}", CREATE_ALLOWED_S) as step:
-            step.say(f"log {log}")
+        with progress.step(f"kind create cluster {self.name}", CREATE_TIMEOUT_S) as step:
+            step.set_detail(f"log {log}")
             try:
                 shell.run(
                     [require_kind_binary(), "create", "cluster", "--config", str(config), "--kubeconfig", str(self.kubeconfig)],
-                    timeout_s=CREATE_ALLOWED_S,
+                    timeout_s=CREATE_TIMEOUT_S,
                     log=log,
                     env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": bridge, "NO_PROXY": direct},
                 )

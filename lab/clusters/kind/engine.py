@@ -37,10 +37,10 @@ NETWORK_POOL = "base=198.19.184.0/21,size=24"
 PARENT_CGROUP = "docker"
 """dockerd leaves this parent cgroup behind (Docker's reference, dockerd, "Default cgroup parent")."""
 
-READY_S_MAX = 60.0
+START_TIMEOUT_S = 60.0
 """dockerd answers after 1 to 3 s, but much later on a busy disk."""
 
-STOP_S_MAX = 40.0
+STOP_TIMEOUT_S = 40.0
 """dockerd gives containers 15 s to stop, and then kills them."""
 
 
@@ -86,9 +86,9 @@ def stop_own_engine(progress: Progress, clock: Clock | None = None) -> bool:
     pid = own_dockerd_pid()
     if pid is None and (os.geteuid() != 0 or not ENGINE_RUN_FOLDER.exists()):
         return False
-    with progress.step("Stopping the lab's own container engine", STOP_S_MAX) as step:
+    with progress.step("Stopping the lab's own container engine", STOP_TIMEOUT_S) as step:
         if pid is not None:
-            step.say(f"dockerd, pid {pid}")
+            step.set_detail(f"dockerd, pid {pid}")
             _stop_daemons(pid, clock or SystemClock())
         _remove_leftovers()
     return pid is not None
@@ -147,10 +147,10 @@ def _start_own_engine(progress: Progress, clock: Clock) -> Engine:
     (ENGINE_RUN_FOLDER / "dockerd.pid").unlink(missing_ok=True)  # dockerd does not start if another program has this pid now
     if not (ENGINE_RUN_FOLDER / "before.json").exists():  # After a killed engine, keep the state from before its start.
         write_atomically(ENGINE_RUN_FOLDER / "before.json", json.dumps(firewall.read_network_settings()))
-    with progress.step("Starting the lab's own container engine", READY_S_MAX) as step:
-        step.say(f"log {log}")
+    with progress.step("Starting the lab's own container engine", START_TIMEOUT_S) as step:
+        step.set_detail(f"log {log}")
         pid = shell.spawn(_dockerd_command(), log=log)
-        end_s = clock.now_s() + READY_S_MAX
+        end_s = clock.now_s() + START_TIMEOUT_S
         while clock.now_s() < end_s:
             if ping(DEFAULT_HOST) == "answers":
                 return Engine(DEFAULT_HOST, ours=True)
@@ -185,13 +185,13 @@ def _stop_daemons(pid: int, clock: Clock) -> None:
     for sign in (signal.SIGTERM, signal.SIGKILL):
         for daemon in pids if sign == signal.SIGKILL else [pid]:
             _signal_if_running(daemon, sign)
-        end_s = clock.now_s() + STOP_S_MAX
+        end_s = clock.now_s() + STOP_TIMEOUT_S
         while clock.now_s() < end_s and any(_is_running(daemon) for daemon in pids):
             clock.sleep(0.1)
         if not any(_is_running(daemon) for daemon in pids):
             return
     raise Unavailable(
-        f"end the container engine, pid {pid}", f"still running {STOP_S_MAX:.0f} s after SIGKILL", f"ps -o pid,stat,wchan,args -p {pid}"
+        f"end the container engine, pid {pid}", f"still running {STOP_TIMEOUT_S:.0f} s after SIGKILL", f"ps -o pid,stat,wchan,args -p {pid}"
     )
 
 

@@ -109,13 +109,13 @@ class ClusterGroup(KindCluster):
                 self.clock,
                 "all nodes to be Ready",
                 lambda: ", ".join(filter(None, map(reset.unready_nodes, kubes))) or None,
-                bring_up.READY_ALLOWED_S,
+                bring_up.READY_TIMEOUT_S,
             )
             for index, kube in enumerate(kubes):
                 kube.scale(further_clusters.DEPLOYMENT if index else "app", pods_each)
             reset.await_steady(self.members[0], kubes[0], progress, pods_each, overlay)
             title = "the pods and gossip pools of the further clusters"
-            wait_until(progress, self.clock, title, lambda: self._describe_unready(kubes, pods_each), reset.SETTLE_ALLOWED_S)
+            wait_until(progress, self.clock, title, lambda: self._describe_unready(kubes, pods_each), reset.SETTLE_TIMEOUT_S)
 
     def _describe_unready(self, kubes: Sequence[Kube], pods_each: int) -> str | None:
         """Describe the first further cluster that lacks its Consul server, a pod, or a pool of exactly its agents and that server."""

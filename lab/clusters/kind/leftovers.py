@@ -31,7 +31,7 @@ def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
         clusters: the lab's cluster, and its possible neighbours; none if no engine is running.
         run_is_alive: a run is active, so its watchdog, load and small clusters are not leftovers.
     """
-    faults = [entry.fault for entry in Ledger(paths.LEDGER).open_entries()]
+    faults = [entry.fault for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries()]
     if not clusters:
         return Status([], faults, _list_state_folder())
     docker = clusters[0].docker

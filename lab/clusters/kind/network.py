@@ -17,7 +17,7 @@ GATEWAY = "198.19.176.1"
 """The engine's machine has this address on the bridge."""
 NODE_PREFIX_LENGTH = 24
 """This allows 254 pods per node, which is Kubernetes' default for IPv4 (`--node-cidr-mask-size`)."""
-ROUTES_ALLOWED_S = 60.0
+ROUTES_TIMEOUT_S = 60.0
 """Adding routes takes milliseconds on an idle machine, and seconds while all nodes boot on 2 cores."""
 CNI_CONFIG_FILE = "/etc/cni/net.d/10-lab.conflist"
 
@@ -50,7 +50,7 @@ def configure_nodes(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[s
     def one(node: str) -> None:
         routes = [f"ip route replace unreachable {services}"]
         routes += [f"ip route replace {cidr} via {addresses[other]}" for other, cidr in cidrs.items() if other != node]
-        nodes.shell(node, "\n".join(routes), timeout_s=ROUTES_ALLOWED_S)
+        nodes.shell(node, "\n".join(routes), timeout_s=ROUTES_TIMEOUT_S)
         nodes.write(node, CNI_CONFIG_FILE, cni_config(cidrs[node]))
 
     in_parallel(cidrs, one)
@@ -59,13 +59,13 @@ def configure_nodes(nodes: Nodes, addresses: Mapping[str, str], cidrs: Mapping[s
 def add_routes(nodes: Nodes, names: Sequence[str], gateways: Mapping[str, str]) -> None:
     """Add routes to these nodes, in parallel: for each address range, its gateway on the bridge. Idempotent."""
     script = "\n".join(f"ip route replace {cidr} via {address}" for cidr, address in gateways.items())
-    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_ALLOWED_S))
+    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_TIMEOUT_S))
 
 
 def remove_routes(nodes: Nodes, names: Sequence[str], cidrs: Sequence[str]) -> None:
     """Remove routes from these nodes. Idempotent."""
     script = "\n".join(f"ip route del {cidr} 2>/dev/null || true" for cidr in cidrs)
-    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_ALLOWED_S))
+    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=ROUTES_TIMEOUT_S))
 
 
 def cni_config(cidr: str) -> str:

@@ -20,7 +20,7 @@ from lab.experiments.runtime import NodeRuntime
 LOADED_IMAGES_FOLDER = "/run/lab-images"
 """This folder in each node records the id of each loaded image, so that a rebuilt image is noticed. It is in memory, so a reboot empties
 it."""
-IMPORT_ALLOWED_S = 180.0
+IMPORT_TIMEOUT_S = 180.0
 """Importing 200 MB takes 3 s on an idle machine, and a minute for six nodes on two busy cores."""
 PARALLEL_IMPORTS = 2
 """This many nodes import at the same time, because hashing and unpacking use a core each."""
@@ -53,14 +53,14 @@ def load_into_nodes(progress: Progress, nodes: Nodes, runtimes: Mapping[str, Nod
         return []
     paths.STATE.mkdir(parents=True, exist_ok=True)
     with (
-        progress.step(f"Loading {image.tag} into {len(missing_on)} nodes", IMPORT_ALLOWED_S) as step,
+        progress.step(f"Loading {image.tag} into {len(missing_on)} nodes", IMPORT_TIMEOUT_S) as step,
         tempfile.TemporaryDirectory(dir=paths.STATE, prefix="image-") as folder,
         ThreadPoolExecutor(PARALLEL_IMPORTS) as pool,
     ):
         archive = Path(folder) / "image.tar"
-        step.say("writing the archive")
-        shell.run(["docker", "save", "--output", str(archive), image.tag], timeout_s=IMPORT_ALLOWED_S)
-        step.say(", ".join(missing_on))
+        step.set_detail("writing the archive")
+        shell.run(["docker", "save", "--output", str(archive), image.tag], timeout_s=IMPORT_TIMEOUT_S)
+        step.set_detail(", ".join(missing_on))
         for done in [pool.submit(_import_image, nodes, (node, runtimes[node]), image, archive) for node in missing_on]:
             done.result()
     return missing_on
@@ -76,7 +76,7 @@ def _import_image(nodes: Nodes, to: tuple[str, NodeRuntime], image: EngineImage,
     node, runtime = to
     shell.run(
         ["docker", "exec", "--interactive", node, *runtime.import_command],
-        timeout_s=IMPORT_ALLOWED_S,
+        timeout_s=IMPORT_TIMEOUT_S,
         stdin=archive,
     )
     names = nodes.run(node, runtime.listing, timeout_s=EXEC_TIMEOUT_S).output.split()

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lab.checkers.blast_radius import GAP_S, BlastRadius, ClusterResult
+from lab.checkers.blast_radius import POD_DOWN_AFTER_S, BlastRadius, ClusterResult
 from lab.core.formatting import number, short_node
 from lab.report.run.chain import TimeAxis
 
@@ -10,7 +10,8 @@ from lab.report.run.chain import TimeAxis
 def describe_blast_radius(radius: BlastRadius) -> str:
     """Return one sentence on the pods that were down, and on the lost nodes and the recovery of each cluster."""
     place = "one large cluster" if len(radius.clusters) == 1 else f"{len(radius.clusters)} small clusters"
-    down = f"{radius.pods_down} of {radius.pods} pods ({number(radius.pods_down_share, 'share')}) did not answer for over {GAP_S:.0f} s"
+    down_share = number(radius.pods_down_share, "share")
+    down = f"{radius.pods_down} of {radius.pods} pods ({down_share}) did not answer for over {POD_DOWN_AFTER_S:.0f} s"
     not_hit = (
         f"{radius.pods_not_hit_down} of the {radius.pods_not_hit} that no fault hit" if radius.pods_not_hit else "the fault hit all pods"
     )

@@ -10,7 +10,7 @@ from lab.report.run.pod_moves import NodeLoss, describe_losses, find_node_losses
 
 PENDING_ROW = "Pending"
 ROW_HEIGHT_PX = 40
-SAME_WAVE_S = 5.0
+MOVE_GROUPING_WINDOW_S = 5.0
 """Moves between the same two rows within this time share an arrow. A pod that waits longer for a node passes through `PENDING_ROW`."""
 
 
@@ -45,7 +45,7 @@ def _group_into_waves(losses: Sequence[NodeLoss]) -> list[tuple[float, str, str,
     """Return the time, the two rows and the number of pods of each arrow."""
     waves: list[tuple[float, str, str, int]] = []
     for source, target, at_s in sorted(_moves_between_rows(losses)):
-        if waves and waves[-1][1:3] == (source, target) and at_s - waves[-1][0] <= SAME_WAVE_S:
+        if waves and waves[-1][1:3] == (source, target) and at_s - waves[-1][0] <= MOVE_GROUPING_WINDOW_S:
             waves[-1] = (*waves[-1][:3], waves[-1][3] + 1)
         else:
             waves.append((at_s, source, target, 1))
@@ -55,7 +55,7 @@ def _group_into_waves(losses: Sequence[NodeLoss]) -> list[tuple[float, str, str,
 def _moves_between_rows(losses: Sequence[NodeLoss]) -> Iterator[tuple[str, str, float]]:
     for loss in losses:
         for pod in loss.replacements:
-            has_waited = pod.scheduled_at_s - pod.created_at_s > SAME_WAVE_S if pod.node else pod.was_unschedulable
+            has_waited = pod.scheduled_at_s - pod.created_at_s > MOVE_GROUPING_WINDOW_S if pod.node else pod.was_unschedulable
             if has_waited:
                 yield short_node(loss.node), PENDING_ROW, pod.created_at_s
             if pod.node:

@@ -21,12 +21,12 @@ from lab.report.events import describe_event
 from lab.report.run.chain import name_preceding_link
 from lab.report.run.pod_moves import describe_losses, find_node_losses
 
-REPORTED_WITHIN_S = 1.0
+EVENT_DELAY_S_MAX = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""
 BACKLOG_SERIES = "log_backlog_bytes"
 
 
-EVIDENCE_WITHIN_S = 30.0
+EVIDENCE_DELAY_S_MAX = 30.0
 """The sample that shows a link comes at most this long after it fired, which is three intervals of the slowest probe."""
 
 
@@ -116,7 +116,7 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     if result.after is not None:
         answer += f", {result.lag_s or 0:+.1f} s after {name_preceding_link(result, verdict.links)} ({verdict.link(result.after).title})"
     answer += f": {result.reason}"
-    if shown and (late_s := shown.at_s - result.fired_at_s) > REPORTED_WITHIN_S:
+    if shown and (late_s := shown.at_s - result.fired_at_s) > EVENT_DELAY_S_MAX:
         answer += f". A link dates from the start of its condition; the first sample that proves it came {seconds(late_s)} later"
     return Explanation(question, answer, cause_chain(history, shown) if shown else ())
 
@@ -176,7 +176,7 @@ def _evidence_of_cause(history: History, verdict: Verdict, result: LinkResult) -
 def _first_problem(history: History, name: str) -> Event | None:
     """Return the first problem of an object. The change itself is preferred to the Kubernetes event about it."""
     problems = list(_problem_events(history, name))
-    changes = (event for event in problems if event.kind != "kube_event" and event.at_s <= problems[0].at_s + REPORTED_WITHIN_S)
+    changes = (event for event in problems if event.kind != "kube_event" and event.at_s <= problems[0].at_s + EVENT_DELAY_S_MAX)
     return next(changes, problems[0] if problems else None)
 
 
@@ -200,7 +200,7 @@ def evidence_event(history: History, result: LinkResult) -> Event | None:
     shown = [
         event
         for event in history.events
-        if at_s - TIME_TOLERANCE_S <= event.at_s <= at_s + EVIDENCE_WITHIN_S and _is_evidence_for(event, names, nodes)
+        if at_s - TIME_TOLERANCE_S <= event.at_s <= at_s + EVIDENCE_DELAY_S_MAX and _is_evidence_for(event, names, nodes)
     ]
     matching = [event for event in shown if event.kind == "sample" and _meets_condition(event, result)]
     return min(matching or shown, key=lambda event: (round(event.at_s, 2), -_sample_severity(event), event.seq), default=None)

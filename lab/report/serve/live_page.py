@@ -86,7 +86,7 @@ class LivePage:
             return len(self._polled_at_s)
 
     def _refresh_page_and_update(self, now_s: float) -> None:
-        """Bring the page and the update up to date, at most once a second."""
+        """Render the live page and the JSON that browsers poll for, at most once a second."""
         if self._report or int(now_s) == self._second:
             return
         run = self._run

@@ -13,9 +13,9 @@ from typing import Literal
 
 CANDIDATE_STEP_FACTOR = 1.09
 """Neighbouring candidates differ by this factor, which is finer than runs can tell apart."""
-OUTSIDE_STEPS = 8
+STEPS_OUTSIDE_RANGE = 8
 """Candidates reach a factor of 2 beyond each end of the range."""
-WEIGHT_OUTSIDE, WEIGHT_FAR = 0.25, 0.1
+PRIOR_OUTSIDE_RANGE, PRIOR_FAR_FROM_HINT = 0.25, 0.1
 """Candidates outside the range, and those far from the simulator's hint, start with these weights. All others start with 1."""
 OUTLIER_SHARE, NOISE_LOG2 = 0.03, 0.2
 """This share of the runs is assumed to be outliers, and the others to have this standard deviation, in powers of two. With these values, a
@@ -89,7 +89,7 @@ def estimate_threshold(axis: SearchAxis, outcomes: Sequence[tuple[float, bool]],
         outcomes: the value of each run, and whether it was harmful.
         hint: the simulator's estimate of the threshold.
     """
-    steps = range(-OUTSIDE_STEPS, axis.steps + OUTSIDE_STEPS + 1)
+    steps = range(-STEPS_OUTSIDE_RANGE, axis.steps + STEPS_OUTSIDE_RANGE + 1)
     weights = [_prior_weight(axis, step, hint) for step in steps]
     for value, harmed in outcomes:
         likelihoods = [_harm_probability(axis.step_of_value(value) - step) for step in steps]
@@ -117,8 +117,10 @@ def runs_needed(axis: SearchAxis, edge: float, hint: float | None = None) -> int
 def _prior_weight(axis: SearchAxis, step: int, hint: float | None) -> float:
     """Return the starting weight of the candidate at this step."""
     if hint is None:
-        return 1.0 if 0 <= step <= axis.steps else WEIGHT_OUTSIDE
-    return 1.0 if abs(step - axis.step_of_value(hint)) * math.log(CANDIDATE_STEP_FACTOR) <= math.log(HINT_TOLERANCE) else WEIGHT_FAR
+        return 1.0 if 0 <= step <= axis.steps else PRIOR_OUTSIDE_RANGE
+    return (
+        1.0 if abs(step - axis.step_of_value(hint)) * math.log(CANDIDATE_STEP_FACTOR) <= math.log(HINT_TOLERANCE) else PRIOR_FAR_FROM_HINT
+    )
 
 
 def _harm_probability(steps: float) -> float:

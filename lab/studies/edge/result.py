@@ -68,7 +68,7 @@ class SearchResult:
         return sorted(outcomes, key=lambda outcome: (self.axis.step_of_value(outcome[0]), not outcome[1]))
 
     def estimate(self, link: int) -> ThresholdEstimate:
-        """Estimate the value at which the link fires in half of the runs. Only the hint for lost nodes is used, as runs test no other."""
+        """Estimate the value at which the link fires in half of the runs. The simulator's hint is used only for lost nodes."""
         return estimate_threshold(self.axis, self.outcomes(link), self.hints.get(link) if link == NODES_LOST_LINK else None)
 
     @property

@@ -71,11 +71,11 @@ class _Bisection:
                 continue
             if not (estimated := self.search.estimate(link)).converged:
                 return self.spec.rounded(estimated.next)
-            if link == NODES_LOST_LINK and (value := self._below_first_loss()):
+            if link == NODES_LOST_LINK and (value := self._value_below_first_loss()):
                 return value
         return None
 
-    def _below_first_loss(self) -> float | None:
+    def _value_below_first_loss(self) -> float | None:
         """Return a value that narrows the gap below the first loss, if it is wide. An outlier can leave such a gap."""
         axis, survived, first_loss = self.spec.axis, self.search.survived, self.search.first_loss
         if first_loss is None or axis.step_of_value(first_loss) <= 0:
@@ -137,7 +137,7 @@ def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: L
     with console.step(f"Simulating {spec.plan.experiment}", TIMEOUT_S) as step:
 
         def execute(run: PlannedRun, value: float) -> Trial:
-            step.say(run.variant.title)
+            step.set_detail(run.variant.title)
             study.verify_and_record_inputs()
             return Trial(value, simulate_and_store(folder, run, spec.experiment(run.variant, run.round)))
 

@@ -57,7 +57,7 @@ def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | N
                         failures[run] = f"{', '.join((*run.variant.settings, f'seed={pending[run].seed}'))}: {result}"
                     else:
                         _store_simulated_run(study.folder, run, result)
-                    step.say(f"{done} of {len(pending)}")
+                    step.set_detail(f"{done} of {len(pending)}")
     finally:
         finished = _write_results(study, runs)
     console.line(format_table_and_paths(study.folder), *failures.values())

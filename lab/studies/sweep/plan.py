@@ -111,7 +111,7 @@ def parse_variants(varied: Sequence[str], arms: Sequence[str] = ()) -> list[Vari
     axes: list[list[str]] = []
     for text in varied:
         field, equals, listed = text.partition("=")
-        values = [value.strip() for value in _rejoin_brackets(listed.split(","), ",")]
+        values = [value.strip() for value in _rejoin_bracketed_parts(listed.split(","), ",")]
         if not equals or not field.strip() or not all(values) or parse_location(field) in used_fields:
             raise Refused(f"use --vary {text}", "it is not FIELD=VALUE,VALUE with each field once", "--vary consul.version=1.2.2,1.2.3")
         used_fields.add(parse_location(field))
@@ -133,7 +133,7 @@ def _parse_arm(text: str) -> Variant:
     if not name.strip() or "=" in name:
         raise Refused(action, "it is not NAME: FIELD=VALUE FIELD=VALUE", example)
     try:
-        settings = _rejoin_brackets(shlex.split(rest), " ")
+        settings = _rejoin_bracketed_parts(shlex.split(rest), " ")
     except ValueError as error:
         raise Refused(action, "a quote is not closed", example) from error
     if malformed := [setting for setting in settings if not re.match("[^=]+=", setting)]:
@@ -141,7 +141,7 @@ def _parse_arm(text: str) -> Variant:
     return Variant((), name.strip(), tuple(settings))
 
 
-def _rejoin_brackets(parts: Iterable[str], separator: str) -> list[str]:
+def _rejoin_bracketed_parts(parts: Iterable[str], separator: str) -> list[str]:
     """Undo the splits that fell inside a YAML list or mapping, such as `[a, b]`."""
     joined: list[str] = []
     for part in parts:

@@ -60,14 +60,14 @@ def test_the_deployer_is_created_even_if_approle_is_already_enabled(server, vaul
         "GET /v1/auth/approle/role/deployer/role-id": (200, {"data": {"role_id": "r"}}),
         "POST /v1/auth/approle/role/deployer/secret-id": (200, {"data": {"secret_id": "s"}}),
     }
-    deployer = vault.make_deployer(ROOT)
+    deployer = vault.create_deployer_role(ROOT)
     assert (deployer.role_id.get_secret_value(), deployer.secret_id.get_secret_value()) == ("r", "s")
 
 
 def test_an_auth_method_that_is_refused_for_another_reason_is_a_failure(server, vault):
     server.routes["POST /v1/sys/auth/approle"] = (403, {"errors": ["permission denied"]})
     with pytest.raises(Unavailable, match="permission denied"):
-        vault.make_deployer(ROOT)
+        vault.create_deployer_role(ROOT)
 
 
 @pytest.mark.parametrize(("answer", "cause"), [((307, b""), "307 "), (b"the-token", "200 without JSON"), (silent, "timed out after 0.1 s")])

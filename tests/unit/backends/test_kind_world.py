@@ -79,7 +79,7 @@ class Machine(FakeDocker):
 def start(monkeypatch, tmp_path):
     """Return a function that prepares a run on a machine, up to its steady phase."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
-    monkeypatch.setattr(adapt, "_under_load", lambda *_: nullcontext())
+    monkeypatch.setattr(adapt, "_with_steady_load", lambda *_: nullcontext())
     monkeypatch.setattr(prepare, "build_images", lambda *_: None)
 
     def start(machine, *settings, name="cascade", given=None):

@@ -23,7 +23,7 @@ def test_the_reaper_heals_first_with_a_time_limit(heals: bool, monkeypatch: pyte
     monkeypatch.setattr(reaper, "Ledger", lambda _: ledger)
     monkeypatch.setattr(reaper, "take_lab_down", lambda _, engine_too: told.append((clock.now_s() - begun_s, engine_too)))
     reaper.remove_lab_when_healed(clock, engine_too=False)
-    assert told == [(5 if heals else reaper.HEAL_ALLOWED_S, False)]
+    assert told == [(5 if heals else reaper.HEAL_TIMEOUT_S, False)]
 
 
 @pytest.mark.parametrize(("is_up", "keep"), [(True, False), (False, True)])

@@ -66,7 +66,7 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
         ("", None, "consul"),
         ('{"vault": "raft"}', None, "raft"),
         ("", "12 of 40 pods not ready", "renew: 12 of 40 pods not ready"),
-        (overlays.CHANGE_UNFINISHED, None, "renew: a change of its manifests was interrupted"),
+        (overlays.UNFINISHED_ANNOTATION_VALUE, None, "renew: a change of its manifests was interrupted"),
     ],
 )
 def test_vault_is_unsealed_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):

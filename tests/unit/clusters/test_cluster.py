@@ -148,14 +148,14 @@ def test_ids_are_looked_up_again_after_a_cluster_was_removed(docker):
 )
 def test_a_neighbour_without_a_run_is_left_over(monkeypatch, tmp_path, here, alive, running, left):
     monkeypatch.setattr(paths, "STATE", tmp_path / "none")
-    monkeypatch.setattr(paths, "LEDGER", tmp_path / "ledger.jsonl")
+    monkeypatch.setattr(paths, "FAULT_LEDGER_FILE", tmp_path / "ledger.jsonl")
     monkeypatch.setattr(local_processes, "find_by_command_line", lambda _: {})  # a run of this machine's lab may be active
     found = leftovers.read_status(clusters(FakeDocker(*here)), alive)
     assert (list(found.clusters), list(found.leftovers)) == (running, left)
 
 
 def test_background_processes_are_left_over_without_a_run(monkeypatch, tmp_path):
-    monkeypatch.setattr(paths, "LEDGER", tmp_path / "ledger.jsonl")
+    monkeypatch.setattr(paths, "FAULT_LEDGER_FILE", tmp_path / "ledger.jsonl")
     load = str(paths.project() / "loadtests" / "steady.py")
     there = {
         7: ["python", "-m", "lab.runner.watchdog"],

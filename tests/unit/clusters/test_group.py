@@ -12,7 +12,7 @@ from lab.clusters.kind.config import group_configs, main_config
 from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
 from lab.core.errors import Aborted, Refused
-from lab.experiments.clusters import FIXED_FIELDS
+from lab.experiments.clusters import UNSUPPORTED_FIELDS
 from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key, iter_settings
 from lab.platform import caps
@@ -120,7 +120,7 @@ def test_settings_that_would_make_the_clusters_unequal_are_refused(setting, mess
 
 
 def test_all_fixed_fields_exist():
-    assert set(FIXED_FIELDS) <= {setting.path for setting in iter_settings(SPLIT)}
+    assert set(UNSUPPORTED_FIELDS) <= {setting.path for setting in iter_settings(SPLIT)}
 
 
 def test_simulator_and_existing_clusters_refuse_several_clusters():

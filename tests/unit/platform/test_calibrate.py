@@ -4,7 +4,7 @@ import pytest
 
 from lab.core.errors import Aborted
 from lab.core.nodes import CpuCounters
-from lab.platform.calibrate import SETTLE_ALLOWED_S, await_idle, measure_steady_cpu
+from lab.platform.calibrate import SETTLE_TIMEOUT_S, await_idle, measure_steady_cpu
 from lab.platform.caps import CpuCaps
 from tests.fakes import FakeClock, FakeProgress
 
@@ -47,5 +47,5 @@ def test_await_idle_waits_until_the_use_no_longer_falls():
 def test_a_node_that_needs_nearly_all_of_its_cap_is_not_idle():
     with pytest.raises(Aborted, match=r"two uses 0.300 of 0.330 cores"):
         await_idle(cluster := Cluster(), FakeProgress(), CpuCaps(0.33, 0.3, 2))
-    assert SETTLE_ALLOWED_S <= cluster.elapsed_s < 2 * SETTLE_ALLOWED_S
+    assert SETTLE_TIMEOUT_S <= cluster.elapsed_s < 2 * SETTLE_TIMEOUT_S
     await_idle(Cluster(), FakeProgress(), CpuCaps(0.34, 0.3, 2))

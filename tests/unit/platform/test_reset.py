@@ -96,7 +96,7 @@ def test_an_interrupted_change_of_the_overlay_is_repeated(cluster, kube, monkeyp
     monkeypatch.setattr(shell, "run", silent)
     with pytest.raises(Unavailable):
         fresh(cluster, consul="1.2.3")
-    assert overlays.read_applied_annotation(kube) == overlays.CHANGE_UNFINISHED
+    assert overlays.read_applied_annotation(kube) == overlays.UNFINISHED_ANNOTATION_VALUE
 
 
 @pytest.mark.parametrize(

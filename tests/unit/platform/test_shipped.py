@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import project
 from lab.experiments.experiment import Workload
-from lab.platform.shipped import Arrivals, TopicFollower
+from lab.platform.shipped import LineArrivals, TopicFollower
 from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeClock
 from tests.topics import FakeTopics, batch, line
@@ -24,7 +24,7 @@ RECORDED = sorted((Path(__file__).parents[2] / "recorded" / "batches").glob("*.b
 
 
 def counted(*fetches):
-    arrivals = Arrivals()
+    arrivals = LineArrivals()
     for raw in fetches:
         arrivals.add(raw, 0.0)
     return arrivals
@@ -112,12 +112,12 @@ def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_
 
 BENCHMARK = """
 import resource, time
-from lab.platform.shipped import Arrivals
+from lab.platform.shipped import LineArrivals
 from lab.workload.accounting import account
 from tests.topics import batch, line
 
 template = b"".join(batch([line("app-7c9d8b6f5-#####", seq) for seq in range(first, first + 100)]) for first in range(1, 8001, 100))
-arrivals, took_s = Arrivals(), 0.0
+arrivals, took_s = LineArrivals(), 0.0
 for pod in range(1250):
     raw = template.replace(b"#####", b"%05d" % pod)
     begun_s = time.process_time()

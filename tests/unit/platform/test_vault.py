@@ -39,7 +39,7 @@ class FakeVault:
             raise Unavailable("unseal", "400 Vault is not initialized")
         self.sealed = key != self.key
 
-    def make_deployer(self, root):
+    def create_deployer_role(self, root):
         assert (root.get_secret_value(), self.leads) == ("root", True)
         return AppRoleCredentials(role_id=SecretStr("role"), secret_id=SecretStr(uuid4().hex))
 

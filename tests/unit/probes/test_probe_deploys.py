@@ -6,7 +6,7 @@ import pytest
 from probe_fakes import over_time, sampled
 
 from lab.probes.deploys import STEPS, DeployProbe
-from lab.probes.vault import NO_CREDENTIALS
+from lab.probes.vault import NO_CREDENTIALS_REASON
 from tests.fakes import silent
 
 
@@ -42,7 +42,7 @@ def test_a_deploy_is_timed_to_its_first_answer_and_leaves_nothing(clock, lag_s, 
     platform = Platform(clock, lag_s)
     assert (sampled(platform.probe)["deploy_ms canary"], platform.tokens, platform.instances) == (result, set(), {})
     platform.probe.deployer = None
-    assert sampled(platform.probe) == {"deploy_ms canary": NO_CREDENTIALS}
+    assert sampled(platform.probe) == {"deploy_ms canary": NO_CREDENTIALS_REASON}
 
 
 @pytest.mark.parametrize(("step", "call"), list(zip(STEPS, ("login", "register", "serves_canary", "deregister", "revoke"), strict=True)))

@@ -8,7 +8,7 @@ from probe_fakes import answers, over_time, sampled
 from lab.adapters.vault import Health
 from lab.probes import consul, lb
 from lab.probes.kafka import KafkaProbe
-from lab.probes.vault import NO_CREDENTIALS, vault_health, vault_logins
+from lab.probes.vault import NO_CREDENTIALS_REASON, vault_health, vault_logins
 from tests.fakes import silent
 
 
@@ -70,4 +70,4 @@ def test_logins_go_to_the_instances_in_turn_and_give_their_tokens_back(clock):
     probe = vault_logins([first, SimpleNamespace(name="b", login=lambda _: clock.sleep(0.25), revoke=silent)], "deployer", clock)
     assert [sampled(probe) for _ in range(3)] == [{"vault_login_ms a": 0}, {"vault_login_ms b": 250}, {"vault_login_ms a": "timed out"}]
     assert revoked == ["token"]
-    assert sampled(vault_logins([first], None, clock)) == {"vault_login_ms a": NO_CREDENTIALS}
+    assert sampled(vault_logins([first], None, clock)) == {"vault_login_ms a": NO_CREDENTIALS_REASON}

@@ -107,7 +107,7 @@ def test_shipper_without_a_readable_line_stops_the_steady_phase(clock, records, 
     context.topics.poll(1.0)
     assert not observation.logs_arrive(context, 5.0)
     with pytest.raises(Aborted, match=message):
-        observation.logs_arrive(context, observation.FIRST_LINE_ALLOWED_S)
+        observation.logs_arrive(context, observation.FIRST_LINE_TIMEOUT_S)
 
 
 @pytest.mark.parametrize(

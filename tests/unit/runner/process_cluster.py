@@ -16,10 +16,10 @@ class ProcessAgent(FakeAgent):
         os.kill(int(os.environ["CHILD"]), number)
         return 1
 
-    def process_states(self, nodes: Sequence[str], program: str) -> list[str]:
+    def read_process_states(self, nodes: Sequence[str], program: str) -> list[str]:
         stopped = psutil.Process(int(os.environ["CHILD"])).status() == psutil.STATUS_STOPPED
         self.frozen = {program} if stopped else set()
-        return super().process_states(nodes, program)
+        return super().read_process_states(nodes, program)
 
 
 def open_cluster() -> FakeCluster:

@@ -12,7 +12,7 @@ from lab.core.ledger import Ledger
 from lab.faults.pause_broker import PauseBroker
 from lab.history.history import History, HistoryWriter
 from lab.history.recorder import Recorder
-from lab.runner.injector import OVERDUE_S, FaultInjector
+from lab.runner.injector import WATCHDOG_GRACE_S, FaultInjector
 from lab.runner.interrupts import Interrupts
 from tests.fakes import FakeClock, FakeCluster, FakeWatchdog, silent
 
@@ -39,7 +39,7 @@ def test_the_undo_step_is_stored_from_before_injection_until_healing(parts: tupl
     agent.send_signal = look
     injector.inject(0, FAULT, 1040.0, 0)
     (entry,), held = seen[0]
-    assert (entry.id, entry.fault, entry.heal_by_s) == ("run/0", "pause-broker", 1040.0 + OVERDUE_S)
+    assert (entry.id, entry.fault, entry.heal_by_s) == ("run/0", "pause-broker", 1040.0 + WATCHDOG_GRACE_S)
     assert [(order["order"], order["number"]) for order in held["run/0"]] == [("send_signal", signal.SIGCONT)]
     assert agent.held == held
     assert injector.heal(0, None) is None

@@ -23,7 +23,7 @@ HERE = Path(__file__).parent
 
 @pytest.fixture(autouse=True)
 def broker(monkeypatch):
-    monkeypatch.setattr("lab.runner.watchdog_client.END_WITHIN_S", 60)
+    monkeypatch.setattr("lab.runner.watchdog_client.EXIT_TIMEOUT_S", 60)
     with subprocess.Popen(["sleep", "1000"]) as process:
         monkeypatch.setenv("CHILD", str(process.pid))
         monkeypatch.setenv("PYTHONPATH", f"{HERE}:{HERE.parents[2]}")

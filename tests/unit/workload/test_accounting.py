@@ -81,7 +81,7 @@ def test_count_waits_until_a_shipper_has_caught_up_or_stalled(sends, dropped, ba
 def test_gaps_of_a_shipper_that_is_still_filling_them_at_the_time_limit_are_not_lost():
     sends = [("logs", 0, [100]), *(("logs", 10 * seq, [seq]) for seq in range(1, 99))]
     lines, waited_s = count(delivered.count_arrived, sends, 100, shipper="syslog-ng")
-    assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, delivered.CATCH_UP_ALLOWED_S)
+    assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, delivered.CATCH_UP_TIMEOUT_S)
 
 
 def test_logs_that_an_earlier_run_left_on_the_node_are_neither_written_nor_lost():
