@@ -70,6 +70,7 @@ nav:
       - reference/verdict.md
       - reference/files.md
       - reference/exports.md
+      - reference/shipper-options.md
       - reference/parts.md
       - reference/gossip.md
       - Log burst: reference/log-burst.md
