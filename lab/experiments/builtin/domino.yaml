@@ -8,7 +8,7 @@ seed: 20190115
 
 # Its control is the same run without evictions: --set kubernetes.evict_pods=false
 steady_s: 20
-outage_s: 120     # The first node is lost after about 15 s, and a second one can follow 40 to 80 s later.
+outage_s: 150     # The first node is lost after about 13 s, and a second one can follow 60 to 80 s later.
 recovery_s: 0     # The recovery is not measured. To see it: --set recovery_s=90 --set metastable_after_s=60
 metastable_after_s: 0
 
@@ -28,9 +28,9 @@ faults:
   - fault: stress-node
     freeze_kubelet: true   # The node is then lost whatever its cap.
     inject_at_s: 0
-    heal_at_s: 120
+    heal_at_s: 150
 
-# The replacements of the evicted pods overload at least one other node. In the control, no other node is lost.
+# The nodes are close to their limit, so this does not happen in every run. docs/results.md has the counts.
 expected:
   verdict: deviated
   links: [2, 3, 4]
