@@ -13,6 +13,7 @@ CLUSTERS_MAX = 4
 """This is the upper limit of `clusters.count`."""
 CAPTION = (
     "Each figure: median over the runs, with its interval. A pod is down if it and its replacements answer no request for over 30 s. "
+    "Where a cluster has not recovered, the share of such pods is a lower bound. "
     "Recovery counts from the end of the steady phase; it is 0 s for an unaffected cluster, and `not seen` if the run ended first."
 )
 
