@@ -33,6 +33,9 @@ STEAL_TIME_SHARE_MAX = 0.1
 
 CAP_FACTOR_MAX = 6 / 5
 """An app node's cap may differ from the intended multiple of its steady use by this factor. A higher cap can prevent the cascade."""
+HEADROOM_SHARE_MIN = 1 / 3
+"""App nodes must have this share of their intended headroom, or they can fail without a fault. `CAP_FACTOR_MAX` does not catch that for
+a multiple near 1, because a node's use never exceeds its cap."""
 
 SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.2, 1 / 3
 """Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
@@ -230,11 +233,12 @@ def _wrong_cap_warnings(history: History, times: RunTimes) -> list[str]:
         return []
     multiple = cap / fmean(used)
     nodes_lost = first_loss_times_s(history, times).keys() - injected_nodes(history)
-    if multiple / asked >= 1 / CAP_FACTOR_MAX and (nodes_lost or multiple / asked <= CAP_FACTOR_MAX):
+    lowest = max(asked / CAP_FACTOR_MAX, 1 + HEADROOM_SHARE_MIN * (asked - 1))
+    if multiple >= lowest and (nodes_lost or multiple / asked <= CAP_FACTOR_MAX):
         return []
     return [
         (
-            f"an app node used {fmean(used):.3f} cores in the steady phase; its cap of {cap:g} cores is {multiple:.1f} times that "
+            f"an app node used {fmean(used):.3f} cores in the steady phase; its cap of {cap:g} cores is {multiple:.2f} times that "
             f"instead of {asked:g} times"
         )
     ]

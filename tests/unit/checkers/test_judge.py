@@ -46,6 +46,12 @@ def test_a_run_that_lost_nodes_is_warned_only_of_a_cap_that_was_too_low(cap_mult
     assert any("times that instead of" in warning for warning in story.verdict().warnings) == warned
 
 
+@pytest.mark.parametrize(("cap_multiple", "warned"), [(1.15, False), (1.06, True)])
+def test_a_cap_that_leaves_little_of_the_intended_headroom_gets_a_warning(cap_multiple, warned):
+    story = prepared(cap_multiple).asking(shape={"pods_weight": 96.0, "cap_multiple": 1.25})
+    assert any("times that instead of 1.25" in warning for warning in story.verdict().warnings) == warned
+
+
 def early_churn():
     return cascade().members(range(20), OUTAGE + 1, "left")
 
