@@ -14,6 +14,9 @@ from lab.core.paths import cache, project
 PROMTOOL = shutil.which("promtool", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'bin'}")
 SERIES = {
     'machine_cpu_cores{node="a",boot_id="1"}': "16x10",
+    'machine_cpu_cores{node="b",boot_id="2"}': "10x10",
+    'container_cpu_usage_seconds_total{node="a",id="/"}': "0+660x10",
+    'container_cpu_usage_seconds_total{node="b",id="/"}': "0+60x10",
     'container_cpu_usage_seconds_total{node="a",id="/system.slice/kubelet.service"}': "0+15x10",
     'container_cpu_usage_seconds_total{node="a",id="/system.slice/containerd.service"}': "0+15x10",
     'container_cpu_usage_seconds_total{node="a",id="/kubepods.slice"}': "0+600x10",
@@ -39,6 +42,7 @@ ANSWERS = [
     ("{}", 20),
     ("{}", 500),
     ("{}", 0.3),
+    ("{}", 1.2),  # The nodes use 12 cores, and 10 are left without the larger one.
 ]
 """These are the labels and values that the queries must return, in the order of the page."""
 
