@@ -49,6 +49,8 @@ def test_a_run_that_lost_nodes_is_warned_only_of_a_cap_that_was_too_low(cap_mult
 @pytest.mark.parametrize(("cap_multiple", "warned"), [(1.15, False), (1.06, True)])
 def test_a_cap_that_leaves_little_of_the_intended_headroom_gets_a_warning(cap_multiple, warned):
     story = prepared(cap_multiple).asking(shape={"pods_weight": 96.0, "cap_multiple": 1.25})
+    for node in NODES:
+        story = story.series("node_cpu_cores", node, constant(0.09), 2)
     assert any("times that instead of 1.25" in warning for warning in story.verdict().warnings) == warned
 
 
