@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.backends.existing import remote
 from lab.backends.existing import runner as existing_runner
-from lab.backends.kind import dry_run, prepare
+from lab.backends.kind import dry_run, local_lab, prepare
 from lab.backends.kind import runner as kind_runner
 from lab.checkers.verdict import Verdict
 from lab.clusters.existing.cluster import ExistingCluster
@@ -75,6 +75,7 @@ class ContainerRunner:
         if self._target:
             self._cluster = self._cleanup.enter_context(remote.deployed(self._target, experiments, self._console, runs_max))
         else:
+            local_lab.ensure_can_build(self._console)
             prepare.prebuild_images(self._console, experiments)
         self._experiments = experiments
 

@@ -99,6 +99,16 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
     bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
 
 
+def ensure_can_build(console: LabConsole) -> None:
+    """Start the container engine and get the default images, unless the lab is running. The cluster is not started.
+
+    Raises:
+        LabError: this machine does not meet the requirements, or an image cannot be had.
+    """
+    if not bring_up.is_up():
+        _ensure_engine_and_images(console, "auto", os.environ.get(REGISTRY_VARIABLE, ""))
+
+
 def startup_notice() -> str:
     """Return a sentence that says that the lab is started first, and how long that takes."""
     pulled, built = (BUILD_REQUIREMENTS[way].minutes for way in ("pull", "build"))

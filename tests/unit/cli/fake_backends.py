@@ -42,6 +42,7 @@ class FakeBackends:
         replacements = {
             "lab.backends.kind.runner.run": self._run,
             "lab.backends.kind.runner.measure_sizing": self._size,
+            "lab.backends.kind.local_lab.ensure_can_build": lambda _: self.events.append("engine"),
             "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
             "lab.backends.existing.runner.run": lambda _, *arguments: self._run(*arguments, sizing=None),

@@ -48,7 +48,7 @@ def test_a_search_on_kind_starts_at_the_estimate_of_the_simulator(backends: Fake
     answer = lab(*EDGE)
     assert answer.code == 0, answer.text
     assert "3 to 8 runs, together " in answer.text
-    assert backends.events[:2] == ["build 1", "run"]
+    assert backends.events[:3] == ["engine", "build 1", "run"]
     assert outages(backends)[0] == pytest.approx(120, rel=0.15)
     assert len(backends.runs) <= 8
     (arm,) = arms()

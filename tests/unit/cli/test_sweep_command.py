@@ -65,7 +65,7 @@ def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBac
     assert "| 1.2.3 | 2 | 50% | 10 (10 to 10) |" in answer.text
     assert "run 4 of 4: consul.version=" in answer.text
     assert Path("here/runs.csv").read_text(encoding="utf-8").count("\n") == 5
-    assert backends.events == ["build 2", *["run"] * 4]
+    assert backends.events == ["engine", "build 2", *["run"] * 4]
     assert "lab run gossip-poison --set workload.agents_per_pod=5 --set consul.version=1.2.3" in [run.command for run in backends.runs]
 
 
