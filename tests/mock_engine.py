@@ -3,6 +3,7 @@
 import json
 import os
 import socketserver
+import sys
 import threading
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler
@@ -97,6 +98,11 @@ def served(engine, place):
     class Server(socketserver.ThreadingMixIn, socketserver.UnixStreamServer):
         daemon_threads = True
         block_on_close = False
+
+        def handle_error(self, request, client_address):
+            """Ignore a client that closes the connection before it has the answer."""
+            if not isinstance(sys.exception(), ConnectionError):
+                super().handle_error(request, client_address)
 
     server = Server(str(place), Handler)
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
