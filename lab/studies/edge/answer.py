@@ -90,8 +90,11 @@ def _format_with_unit(search: SearchResult, value: float) -> str:
 
 
 def _list_values(search: SearchResult, values: Iterable[float]) -> str:
+    """List the values. If one is repeated, each gets its number of runs, because a single number would read as the total."""
+    counts = Counter(values)
+    repeated = counts.total() > len(counts)
     return join_with_and(
-        [_format_with_unit(search, value) + (f" ({count} runs)" if count > 1 else "") for value, count in Counter(values).items()]
+        [_format_with_unit(search, value) + (f" ({pluralize(count, 'run')})" if repeated else "") for value, count in counts.items()]
     )
 
 

@@ -37,6 +37,11 @@ def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> Non
     assert [check_result(noisy, value) for value in (11.7, 12, 12.8, 13)] == ["passed", "error", "failure", "failure"]
 
 
+def test_each_exception_has_its_own_count_if_one_is_repeated() -> None:
+    noisy = search([(10, False, False), (20, True, False), (20, False, False), *[(40, False, False)] * 3])
+    assert "no node was lost with 20 s (1 run) and 40 s (3 runs)." in describe_result(noisy).replace(NBSP, " ")
+
+
 def test_an_unfinished_search_claims_only_what_was_tried() -> None:
     assert "for 38.7 s, the most that was tried" in describe_result(search([(38.7, False, False)])).replace(NBSP, " ")
     assert "do not even survive Kafka being away for 38.7 s" in describe_result(search([(38.7, True, True)])).replace(NBSP, " ")
