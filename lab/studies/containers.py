@@ -69,7 +69,10 @@ class ContainerRunner:
             self._console.line(*dry_run.plan_lines(experiments[0]))
 
     def prepare(self, experiments: Sequence[Experiment], runs_max: int) -> None:
-        """Build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment. This happens once."""
+        """Start the engine and build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment.
+
+        This happens once.
+        """
         if self._experiments:
             return
         if self._target:
