@@ -1,0 +1,114 @@
+"""Defines a shipper's deployment: the Kubernetes objects that a chart, manifests or a config file become, and what they expect."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from pydantic import Field
+
+from lab.core.strict import Strict
+
+Object = dict[str, Any]
+InputKind = Literal["chart", "manifests", "config"]
+SecurityProtocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+
+
+class ShipperInput(Strict):
+    """Names a shipper as a team keeps it in git."""
+
+    path: str = Field(description="a Helm chart, manifests (file, folder or kustomization), a config file, or a stock shipper's name")
+    values: list[str] = Field(default_factory=list, description="values files of a chart, as for helm --values")
+    set_values: list[str] = Field(default_factory=list, description="single values of a chart, as for helm --set")
+    version: str = Field("", description="version of a chart in a repository, as for helm --version")
+    namespace: str = Field("", description="namespace of the objects that name none")
+    program: str = Field("", description="program that reads the config, if the lab does not recognise it")
+    image: str = Field("", description="image to run instead of the input's own, or of the program's stock image")
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """Holds a SASL login that the lab's Kafka must accept. `mechanism` is PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."""
+
+    mechanism: str
+    user: str
+    password: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class BrokerAddress:
+    """Describes an address at which the shipper expects a broker, and how it connects. `host` is a name or an IP address."""
+
+    host: str
+    port: int
+    protocol: SecurityProtocol = "PLAINTEXT"
+    login: Login | None = None
+    client_certificate: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class BrokerCertificate:
+    """Holds in PEM the lab's CA, and a certificate for all broker names with its PKCS #8 key."""
+
+    ca: str
+    certificate: str
+    key: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ShipperWorkload:
+    """Locates the shipper's container among the objects. `selector` has the labels of its pods."""
+
+    kind: str
+    namespace: str
+    name: str
+    container: str
+    selector: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Deployment:
+    """Holds what the lab installs for one shipper. Only `objects`, `secrets`, logins and keys contain secrets; never store or print them.
+
+    Args:
+        name: its name in plans and reports.
+        kind: the kind of input.
+        program: a key of `lab.shippers.formats.table.FORMATS`.
+        objects: the objects to apply, with namespaces and with the lab's stand-ins for secrets and certificates.
+        workload: the shipper's pods.
+        images: the images that the objects run.
+        brokers: the addresses that must lead to the lab's Kafka.
+        topics: a regular expression for each topic, or family of computed topics, that it writes to.
+        digest: a hash of the input's files, which changes when one of them is edited.
+        certificate: the certificate that the brokers must present, if any uses TLS.
+        state_paths: the writable folders on the nodes that must be emptied before and after a run.
+        metrics_port: the port of the shipper's own metrics, if its config turns them on.
+        flush_s: the longest time for which its config holds a line back.
+        filters: a sentence for each setting that drops or samples lines on purpose.
+        substitutions: a sentence for each thing that the lab supplies or changes.
+        left_out: a sentence for each object that is not installed.
+        secrets: the values that must not appear in any output.
+    """
+
+    name: str
+    kind: InputKind
+    program: str
+    objects: tuple[Object, ...] = field(repr=False)
+    workload: ShipperWorkload
+    images: tuple[str, ...]
+    brokers: tuple[BrokerAddress, ...]
+    topics: tuple[str, ...]
+    digest: str
+    certificate: BrokerCertificate | None = None
+    state_paths: tuple[str, ...] = ()
+    metrics_port: int | None = None
+    flush_s: float = 0.0
+    filters: tuple[str, ...] = ()
+    substitutions: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
+    secrets: frozenset[str] = field(default=frozenset(), repr=False)
+
+    def redact(self, text: str) -> str:
+        """Return the text, such as a shipper's log, without the values of secrets."""
+        for secret in sorted(self.secrets, key=len, reverse=True):
+            text = text.replace(secret, "***")
+        return text
