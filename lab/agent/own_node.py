@@ -83,8 +83,8 @@ class OwnNode(Node):
         return sum(Node.cgroup_used_s(self, str(group)) for group in groups if groups.isdisjoint(group.parents))
 
     def cgroup_used_s(self, group: str) -> float:
-        """Return the CPU seconds of the cgroup that corresponds to `group` on a kind node."""
-        return super().cgroup_used_s(self._cgroups[group])
+        """Return the CPU seconds of a cgroup. kind's paths of the pods, the kubelet and the runtime stand for this node's own."""
+        return super().cgroup_used_s(self._cgroups.get(group, group))
 
     def move_to_cgroup(self, pid: int, group: str) -> None:
         """Do nothing: a loop belongs to the agent's pod, so it already uses the CPU share of the pods."""

@@ -7,6 +7,7 @@ import pytest
 
 from lab.agent import own_node, processes
 from lab.agent.own_node import OwnNode
+from lab.agent.usage import CgroupUsage
 
 UID = "0a1b2c3d-0000-1111-2222-333344445555"
 
@@ -97,3 +98,27 @@ def test_kubelet_and_runtime_are_measured_by_their_own_cgroups(tmp_path_factory,
         listening.listen()
         counters = OwnNode(host, proc).cpu()
     assert (counters.used_s, counters.pods_used_s, counters.services_used_s) == (100, 60, used_s)
+
+
+@pytest.mark.parametrize("v1", [False, True], ids=["cgroup v2", "cgroup v1"])
+def test_the_cpu_memory_and_disk_of_a_shippers_container_are_read(tmp_path_factory, v1):
+    host, proc = tmp_path_factory.mktemp("h"), tmp_path_factory.mktemp("p")
+    root, container = host / "sys/fs/cgroup", f"kubepods.slice/pod{UID}/cri-containerd-abc123.scope"
+    cpu = root / ("cpu" if v1 else "")
+    write(cpu / "system.slice/cgroup.procs", f"7 {os.getpid()}")
+    write(cpu / container / "cgroup.procs", "9")
+    if v1:
+        write(root / "cpuacct" / container / "cpuacct.usage", str(3 * 10**9))
+        write(root / "memory" / container / "memory.stat", "total_rss 4096\n")
+    else:
+        write(root / "cgroup.controllers", "cpu")
+        write(root / container / "cpu.stat", "usage_usec 3000000\n")
+        write(root / container / "memory.stat", "anon 4096\n")
+    write(proc / "7/comm", "kubelet\n")
+    (proc / "9/root/var/lib/shipper").mkdir(parents=True)
+    (host / "run/crio").mkdir(parents=True)
+    with socket.socket(socket.AF_UNIX) as listening:
+        listening.bind(str(host / "run/crio/crio.sock"))
+        listening.listen()
+        node = OwnNode(host, proc)
+    assert CgroupUsage(proc).read(node, ["abc123", "ended"]) == {"abc123": (3, 4096, 0)}
