@@ -1,0 +1,189 @@
+"""Defines what a shipper test stores in its history. `lab.history.shipper_test` reads it back.
+
+Times are seconds on the run clock. The history begins with a `shipper_test` event (`Plan`) and ends with an `end` event. Between them
+are events of the kinds `lines` (`LinesSample`), `mark` (`Mark`), `scenario` (`ScenarioResult`), `stage` and `fault`.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt
+
+PLAN_EVENT, LINES_EVENT, MARK_EVENT, SCENARIO_EVENT, STAGE_EVENT = "shipper_test", "lines", "mark", "scenario", "stage"
+Status = Literal["running", "completed", "aborted", "interrupted"]
+
+
+class _Stored(BaseModel):
+    """Ignores unknown fields, so that a history from a newer version still opens."""
+
+    model_config = ConfigDict(frozen=True, allow_inf_nan=False)
+
+
+class PlannedShipper(_Stored):
+    """Describes a deployment without its secrets. `source` is the input as the user named it; the rest is as in `Deployment`."""
+
+    name: str
+    source: str = ""
+    kind: str = "config"
+    program: str = ""
+    digest: str = ""
+    images: tuple[str, ...] = ()
+    topics: tuple[str, ...] = ()
+    has_metrics: bool = False
+    flush_s: float = 0.0
+    filters: tuple[str, ...] = ()
+    substitutions: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
+
+
+class PlannedScenario(_Stored):
+    """Describes a scenario. `title` is a sentence without a full stop. Scenarios of one `round` run at the same time."""
+
+    name: str
+    title: str = ""
+    round: int = 1
+
+
+class Plan(_Stored):
+    """Describes a shipper test. `accepted` names the scenarios whose losses the user accepts."""
+
+    shippers: tuple[PlannedShipper, ...]
+    scenarios: tuple[PlannedScenario, ...]
+    accepted: tuple[str, ...] = ()
+    command: str = ""
+    started_utc: str = ""
+    git: dict[str, Any] = Field(default_factory=dict)
+    host: dict[str, Any] = Field(default_factory=dict)
+
+
+class LinesSample(_Stored):
+    """Holds the lines that a scenario has written so far, and the distinct ones that have arrived from each shipper."""
+
+    at_s: float
+    scenario: str
+    written: NonNegativeInt
+    arrived: dict[str, NonNegativeInt]
+
+
+class Mark(_Stored):
+    """Labels a moment or a period in the charts of these scenarios, such as "Shipper killed" or "Kafka away".
+
+    A period is stored when it begins, with `lasts` set, and again when it ends, with the same `at_s` and with `until_s`.
+    """
+
+    at_s: float
+    label: str
+    scenarios: tuple[str, ...]
+    lasts: bool = False
+    until_s: float | None = None
+
+
+class Count(_Stored):
+    """Accounts for the lines of one scenario and one shipper: written = whole + cut + filtered + lost + never_arrived + excused.
+
+    Args:
+        written: lines that the scenario's pods wrote.
+        whole: lines that arrived complete.
+        cut: lines of which only a part arrived.
+        filtered: lines that the config drops on purpose, estimated from the control.
+        lost: missing lines that the shipper has passed: it delivered later ones, or their pod is gone.
+        never_arrived: missing lines after the last one that arrived.
+        excused: lines that are too large for Kafka, and are missing or cut. No shipper can deliver them whole.
+        duplicates: additional copies, which are not part of the sum.
+        stuck: the shipper has stopped sending, although the pod still writes.
+        still_arriving: lines were still coming when the wait ended, so the missing ones may only be late.
+    """
+
+    written: NonNegativeInt = 0
+    whole: NonNegativeInt = 0
+    cut: NonNegativeInt = 0
+    filtered: NonNegativeInt = 0
+    lost: NonNegativeInt = 0
+    never_arrived: NonNegativeInt = 0
+    excused: NonNegativeInt = 0
+    duplicates: NonNegativeInt = 0
+    stuck: bool = False
+    still_arriving: bool = False
+
+    @property
+    def missing(self) -> int:
+        """Return the number of lines that should have arrived whole, and did not."""
+        return self.cut + self.lost + self.never_arrived
+
+
+class Proof(_Stored):
+    """Says in a sentence what the lab observed, and whether that shows that the scenario happened."""
+
+    happened: bool
+    evidence: str
+
+
+class ShipperOutcome(_Stored):
+    """Holds the result of one shipper in one scenario.
+
+    Args:
+        count: where the lines went.
+        proof: whether the scenario happened to this shipper. If not, the count says nothing about the scenario.
+        metrics_before: the shipper's own metrics on the scenario's node at the start, or None if they could not be read. They are empty
+            if the process was replaced later, because its counters then start at 0.
+        metrics_after: the same after the wait for late lines.
+        restarts: restarts of its container that the scenario did not cause.
+        oom_killed: the container was killed for exceeding its memory limit.
+        log_tail: the end of its log, without secrets, if lines are missing.
+    """
+
+    count: Count
+    proof: Proof
+    metrics_before: dict[str, float] | None = None
+    metrics_after: dict[str, float] | None = None
+    restarts: NonNegativeInt = 0
+    oom_killed: bool = False
+    log_tail: str = ""
+
+
+class ScenarioResult(_Stored):
+    """Holds the final result of a scenario.
+
+    Args:
+        at_s: when the lines were counted.
+        scenario: its name.
+        node: the node that it ran on.
+        began_s: when its first line was written.
+        waited_s: how long the lab waited for late lines.
+        saturation: a sentence that says that the machine had no CPU to spare, or empty.
+        shippers: the outcome of each shipper, by name.
+    """
+
+    at_s: float
+    scenario: str
+    node: str = ""
+    began_s: float = 0.0
+    waited_s: float = 0.0
+    saturation: str = ""
+    shippers: dict[str, ShipperOutcome]
+
+
+@dataclass(frozen=True, slots=True)
+class ShipperTest:
+    """Holds a finished or growing shipper test.
+
+    Args:
+        plan: the shippers and scenarios.
+        status: `running` until the history has an end, so also for a killed test.
+        reason: why it was aborted or interrupted.
+        stage: what the test does at the moment, or did last.
+        end_s: the time of the last event.
+        lines: the samples of each scenario that has begun, by name.
+        marks: the faults, in order of time. A period that has not ended has no `until_s`.
+        results: the result of each scenario that has been counted, by name.
+    """
+
+    plan: Plan
+    status: Status
+    reason: str
+    stage: str
+    end_s: float
+    lines: Mapping[str, list[LinesSample]]
+    marks: list[Mark]
+    results: Mapping[str, ScenarioResult]
