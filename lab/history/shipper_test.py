@@ -10,7 +10,7 @@ from lab.core.stored import open_stored
 from lab.history.header import FORMAT
 from lab.history.history import HISTORY_FILE, Event, History, parse_event
 from lab.shippers import results
-from lab.shippers.results import LinesSample, Mark, Plan, ScenarioResult, ShipperTest, Status
+from lab.shippers.results import LinesSample, Mark, Plan, ScenarioResult, Scrape, ShipperTest, Status
 
 Model = TypeVar("Model", bound=BaseModel)
 _END_STATUSES: dict[str, Status] = {"completed": "completed", "interrupted": "interrupted"}
@@ -60,6 +60,7 @@ def shipper_test_of(history: History) -> ShipperTest:
         lines=lines,
         marks=sorted({(mark.at_s, mark.label, mark.scenarios): mark for mark in marks}.values(), key=lambda mark: mark.at_s),
         results={result.scenario: result for result in counted},
+        scrapes=[_parse(Scrape, event) for event in history.events_of(results.SCRAPE_EVENT)],
     )
 
 

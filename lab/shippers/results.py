@@ -1,16 +1,17 @@
 """Defines what a shipper test stores in its history. `lab.history.shipper_test` reads it back.
 
 Times are seconds on the run clock. The history begins with a `shipper_test` event (`Plan`) and ends with an `end` event. Between them
-are events of the kinds `lines` (`LinesSample`), `mark` (`Mark`), `scenario` (`ScenarioResult`), `stage` and `fault`.
+are events of the kinds `lines` (`LinesSample`), `mark` (`Mark`), `scrape` (`Scrape`), `scenario` (`ScenarioResult`), `stage` and `fault`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt
 
-PLAN_EVENT, LINES_EVENT, MARK_EVENT, SCENARIO_EVENT, STAGE_EVENT = "shipper_test", "lines", "mark", "scenario", "stage"
+PLAN_EVENT, LINES_EVENT, MARK_EVENT = "shipper_test", "lines", "mark"
+SCRAPE_EVENT, SCENARIO_EVENT, STAGE_EVENT = "scrape", "scenario", "stage"
 Status = Literal["running", "completed", "aborted", "interrupted"]
 
 
@@ -79,6 +80,19 @@ class Mark(_Stored):
     until_s: float | None = None
 
 
+class Scrape(_Stored):
+    """Holds a shipper's own metrics on the node of a scenario. Counters start at 0 when `process` changes.
+
+    There is a scrape before the scenario's first line, every few seconds, before a restart, and after the wait for late lines.
+    """
+
+    at_s: float
+    scenario: str
+    shipper: str
+    process: str
+    values: dict[str, float]
+
+
 class Count(_Stored):
     """Accounts for the lines of one scenario and one shipper: written = whole + cut + filtered + lost + never_arrived + excused.
 
@@ -125,9 +139,6 @@ class ShipperOutcome(_Stored):
     Args:
         count: where the lines went.
         proof: whether the scenario happened to this shipper. If not, the count says nothing about the scenario.
-        metrics_before: the shipper's own metrics on the scenario's node at the start, or None if they could not be read. They are empty
-            if the process was replaced later, because its counters then start at 0.
-        metrics_after: the same after the wait for late lines.
         restarts: restarts of its container that the scenario did not cause.
         oom_killed: the container was killed for exceeding its memory limit.
         log_tail: the end of its log, without secrets, if lines are missing.
@@ -135,8 +146,6 @@ class ShipperOutcome(_Stored):
 
     count: Count
     proof: Proof
-    metrics_before: dict[str, float] | None = None
-    metrics_after: dict[str, float] | None = None
     restarts: NonNegativeInt = 0
     oom_killed: bool = False
     log_tail: str = ""
@@ -177,6 +186,7 @@ class ShipperTest:
         lines: the samples of each scenario that has begun, by name.
         marks: the faults, in order of time. A period that has not ended has no `until_s`.
         results: the result of each scenario that has been counted, by name.
+        scrapes: the successful scrapes of the shippers' own metrics, in order of time.
     """
 
     plan: Plan
@@ -187,3 +197,4 @@ class ShipperTest:
     lines: Mapping[str, list[LinesSample]]
     marks: list[Mark]
     results: Mapping[str, ScenarioResult]
+    scrapes: Sequence[Scrape] = ()
