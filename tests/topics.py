@@ -5,7 +5,7 @@ import struct
 
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
-from lab.platform.shipped import LineArrivals
+from lab.shippers.arrivals import LineArrivals
 
 
 def line(pod, seq):

@@ -12,14 +12,14 @@ from lab.core.series import SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
-from lab.platform.shipped import LineArrivals, TopicFollower
 from lab.platform.shipper_pods import nothing_shipped_error
-from lab.platform.tally import parse_tallies
 from lab.probes.neighbour import split_agents_by_pool
 from lab.probes.table import ProbeContext
+from lab.shippers.accounting import account_for_lines
+from lab.shippers.arrivals import LineArrivals, TopicFollower
+from lab.shippers.counter import count_acknowledged, count_arrived
 from lab.shippers.table import DEFAULT_SHIPPER
-from lab.workload.accounting import account_for_lines
-from lab.workload.delivered import count_acknowledged, count_arrived
+from lab.shippers.tally import parse_tallies
 
 FIRST_LINE_TIMEOUT_S = 45.0
 """Locust needs up to 12 s for its first request, and most shippers flush within 10 s."""

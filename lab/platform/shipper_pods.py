@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 from lab.adapters.kube import NAME_LABEL, PODS, Kube, Object
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.nodes import Nodes, in_parallel
-from lab.platform.shipped import LineArrivals
+from lab.shippers.arrivals import LineArrivals
 from lab.shippers.objects import COLLECTOR_NAME, SHIPPER_NAME_VARIABLE
 from lab.shippers.table import DEFAULT_SHIPPER, Shipper
 

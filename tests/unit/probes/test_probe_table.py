@@ -7,10 +7,10 @@ import pytest
 from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.load import load_experiment
-from lab.platform.shipped import TopicFollower
 from lab.probes.neighbour import NeighbourContext, NeighbourWatch, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.polling import FIRST_READING
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
+from lab.shippers.arrivals import TopicFollower
 from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeClock, FakeCluster, silent
 

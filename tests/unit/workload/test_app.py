@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.platform.shipped import LINE_ID_PATTERN, LINE_START_PATTERN
-from lab.platform.tally import parse
+from lab.shippers.arrivals import LINE_ID_PATTERN, LINE_START_PATTERN
+from lab.shippers.tally import parse
 
 
 def lines(programs: SimpleNamespace) -> list[dict[str, object]]:

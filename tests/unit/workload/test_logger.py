@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.platform.tally import parse
+from lab.shippers.tally import parse
 
 PROGRAMS = Path(__file__).parents[3] / "images" / "workload"
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import project
 from lab.experiments.experiment import Workload
-from lab.platform.shipped import LineArrivals, TopicFollower
+from lab.shippers.arrivals import LineArrivals, TopicFollower
 from lab.shippers.table import SHIPPERS
 from tests.fakes import FakeClock
 from tests.topics import FakeTopics, batch, line
@@ -112,8 +112,8 @@ def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_
 
 BENCHMARK = """
 import resource, time
-from lab.platform.shipped import LineArrivals
-from lab.workload.accounting import account
+from lab.shippers.arrivals import LineArrivals
+from lab.shippers.accounting import account
 from tests.topics import batch, line
 
 template = b"".join(batch([line("app-7c9d8b6f5-#####", seq) for seq in range(first, first + 100)]) for first in range(1, 8001, 100))

@@ -5,10 +5,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.experiments.experiment import Workload
-from lab.platform.shipped import TopicFollower
-from lab.platform.tally import parse
-from lab.workload import delivered
-from lab.workload.accounting import LineCounts, account_for_lines, missing_periods
+from lab.shippers import counter
+from lab.shippers.accounting import LineCounts, account_for_lines, missing_periods
+from lab.shippers.arrivals import TopicFollower
+from lab.shippers.tally import parse
 from tests.fakes import FakeClock
 from tests.topics import FakeTopics, arrived, line, tally_file
 
@@ -74,14 +74,14 @@ def count(how, sends, written=4, **workload):
     ids=["complete", "late retries", "dropped", "stalled", "dropped and stalled"],
 )
 def test_count_waits_until_a_shipper_has_caught_up_or_stalled(sends, dropped, backlog, took_s):
-    lines, waited_s = count(delivered.count_arrived, [("logs", *send) for send in sends], shipper="syslog-ng")
+    lines, waited_s = count(counter.count_arrived, [("logs", *send) for send in sends], shipper="syslog-ng")
     assert (lines["dropped"], lines["backlog"], waited_s) == (dropped, backlog, took_s)
 
 
 def test_gaps_of_a_shipper_that_is_still_filling_them_at_the_time_limit_are_not_lost():
     sends = [("logs", 0, [100]), *(("logs", 10 * seq, [seq]) for seq in range(1, 99))]
-    lines, waited_s = count(delivered.count_arrived, sends, 100, shipper="syslog-ng")
-    assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, delivered.CATCH_UP_TIMEOUT_S)
+    lines, waited_s = count(counter.count_arrived, sends, 100, shipper="syslog-ng")
+    assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, counter.CATCH_UP_TIMEOUT_S)
 
 
 def test_logs_that_an_earlier_run_left_on_the_node_are_neither_written_nor_lost():
@@ -89,18 +89,18 @@ def test_logs_that_an_earlier_run_left_on_the_node_are_neither_written_nor_lost(
     reader = FakeTopics(clock)
     reader.send("logs", [line("earlier", 900), line("a", 1)])
     follower = TopicFollower(Workload(shipper="filebeat-daemonset").shippers, reader, clock)
-    lines = delivered.count_arrived(follower, {"a": parse(tally_file(1))}, ["a"], clock)
+    lines = counter.count_arrived(follower, {"a": parse(tally_file(1))}, ["a"], clock)
     assert (lines["written"], lines["delivered"], lines["gone_with_pod"]) == (1, 1, 0)
 
 
 def test_compared_shippers_are_counted_separately():
     sends = [("logs", 0, [1, 2, 3, 4, 4]), ("logs-fluent-bit", 0, [1, 4])]
-    lines, _ = count(delivered.count_arrived, sends, shipper="syslog-ng", compared_shippers=["fluent-bit"])
+    lines, _ = count(counter.count_arrived, sends, shipper="syslog-ng", compared_shippers=["fluent-bit"])
     assert [(row["shipper"], row["dropped"], row["duplicates"]) for row in lines["shippers"]] == [("syslog-ng", 0, 1), ("fluent-bit", 2, 0)]
     assert (lines["written"], lines["delivered"]) == (8, 6)
 
 
 @pytest.mark.parametrize(("written", "late_s", "backlog", "took_s"), [(2, 1, 0, 1), (2, 99, 1, 5), (5000, 1, 4999, 0)])
 def test_logger_with_a_tally_gets_time_for_lines_in_flight_but_not_for_a_flood(written, late_s, backlog, took_s):
-    lines, waited_s = count(delivered.count_acknowledged, [("logs", 0, [1]), ("logs", late_s, [2])], written)
+    lines, waited_s = count(counter.count_acknowledged, [("logs", 0, [1]), ("logs", late_s, [2])], written)
     assert (lines["backlog"], waited_s) == (backlog, took_s)

@@ -7,8 +7,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from lab.platform.shipped import LineArrivals
-from lab.platform.tally import Tally
+from lab.shippers.arrivals import LineArrivals
+from lab.shippers.tally import Tally
 
 
 @dataclass(slots=True)

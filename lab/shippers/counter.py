@@ -5,10 +5,10 @@ from dataclasses import asdict, fields
 from typing import Any
 
 from lab.core.clock import Clock
-from lab.platform.shipped import LineArrivals, TopicFollower
-from lab.platform.tally import Tally
+from lab.shippers.accounting import LineCounts, account_for_lines, missing_periods
+from lab.shippers.arrivals import LineArrivals, TopicFollower
 from lab.shippers.table import TOPIC
-from lab.workload.accounting import LineCounts, account_for_lines, missing_periods
+from lab.shippers.tally import Tally
 
 READ_TIMEOUT_S = 120.0
 """Reading a million lines takes 2 s, but much longer from a CPU-capped broker on a busy machine."""
