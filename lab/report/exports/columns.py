@@ -1,6 +1,5 @@
 """Exports samples, events and links as CSV and Parquet tables."""
 
-import csv
 import io
 import json
 from collections.abc import Iterable, Sequence
@@ -11,6 +10,7 @@ from lab.checkers.blast_radius import ClusterResult
 from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
 from lab.core.paths import package_install_command
+from lab.core.spreadsheet import csv_text
 from lab.report.events import describe_event
 from lab.report.exports.stored import ExportedFiles, StoredRun
 
@@ -89,11 +89,7 @@ def export_parquet(run: StoredRun) -> ExportedFiles:
 
 
 def _csv_bytes(names: Sequence[str], rows: Iterable[Sequence[Any]]) -> bytes:
-    text = io.StringIO(newline="")
-    writer = csv.writer(text)
-    writer.writerow(names)
-    writer.writerows(rows)
-    return text.getvalue().encode()
+    return csv_text(names, rows).encode()
 
 
 def _parquet_bytes(pa: Any, names: Sequence[str], metadata: dict[str, str], rows: Iterable[Sequence[Any]]) -> bytes:

@@ -1,12 +1,11 @@
 """Writes the tables of a sweep, for the chain and the gossip pools, and a CSV file with one line per run."""
 
-import csv
-import io
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
+from lab.core.spreadsheet import csv_text
 from lab.report.sweep import cluster_table, link_table, pool_table
 
 SIMULATED_NOTICE = "SIMULATED: all figures are from a model, no containers ran."
@@ -73,20 +72,5 @@ def _run_csv_columns(verdict: Verdict, more: Mapping[str, str]) -> dict[str, str
 def _render_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Any]], cells: Callable[[Any], dict[str, str]]) -> str:
     """Return one line per run with the values of its variant and its `cells`. The text is empty without runs."""
     rows = [dict(zip(fields, values, strict=True)) | cells(run) for values, arm in runs.items() for run in arm]
-    text = io.StringIO()
-    writer = csv.DictWriter(text, fieldnames=list(dict.fromkeys(name for row in rows for name in row)), lineterminator="\n")
-    if rows:
-        writer.writeheader()
-        writer.writerows({name: _escape_formula(value) for name, value in row.items()} for row in rows)
-    return text.getvalue()
-
-
-def _escape_formula(text: str) -> str:
-    """Add an apostrophe to text that a spreadsheet would treat as a formula, such as `+1 pod`. Numbers are unchanged."""
-    if not text.startswith(("=", "+", "-", "@")):
-        return text
-    try:
-        float(text)
-    except ValueError:
-        return f"'{text}"
-    return text
+    names = list(dict.fromkeys(name for row in rows for name in row))
+    return csv_text(names, ([row.get(name) for name in names] for row in rows), "\n") if rows else ""

@@ -22,7 +22,8 @@
   const text = (value) => (value === undefined ? "" : value === null ? "none" : String(value));
 
   const save = (panel) => {
-    const quoted = (word) => '"' + String(word).replaceAll('"', '""') + '"';
+    // The apostrophe keeps a spreadsheet from running a label as a formula, as in lab/core/spreadsheet.py.
+    const quoted = (word) => '"' + String(word).replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@])/g, "$1'").replaceAll('"', '""') + '"';
     const lines = [["at_s", ...heads(panel)].map(quoted), ...rowsOf(panel).map((row) => row.map((value) => (typeof value === "number" ? value : "")))];
     const link = document.createElement("a");
     link.href = URL.createObjectURL(new Blob([lines.map((line) => line.join(",")).join("\r\n") + "\r\n"], { type: "text/csv" }));

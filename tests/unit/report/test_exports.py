@@ -140,3 +140,9 @@ def test_unhealed_fault_marks_the_journal_as_deviated() -> None:
     journal = json.loads(export_chaostoolkit(StoredRun("x", *story.judged()))["journal.json"])
     assert journal["deviated"] is True
     assert journal["steady_states"]["after"]["probes"][0]["output"] == {"open_faults": ["pause-broker on kafka"]}
+
+
+def test_a_limits_name_is_no_formula_in_the_csv_export() -> None:
+    story = baseline().asking(limits=[{"name": "=cmd()", "series": "joins_per_s", "max": 1}])
+    [row] = csv.DictReader(io.StringIO(export_csv(StoredRun("x", *story.judged()))["limits.csv"].decode()))
+    assert row["name"] == "'=cmd()"
