@@ -66,9 +66,10 @@ def _limit_in_plain_patch(file: Path) -> object:
 
 
 def _parse_cpu_quantity(quantity: object) -> float | None:
-    text = str(quantity)
+    from lab.adapters.scoped_kube import quantity_to_float  # noqa: PLC0415  # It loads the Kubernetes client.
+
     try:
-        return float(text[:-1]) / 1000 if text.endswith("m") else float(text)
+        return quantity_to_float(str(quantity))
     except ValueError:
         return None
 

@@ -13,6 +13,7 @@ from typing import Any
 from ruamel.yaml import YAML
 
 from lab.adapters.kube import Kube
+from lab.adapters.scoped_kube import quantity_to_float
 from lab.core.errors import Aborted, Refused
 from lab.core.progress import Progress
 from lab.experiments.kubernetes import Kubernetes
@@ -63,7 +64,7 @@ def with_cpu_request(overlay: Overlay, kube: Kube, app_nodes: Sequence[str], pod
     if not overlay.cpu_request_share:
         return overlay
     quantities = [node["status"]["allocatable"]["cpu"] for node in kube.nodes() if node["metadata"]["name"] in app_nodes]
-    allocatable = min(int(text[:-1]) if text.endswith("m") else 1000 * int(text) for text in quantities)
+    allocatable = round(1000 * min(map(quantity_to_float, quantities)))
     request = max(1, math.floor(overlay.cpu_request_share * len(app_nodes) * allocatable + 1e-6))
     if (fitting := allocatable // request * len(app_nodes)) < pods:
         advice = f"raise shape.cap_multiple, or make workload.pods a multiple of {len(app_nodes)}"
