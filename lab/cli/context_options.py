@@ -29,6 +29,9 @@ ImagesFromOption = Annotated[
 ]
 PullSecretOption = Annotated[Path | None, path_option("with --context: a file like Docker's config.json, with the login for that registry")]
 YesOption = Annotated[bool, typer.Option("--yes", help="with --context: accept the plan without asking")]
+AllowEgressOption = Annotated[
+    bool, typer.Option("--allow-egress", help="with --context: run your shipper even if the cluster lets it reach real brokers")
+]
 
 
 def resolve_context_options(name: str | None, kubeconfig: Path | None) -> "Context | None":
@@ -50,6 +53,7 @@ def _remote_target(
     images_from: ImagesFromOption = "",
     pull_secret: PullSecretOption = None,
     yes: YesOption = False,
+    allow_egress: AllowEgressOption = False,
 ) -> "RemoteTarget | None":
     """Return the existing cluster that the options select, or None for this machine's lab.
 
@@ -62,7 +66,14 @@ def _remote_target(
         return None
     from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415  # A simulated run must not load the Kubernetes client.
 
-    return RemoteTarget(resolved, images_from, pull_secret, lambda: yes or (sys.stdin.isatty() and typer.confirm("Continue?", err=True)))
+    return RemoteTarget(
+        resolved, images_from, pull_secret, lambda: yes or _ask("Continue?"), lambda: allow_egress or _ask("Start your shipper anyway?")
+    )
+
+
+def _ask(question: str) -> bool:
+    """Ask a question in the terminal. Without a terminal, the answer is no."""
+    return sys.stdin.isatty() and typer.confirm(question, err=True)
 
 
 def with_context_options(function: Callable[..., None]) -> Callable[..., None]:

@@ -12,7 +12,10 @@ spec:
         - podSelector: {}
   egress:
     - to:
-        - podSelector: {}
+        # The pod of network-check.yaml stands for a host outside the lab.
+        - podSelector:
+            matchExpressions:
+              - {key: app.kubernetes.io/name, operator: NotIn, values: [network-check]}
     - ports:
         - {protocol: UDP, port: 53}
         - {protocol: TCP, port: 53}

@@ -208,10 +208,13 @@ def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, t
     )
     objects = foreign.objects()
     options = ["--pull-secret", str(foreign.login), "--yes", f"--out={tmp_path / 'run'}", *(f"--set={setting}" for setting in settings)]
-    answer = lab("run", "log-loss", *admin, *options)
-    assert answer.code == 0, answer.text
+    # The stand-in's network plugin ignores NetworkPolicies, so the lab's own test of the policy must find that out.
+    assert re.search(r"(?s)real brokers, because this cluster does not enforce", refused(foreign, "run", "log-loss", *admin, *options))
+    answer = lab("run", "log-loss", *admin, *options, "--allow-egress")
+    assert (answer.code, "can reach real brokers" in answer.text) == (0, True), answer.text
     own, stock = verdict(tmp_path / "run")["shippers"]
     assert own["lost"] > stock["lost"] == 0
+    assert own["memory_bytes_max"] > 0
     assert stock["delivered"] == stock["written"] == own["written"]
     assert foreign.objects() == objects
 

@@ -23,6 +23,7 @@ from lab.platform.overlays import Overlay
 from lab.runner.injector import WATCHDOG_GRACE_S
 from lab.runner.steady import SETTLE_TIMEOUT_S
 from lab.runner.timeline import timeline_end_s
+from lab.shippers.table import OWN_SHIPPER
 from lab.workload.in_pods import workers_for
 
 
@@ -99,10 +100,17 @@ def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> I
         for action in experiment.actions:
             duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
             yield f"  fault     {action.name} for {duration}: {action.blast_radius}"
+    if any(map(runs_users_shipper, experiments)):
+        yield "  egress    two of the lab's pods test the NetworkPolicy first; if your shipper could reach real brokers, the lab asks again"
     if experiments:
         longest_min = max(experiment.steady_s + SETTLE_TIMEOUT_S + timeline_end_s(experiment) for experiment in experiments) / 60
         count = pluralize(runs * len(experiments), "run")
         yield f"  duration  {count} at most, each with up to {longest_min:.0f} min of load, after some minutes to start pods"
+
+
+def runs_users_shipper(experiment: Experiment) -> bool:
+    """Return whether the experiment runs a shipper's config or image from the user, which may name real brokers."""
+    return any(shipper.name == OWN_SHIPPER for shipper in experiment.workload.shippers)
 
 
 def print_checks(console: LabConsole, results: Iterable[checks.Check]) -> None:

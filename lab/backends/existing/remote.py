@@ -1,6 +1,7 @@
 """Implements the commands for an existing cluster: install after checks and consent, show the status, heal, and uninstall."""
 
 import contextlib
+import os
 import re
 import shutil
 from collections.abc import Callable, Iterator, Sequence
@@ -11,8 +12,8 @@ from lab.adapters import forwarder
 from lab.adapters.clock import SystemClock
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import ScopedKube
-from lab.backends.existing.plan import Plan, describe_plan, make_plan, print_checks
-from lab.clusters.existing import checks, install
+from lab.backends.existing.plan import Plan, describe_plan, make_plan, print_checks, runs_users_shipper
+from lab.clusters.existing import checks, egress, install
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.existing.objects import Installation, adapt_objects
 from lab.clusters.kind import engine
@@ -32,6 +33,8 @@ from lab.runner import heal as healing
 from lab.runner.lock import run_lock
 
 COMMAND_WITHOUT_CONTEXT = re.compile(r"\blab (up|down|heal|status)\b(?! --| \(without --context)")
+ALLOW_EGRESS_VARIABLE = "CASCADE_LAB_ALLOW_EGRESS"
+"""Setting this variable to 1 equals `--allow-egress`, also for `lab.api` and the pytest plugin."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,12 +46,14 @@ class RemoteTarget:
         registry: the registry with the images. If it is empty, the lab uses that of the current installation or of the last push.
         pull_secret: a file with the credentials for the registry.
         confirm: asks the user whether to continue with the plan.
+        confirm_egress: asks the user whether to run their shipper although it can reach real brokers.
     """
 
     context: Context
     registry: str = ""
     pull_secret: Path | None = None
     confirm: Callable[[], bool] = lambda: True
+    confirm_egress: Callable[[], bool] = lambda: False
 
 
 @contextlib.contextmanager
@@ -64,7 +69,8 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
         runs: the maximum number of runs of each experiment.
 
     Raises:
-        Refused: a check failed, or the plan was not confirmed; the cluster is unchanged.
+        Refused: a check failed, or the plan was not confirmed; the cluster is unchanged. Or the user's shipper could reach real brokers,
+            and that was not confirmed; the shipper was not started.
         LabError: the lab did not start, or could not be uninstalled.
     """
     wanted = [one for experiment in experiments for one in experiment.workload.shippers if shippers.has_stock_image(one)]
@@ -82,6 +88,8 @@ def deployed(target: RemoteTarget, experiments: Sequence[Experiment], console: L
             if install.find_installation(kube) is None:
                 cleanup.callback(_uninstall, cluster, console)
             _install(cluster, kube, plan, console)
+            if any(map(runs_users_shipper, experiments)):
+                _require_blocked_egress(cluster, kube, plan, target, console)
             overlay = Overlay.from_experiment(experiments[0]) if experiments else Overlay()
             if not install.has_platform(kube):  # A reset expects the platform's objects to exist.
                 cluster.delete_tallies()
@@ -201,6 +209,22 @@ def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: La
         cluster.nodes.acquire_client_lock()
     for line in _describe_cpu_left(cluster):
         console.line(line)
+
+
+def _require_blocked_egress(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, target: RemoteTarget, console: LabConsole) -> None:
+    """Check that the user's shipper cannot reach real brokers, or else ask for a confirmation. `--yes` covers only the plan.
+
+    Raises:
+        Refused: it may reach them, and the user has not accepted that.
+    """
+    reason = checks.why_policy_is_bypassed(plan.objects) or egress.why_egress_is_open(console, cluster, kube)
+    if reason is None:
+        print_checks(console, [checks.Check("egress", "the NetworkPolicy is enforced, so your shipper cannot reach real brokers")])
+        return
+    console.line(f"warning: {reason}, so your shipper's config can reach real brokers and write the lab's lines to them")
+    if os.environ.get(ALLOW_EGRESS_VARIABLE) != "1" and not target.confirm_egress():
+        advice = f"run without --context; or, if the config names no real broker, add --allow-egress or set {ALLOW_EGRESS_VARIABLE}=1"
+        raise Refused("start your shipper", f"it could reach real brokers, because {reason}", advice)
 
 
 def _describe_cpu_left(cluster: ExistingCluster) -> Iterator[str]:

@@ -31,6 +31,7 @@ TOLERATE_ANNOTATION = "cascade-lab/tolerate"
 CONDITION_TAINT_PREFIX = "node.kubernetes.io/"
 """Kubernetes itself sets the taints with this prefix, from the conditions of a node."""
 SELINUX_SYSTEMS = re.compile("Red Hat|CentOS|Fedora|Rocky|AlmaLinux|Oracle Linux")
+SUPPORTED_PLATFORMS = ("linux/amd64", "linux/arm64")
 UNHEALTHY_ZONE_PERCENT = 55
 """When this share of a zone is NotReady, Kubernetes slows or stops its evictions (kube-controller-manager --unhealthy-zone-threshold)."""
 PARALLEL_REQUESTS = 8
@@ -59,7 +60,7 @@ class Permission(NamedTuple):
 def node_checks(
     kube: ScopedKube, nodes: Sequence[Object], variants: Sequence[Sequence[Object]], architecture: str | None, kubectl: str
 ) -> Iterator[Check]:
-    """Check the lab's nodes. The other checks are skipped if the nodes are not labelled.
+    """Check the lab's nodes. The other checks are skipped if the nodes are not labelled, or cannot run the lab's pods.
 
     Args:
         kube: the cluster's API.
@@ -70,6 +71,9 @@ def node_checks(
     """
     yield (labelled := check_labels(nodes, kubectl))
     if labelled.fix:
+        return
+    if (platform := check_platform(nodes, kubectl)).fix:
+        yield platform
         return
     yield check_taints(nodes, tolerated_taints(nodes, [item for objects in variants for item in objects]), kubectl)
     yield check_health(nodes, architecture, kubectl)
@@ -138,6 +142,28 @@ def check_labels(nodes: Sequence[Object], kubectl: str) -> Check:
     return Check("label", f"{finding}; the lab needs one core node and at least one app node", fix)
 
 
+def check_platform(nodes: Sequence[Object], kubectl: str) -> Check:
+    """Check that all nodes run Linux on the same supported architecture, because the lab's images are built for one platform."""
+    by_platform: dict[str, list[str]] = {}
+    for node in nodes:
+        info = node["status"]["nodeInfo"]
+        by_platform.setdefault(f"{info.get('operatingSystem', 'linux')}/{info['architecture']}", []).append(_name_of(node))
+    usable = max((name for name in by_platform if name in SUPPORTED_PLATFORMS), key=lambda name: len(by_platform[name]), default=None)
+    if not (others := {name: names for name, names in by_platform.items() if name != usable}):
+        return Check("platform", f"all are {usable}")
+    found = "; ".join(f"{name} on {summarize_names(names)}" for name, names in others.items())
+    needed = f"{usable}, like the other nodes" if usable else " or ".join(SUPPORTED_PLATFORMS)
+    unusable = " ".join(name for names in others.values() for name in names)
+    fix = f"{kubectl} label node {unusable} {ROLE_LABEL}- && {kubectl} taint node {unusable} {ROLE_LABEL}-, and give the lab other nodes"
+    return Check("platform", f"{found}, but the lab's pods need {needed}", fix)
+
+
+def why_policy_is_bypassed(objects: Sequence[Object]) -> str | None:
+    """Name the pods that use their node's network, which no NetworkPolicy restricts. Return None if there are none."""
+    names = dict.fromkeys(_name_of(item) for item in objects if (pod := pod_template(item)) and pod["spec"].get("hostNetwork"))
+    return f"no NetworkPolicy applies to the pods of {summarize_names(list(names))}, which use hostNetwork" if names else None
+
+
 def tolerated_taints(nodes: Sequence[Object], objects: Sequence[Object]) -> tuple[str, ...]:
     """Return the keys of the nodes' taints that all of the lab's pods will tolerate.
 
@@ -187,7 +213,6 @@ def check_health(nodes: Sequence[Object], architecture: str | None, kubectl: str
     found = architectures(nodes)
     if architecture and found != [architecture]:
         fix = f"on a machine with {found[0]}: lab images push OTHER_REGISTRY; then add --images-from OTHER_REGISTRY here"
-        fix = fix if len(found) == 1 else "give the lab nodes of one architecture"
         return Check("nodes", f"they are {' and '.join(found)}, but the pushed images are {architecture}", fix)
     return Check("nodes", f"all are Ready, {' and '.join(found)}")
 

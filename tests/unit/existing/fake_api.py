@@ -98,6 +98,8 @@ class FakeApi:
             return 404, {"message": "not found"}
         if "template" in self.objects[path].get("spec", {}) and self.controllers_start_pods:
             self._start_pods(self.objects[path])
+        if patch.get("kind") == "Pod":
+            patch["status"] = self._running()
         return 200, self.objects[path]
 
     def _delete(self, path, query, options):
@@ -113,8 +115,10 @@ class FakeApi:
 
     def _start_pods(self, controller):
         count = len(NODES) if controller["kind"] == "DaemonSet" else controller["spec"].get("replicas", 1)
-        status = {"conditions": [{"type": "Ready", "status": "True"}], "podIP": self.pod_ip}
+        labels = controller["spec"]["template"]["metadata"]["labels"]
         for number in range(count):
-            self.add(
-                f"{PODS}/{controller['metadata']['name']}-{number}", controller["spec"]["template"]["metadata"]["labels"], status=status
-            )
+            spec = {"nodeName": list(NODES)[number % len(NODES)]}
+            self.add(f"{PODS}/{controller['metadata']['name']}-{number}", labels, spec=spec, status=self._running())
+
+    def _running(self):
+        return {"conditions": [{"type": "Ready", "status": "True"}], "podIP": self.pod_ip}

@@ -53,6 +53,9 @@ def check_capacity(replicas, theirs, app_nodes="a", **requests):
         (checks.check_health([node("a", ready="Unknown")], None, "kubectl"), "describe node a"),
         (checks.check_health([node("a", architecture="arm64")], "amd64", "kubectl"), "on a machine with arm64"),
         (checks.check_health([node("a", architecture="arm64")], None, "kubectl"), None),
+        (checks.check_platform([node("a", architecture="arm64"), node("b", architecture="arm64")], "kubectl"), None),
+        (checks.check_platform([node("a", architecture="arm64"), node("b"), node("c")], "kubectl"), "label node a lab.role-"),
+        (checks.check_platform([node("a", architecture="s390x"), node("b", architecture="s390x")], "kubectl"), "node a b lab.role-"),
         (checks.check_foreign_pods({"a": [pod("DaemonSet")]}, "kubectl"), None),
         (checks.check_foreign_pods({"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"), "drain --ignore-daemonsets b &&"),
         (

@@ -12,7 +12,7 @@ from lab.adapters import kubeconfig
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import PATH_BY_KIND
 from lab.backends.existing import plan, remote, runner
-from lab.clusters.existing import install
+from lab.clusters.existing import egress, install
 from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Refused, TimedOut, Unavailable
 from lab.experiments.load import load_experiment
@@ -124,6 +124,64 @@ def test_nothing_changes_without_consent(api, console):
     with pytest.raises(Refused, match="not confirmed"):
         install_and_exit(console, replace(TARGET, confirm=lambda: False))
     assert api.writes == []
+
+
+OWN_SHIPPER = load_experiment("cascade", ["workload.shipper=own", "workload.shipper_image=mine:1"])
+BLOCKED, OPEN, UNREACHABLE = "open closed open", "open open open", "closed closed closed"
+
+
+@pytest.fixture
+def connections(api, monkeypatch):
+    """List what the client pod prints in each attempt. The last entry repeats."""
+    outputs, run = [], egress.shell.run
+
+    def run_in_pod(argv, **options):
+        if "exec" not in argv:
+            return run(argv, **options)
+        assert api.objects[f"{PODS}/{argv[argv.index('--') - 1]}"]["spec"]["nodeName"].startswith("app")
+        assert f"{PATH_BY_KIND['NetworkPolicy']}/inside" in api.objects
+        assert argv[-4:] == [api.pod_ip, "5353", "9092", "5353"]
+        return outputs.pop(0) if len(outputs) > 1 else outputs[0]
+
+    monkeypatch.setattr(egress.shell, "run", run_in_pod)
+    monkeypatch.delenv(remote.ALLOW_EGRESS_VARIABLE, raising=False)
+    return outputs
+
+
+@pytest.mark.parametrize("outputs", [[BLOCKED], [UNREACHABLE, OPEN, OPEN, BLOCKED]], ids=["at once", "after a delay"])
+def test_a_users_shipper_starts_without_a_question_if_the_policy_is_enforced(api, console, connections, outputs):
+    connections += outputs
+    with remote.deployed(TARGET, [OWN_SHIPPER], console):
+        assert f"{PODS}/network-check" not in api.objects
+    assert "the NetworkPolicy is enforced" in console.text
+
+
+@pytest.mark.parametrize(
+    ("outputs", "finding"),
+    [([OPEN], "does not"), ([OPEN, UNREACHABLE], "does not"), ([UNREACHABLE], "may not"), (["open closed closed"], "may not")],
+)
+def test_a_users_shipper_is_not_started_unless_only_the_forbidden_connection_fails(api, console, connections, outputs, finding):
+    before = copy.deepcopy(api.objects)
+    connections += outputs
+    with pytest.raises(Refused, match=f"(?s)could reach real brokers, because this cluster {finding} enforce.*--allow-egress"):
+        install_and_exit(console, experiments=[CASCADE, OWN_SHIPPER])
+    assert ("PATCH", f"{PATH_BY_KIND['Deployment']}/app") not in api.writes
+    assert api.objects == before
+
+
+@pytest.mark.parametrize("by_variable", [False, True])
+def test_a_users_shipper_starts_with_open_egress_after_a_confirmation(api, console, connections, monkeypatch, by_variable):
+    connections.append(OPEN)
+    monkeypatch.setenv(remote.ALLOW_EGRESS_VARIABLE, str(int(by_variable)))
+    target = replace(TARGET, confirm_egress=lambda: not by_variable and "can reach real brokers" in console.text)
+    with remote.deployed(target, [OWN_SHIPPER], console):
+        assert f"{PATH_BY_KIND['Deployment']}/app" in api.objects
+
+
+def test_a_windows_node_is_refused_in_the_plan(api, console):
+    api.objects["/api/v1/nodes/app-2"]["status"]["nodeInfo"]["operatingSystem"] = "windows"
+    with pytest.raises(Refused, match=r"(?s)windows/amd64 on app-2, but the lab's pods need linux/amd64.*label node app-2 lab.role-"):
+        remote.print_plan(TARGET, [CASCADE], console)
 
 
 def test_the_advice_for_a_taken_port_does_not_point_at_the_existing_cluster(console, monkeypatch):
