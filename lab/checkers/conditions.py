@@ -1,12 +1,12 @@
 """Judges links with several conditions. The first condition met fires the link; it recovers when all of them are over."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, first_target_to_reach, latest_time_s, peak_value, present_values, recovery_time_s
+from lab.checkers.series import Series, first_target_to_reach, latest_time_s, peak_value, recovery_time_s
 from lab.history.history import Event, Sample
 
 
@@ -20,7 +20,7 @@ class Condition:
         calm: the condition is over at or below this value.
         description: description, with `{peak}` for the largest value.
         sustained_s: minimum duration in seconds.
-        since: the values are the seconds since the condition started, so its start is computed from them.
+        began_at_s: returns when the problem began, given the sample that met the condition. By default it began at that sample.
     """
 
     series: Series
@@ -28,18 +28,12 @@ class Condition:
     calm: float
     description: str
     sustained_s: float = 0.0
-    since: bool = False
+    began_at_s: Callable[[Sample], float] = lambda sample: sample.at_s
 
-    def onset_s(self) -> float | None:
-        """Return the time at which the condition started, or None if it was never met."""
+    def first_sample(self) -> Sample | None:
+        """Return the sample that met the condition, or None if it was never met."""
         reached = first_target_to_reach(self.series, self.bound, self.sustained_s)
-        if reached is None:
-            return None
-        at_s = reached[0]
-        if not self.since:
-            return at_s
-        lasted_s = next(value for value in present_values(p for p in self.series if (p.at_s, p.target) == reached) if value >= self.bound)
-        return at_s - lasted_s
+        return next((point for point in self.series if (point.at_s, point.target) == reached and (point.value or 0) >= self.bound), None)
 
     def describe(self) -> str:
         """Describe what happened."""
@@ -50,13 +44,18 @@ def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTime
     """Return the result of a link that fires when one of `conditions` is met. `calm` is the reason if none is met, and `fields` go into
     the result.
     """
-    met = [(onset_s, condition) for condition in conditions if (onset_s := condition.onset_s()) is not None]
+    met = [(sample, condition) for condition in conditions if (sample := condition.first_sample())]
     if not met:
         return link.result("quiet", calm, **fields)
-    fired_at_s = round(max(min(onset_s for onset_s, _ in met), times.steady_end_s), 4)
-    back_s = latest_time_s([recovery_time_s(condition.series, condition.calm, onset_s) for onset_s, condition in met])
+    fired_at_s = round(max(min(condition.began_at_s(sample) for sample, condition in met), times.steady_end_s), 4)
+    back_s = latest_time_s([recovery_time_s(condition.series, condition.calm, sample.at_s) for sample, condition in met])
     reason = "; ".join(condition.describe() for _, condition in met)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
+
+
+def passed_age_at_s(age: Sample, threshold_s: float) -> float:
+    """Return when an age in seconds, which `age` measured later, passed the threshold."""
+    return age.at_s - ((age.value or 0) - threshold_s)
 
 
 def consecutive_failures(points: Series) -> list[Sample]:

@@ -11,11 +11,11 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 
 ORDER_TOLERANCE_S = 5.0
-"""An effect may be measured this many seconds before its cause, which allows for two sampling intervals and a probe's time-out."""
+"""An effect may be measured this many seconds before its cause, which allows for two sampling intervals of each."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
-    """Add to each fired link its latest cause and the seconds between them.
+    """Add to each fired link the latest of its causes that did not fire after it, and the seconds between them.
 
     Logs that wait for Kafka harm nothing until it is back, so the seconds since then count (`flood_at_s`).
     """
@@ -52,10 +52,8 @@ def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dic
         return result
     at_s = result.fired_at_s
     fired = fired | {link: flood_s for link, flood_s in floods.items() if flood_s <= at_s}
-    causes = [(fired[cause], cause) for cause in LINKS[result.link].causes if cause in fired]
-    before = [earlier for earlier in causes if earlier[0] <= at_s]
-    just_after = [earlier for earlier in causes if at_s < earlier[0] <= at_s + ORDER_TOLERANCE_S]
-    if not before and not just_after:
+    earlier = [(fired[cause], cause) for cause in LINKS[result.link].causes if cause in fired and fired[cause] <= at_s]
+    if not earlier:
         return result
-    cause_s, cause = max(before) if before else min(just_after)
+    cause_s, cause = max(earlier)
     return result.model_copy(update={"after": cause, "lag_s": round(at_s - cause_s, 3)})

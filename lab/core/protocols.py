@@ -2,18 +2,22 @@
 
 import threading
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """Holds one value of a series, or None and the reason why the value is missing."""
+    """Holds one value of a series, or None and the reason why the value is missing.
+
+    `span_s` has the start and the end of a measurement that ran in the background, on the system's monotonic clock.
+    """
 
     series: str
     target: str
     value: float | None
     reason: str | None = None
+    span_s: tuple[float, float] | None = field(default=None, compare=False)
 
 
 class Probe(Protocol):

@@ -61,13 +61,16 @@ class Event:
 class Sample:
     """A sample has a probe's value, or None and the reason. Samples that are computed from others have no target.
 
-    A missing value is neither zero nor healthy.
+    A missing value is neither zero nor healthy. `at_s` is the start of the probe's tick. A measurement that an earlier tick began has
+    `started_s` and `ended_s`; for any other, `ended_s` is the end of the tick, if the history has it.
     """
 
     at_s: float
     value: float | None
     reason: str | None = None
     target: str = ""
+    started_s: float | None = field(default=None, compare=False)
+    ended_s: float | None = field(default=None, compare=False)
 
     @property
     def timed_out(self) -> bool:
@@ -240,6 +243,15 @@ def _parse_line_by_line(lines: Sequence[bytes], before: int, *, is_end: bool) ->
             raise ValueError(f"line {before + number} is not an event: {error}") from error
 
 
+def _measurement_span_s(sample: Event) -> tuple[float | None, float | None]:
+    """Return when the measurement of a sample started and ended, as far as the event says."""
+    started_s, ended_s = sample.fields.get("started_s"), sample.fields.get("ended_s")
+    if isinstance(started_s, int | float) and isinstance(ended_s, int | float):
+        return started_s, ended_s
+    took_ms = sample.fields.get("took_ms")
+    return None, sample.at_s + took_ms / 1000 if type(took_ms) is float and took_ms > 0 else None
+
+
 class History:
     """A history holds the events of a run, indexed by kind and series. `name` identifies it in messages."""
 
@@ -259,7 +271,7 @@ class History:
 
     def _index_samples(self, samples: Iterable[Event]) -> None:
         for event in samples:
-            sample = Sample(event.at_s, event["value"], event.get("reason"), event["target"])
+            sample = Sample(event.at_s, event["value"], event.get("reason"), event["target"], *_measurement_span_s(event))
             self._series.setdefault(event["series"], {}).setdefault(event["target"], []).append(sample)
 
     @classmethod

@@ -7,8 +7,9 @@ measurement runs in its own thread, and late results are returned when they arri
 import queue
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
 from lab.core.errors import LabError
 from lab.core.protocols import Reading
@@ -34,9 +35,11 @@ class Poller:
         max_in_flight: limits the concurrent measurements. At the limit, no new one starts until another finishes.
         wait_s: limits how long a call waits for its own result. Keep it below the probe's interval, so that a hanging measurement does
             not delay the next.
+        clock: dates the start and the end of each measurement.
     """
 
-    def __init__(self, max_in_flight: int, wait_s: float) -> None:
+    def __init__(self, max_in_flight: int, wait_s: float, clock: Clock | None = None) -> None:
+        self._clock = clock or SystemClock()
         self._slots = threading.BoundedSemaphore(max_in_flight)
         self._wait_s = wait_s
         self._results: queue.SimpleQueue[Sequence[Reading]] = queue.SimpleQueue()
@@ -53,7 +56,10 @@ class Poller:
 
     def _run_measurement(self, measure: Measure, done: threading.Event) -> None:
         try:
-            self._results.put(measure())
+            started_s = self._clock.now_s()
+            readings = measure()
+            span_s = (started_s, self._clock.now_s())
+            self._results.put([replace(reading, span_s=span_s) for reading in readings])
         finally:
             self._slots.release()
             done.set()

@@ -28,14 +28,18 @@ WATCH_RESTART_DELAY_S = 1.0
 class ProbeSampler:
     """Takes samples from one probe and records them."""
 
-    def __init__(self, probe: Probe, recorder: Recorder) -> None:
+    def __init__(self, probe: Probe, recorder: Recorder, clock: Clock) -> None:
         self.probe = probe
+        self._clock = clock
         self._recorder = recorder
         self._last_series: tuple[tuple[str, str], ...] = ((probe.name, ""),)
 
     def sample(self, *, late: bool) -> None:
-        """Take one sample, and record each reading with the time at which the sample started."""
-        at_s = self._recorder.now_s()
+        """Take one sample, and record each reading with the time at which the sample started.
+
+        A reading that an earlier sample began also gets its own `started_s` and `ended_s`.
+        """
+        at_s, clock_s = self._recorder.now_s(), self._clock.now_s()
         readings = self._read_probe()
         took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
         marks: dict[str, Any] = {"late": True} if late else {}
@@ -43,6 +47,8 @@ class ProbeSampler:
             value, reason = _value_and_reason(reading)
             missing: dict[str, Any] = {} if reason is None else {"reason": reason}
             fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
+            if reading.span_s is not None and reading.span_s[0] < clock_s:
+                fields["started_s"], fields["ended_s"] = (round(at_s + moment_s - clock_s, 4) for moment_s in reading.span_s)
             self._recorder.record("sample", at_s=at_s, **fields, probe=self.probe.name, took_ms=took_ms, **missing, **marks)
 
     def _read_probe(self) -> Sequence[Reading]:
@@ -103,7 +109,7 @@ class Sampling:
 
     def _run_probe(self, probe: Probe, offset_s: float) -> None:
         """Sample at fixed times. If several ticks pass during a slow sample, only the last one is made up for."""
-        sampler = ProbeSampler(probe, self._recorder)
+        sampler = ProbeSampler(probe, self._recorder, self._clock)
         start_s, tick = self._clock.now_s() + offset_s, 0
         while self._wait_until(due_s := start_s + tick * probe.interval_s):
             late = self._clock.now_s() - due_s > LATE_AFTER_INTERVAL_SHARE * probe.interval_s

@@ -82,7 +82,7 @@ def test_no_secret_is_in_the_history_the_verdict_or_the_report_of_a_run(tmp_path
     steps = ("", "health", "token", "register", "serve", "deregister", "revoke")
     for step in steps:
         for probe in probes(Platform(step)):
-            ProbeSampler(probe, recorder).sample(late=False)
+            ProbeSampler(probe, recorder, FakeClock()).sample(late=False)
     told = [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
     assert len([line for line in told if line.get("reason", "").startswith("failed at")]) == 5
     story = histories.platform()

@@ -3,6 +3,8 @@
 import math
 from collections.abc import Sequence
 
+from lab.checkers.conditions import is_unanswered
+from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -44,7 +46,10 @@ FAILED_SHARE_MIN = 0.2
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when the window's p99 reaches `SLOW_P99_FACTOR` times the steady one and `THRESHOLD_MS_MIN`, or when too many reads fail."""
+    """Fire when the window's p99 reaches `SLOW_P99_FACTOR` times the steady one and `THRESHOLD_MS_MIN`, or when too many reads fail.
+
+    The link is dated by the first of the bad reads that fired it.
+    """
     reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
     steady_ms = steady_values(reads, times)
     if len(steady_ms) < WINDOW_READS_MIN:
@@ -52,18 +57,19 @@ def check(history: History, times: RunTimes) -> LinkResult:
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
     p99 = samples_after_steady(sliding_p99(reads), times)
     failing = samples_after_steady(failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN), times)
-    common = {"steady": usual, "peak": peak_value(p99), "evidence": _collect_evidence(history, times, steady_ms)}
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
+    evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, steady_ms)}
+    common = {"steady": usual, "peak": peak_value(p99), "evidence": evidence}
     slow_s = [point.at_s for point in p99 if point.value is not None and point.value >= bound]
     failed_s = [point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE_MIN]
-    onsets = [*slow_s[:1], *failed_s[:1]]
-    if not onsets:
+    confirmed = [*slow_s[:1], *failed_s[:1]]
+    if not confirmed:
         if len(failing) < WINDOW_READS_MIN:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
         return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms", **common)
-    back_s = recovery_time_s(p99, max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), min(onsets))
-    served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE_MIN, 0), min(onsets))
+    back_s = recovery_time_s(p99, max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), min(confirmed))
+    served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE_MIN, 0), min(confirmed))
     reason = (
         f"at least {SLOW_READS_MIN} reads within {READ_WINDOW_S} s took {peak_value(p99) or 0:,.0f} ms or longer; "
         f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"
@@ -71,7 +77,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if not slow_s:  # The p99 of the answered reads would look fine.
         reason = f"up to {100 * (peak_value(failing) or 0):.0f} % of the reads within {READ_WINDOW_S} s got no answer"
         common["peak"] = TIMED_OUT_MS["agent_read_ms"]
-    return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=latest_time_s([back_s, served_s]), **common)
+    onset_s = max(failures_onset_s(reads, READ_WINDOW_S, min(confirmed), bound), times.steady_end_s)
+    return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=latest_time_s([back_s, served_s]), **common)
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
@@ -128,7 +135,9 @@ LINK = Link(
     measure="p99 of reads through a pod's own agent, over a sliding window",
     unit="ms",
     causes=(2, 4, 5),
-    shown_by=("agent_read_ms",),
+    shown_if={
+        "agent_read_ms": lambda sample, result: is_unanswered(sample, result) or (sample["value"] or 0) >= result.evidence["threshold_ms"]
+    },
     check=check,
     describe=_describe_slowdown,
 )

@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import replace
 
 from lab.checkers.conditions import consecutive_failures
+from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -43,7 +44,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
     reason = f"up to {peak_value(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
-    first_s = failed[reached - CONSECUTIVE_FAILURES + 1].at_s
+    first_s = max(turned_bad_at_s(later[reached - CONSECUTIVE_FAILURES + 1]), times.steady_end_s)
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
 
 

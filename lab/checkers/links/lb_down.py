@@ -2,7 +2,8 @@
 
 import itertools
 
-from lab.checkers.conditions import Condition, is_unanswered, judge_conditions
+from lab.checkers.conditions import Condition, is_unanswered, judge_conditions, passed_age_at_s
+from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -38,12 +39,21 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
     lost = _percent_after_steady(_lost_backend_share(history, times), times)
     common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
-    failing = _percent_after_steady(failing_share(history.samples("lb_answer_ms"), WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN), times)
+    answers = history.samples("lb_answer_ms")
+    failing = _percent_after_steady(failing_share(answers, WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN), times)
     stale_s, fresh_s = max(STALE_CONFIG_AGE_S, 3 * usual.high), max(STALE_CONFIG_AGE_S / 2, usual.high)
     conditions = [
-        Condition(later, stale_s, fresh_s, "its configuration was up to {peak} s old", since=True),
+        Condition(
+            later, stale_s, fresh_s, "its configuration was up to {peak} s old", began_at_s=lambda age: passed_age_at_s(age, stale_s)
+        ),
         Condition(lost, 100 * LOST_SHARE_MIN, 50 * LOST_SHARE_MIN, "up to {peak} % of its backends did not answer", BACKENDS_DOWN_S),
-        Condition(failing, 100 * FAILED_SHARE_MIN, 0, "up to {peak} % of the requests through it failed"),
+        Condition(
+            failing,
+            100 * FAILED_SHARE_MIN,
+            0,
+            "up to {peak} % of the requests through it failed",
+            began_at_s=lambda share: failures_onset_s(answers, WINDOW_S, share.at_s),
+        ),
     ]
     return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
 

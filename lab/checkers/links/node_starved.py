@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.links.nodes_not_ready import describe_node_count
+from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -206,7 +207,13 @@ def _cpu_left_by_node(history: History) -> dict[str, dict[str, float]]:
 def _slow_runtime_periods(cri: Series, times: RunTimes) -> dict[str, Periods]:
     threshold = max(CRI_SLOWDOWN_FACTOR * baseline.high, SLOW_CRI_MS_MIN) if (baseline := steady_range(cri, times)) else math.inf
     calls = by_target(with_timeouts_as_values(samples_after_steady(cri, times), CRI_TIMEOUT_MS))
-    return {node: periods_above(points, threshold, CRI_SUSTAINED_S) for node, points in calls.items()}
+    return {node: _slow_call_periods(points, threshold) for node, points in calls.items()}
+
+
+def _slow_call_periods(calls: Series, threshold_ms: float) -> Periods:
+    """Return the periods of slow calls, each starting when its first call passed the threshold."""
+    slow = {call.at_s: call for call in reversed(calls) if (call.value or 0) >= threshold_ms}
+    return [(turned_bad_at_s(slow[first], threshold_ms), last) for first, last in periods_above(calls, threshold_ms, CRI_SUSTAINED_S)]
 
 
 def _starved_since(gaps: Series, shortages: Periods, slow_runtime: Periods, times: RunTimes) -> float | None:

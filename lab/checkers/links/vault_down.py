@@ -1,6 +1,9 @@
 """Checks link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
-from lab.checkers.conditions import Condition, consecutive_failures, is_unanswered, judge_conditions
+from functools import partial
+
+from lab.checkers.conditions import Condition, consecutive_failures, is_unanswered, judge_conditions, passed_age_at_s
+from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -16,7 +19,7 @@ from lab.checkers.series import (
     steady_samples,
 )
 from lab.experiments.vault import ACTIVE_STATUS
-from lab.history.history import History
+from lab.history.history import History, Sample
 
 NO_ACTIVE_INSTANCE_S = 6
 """The link fires after this many seconds without an active instance. That is longer than a missed sample, and shorter than a failover,
@@ -46,11 +49,36 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
     always = {point.target for point in steady_samples(sealed, times) if point.value}
     unsealed_before = [point for point in sealed if point.target not in always]
     failed = consecutive_failures(history.samples("vault_login_ms"))
+    leader_lost = partial(_active_instance_lost_at_s, history.samples("vault_health_code"))
+    first_failure = partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms"))
     return [
-        Condition(silence, NO_ACTIVE_INSTANCE_S, NO_ACTIVE_INSTANCE_S * 2 / 3, "no instance was active for up to {peak} s", since=True),
+        Condition(
+            silence, NO_ACTIVE_INSTANCE_S, NO_ACTIVE_INSTANCE_S * 2 / 3, "no instance was active for up to {peak} s", began_at_s=leader_lost
+        ),
         Condition(samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S_MIN),
-        Condition(samples_after_steady(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed"),
+        Condition(
+            samples_after_steady(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed", began_at_s=first_failure
+        ),
     ]
+
+
+def _active_instance_lost_at_s(health: Series, silence: Sample) -> float:
+    """Return when the active instance first failed a health check, or when the silence passed its threshold if that came first."""
+    passed_s = passed_age_at_s(silence, NO_ACTIVE_INSTANCE_S)
+    last = next((point for point in reversed(health) if point.value == ACTIVE_STATUS and point.at_s < silence.at_s), None)
+    later = [point for point in health if last and point.target == last.target and last.at_s < point.at_s <= silence.at_s]
+    return min([passed_s, *(_answered_at_s(point) for point in later if point.value != ACTIVE_STATUS)])
+
+
+def _answered_at_s(check: Sample) -> float:
+    return check.ended_s if check.started_s is not None and check.ended_s is not None else check.at_s
+
+
+def _first_failed_login_at_s(logins: Series, failures: Sample) -> float:
+    """Return when the first of the consecutive failures ended."""
+    earlier = [login for login in logins if login.at_s <= failures.at_s and login.value is None]
+    same_tick = sum(login.at_s == failures.at_s for login in earlier)
+    return min(map(turned_bad_at_s, earlier[-max(FAILED_LOGINS_MIN, same_tick) :]))
 
 
 def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:

@@ -117,7 +117,7 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
         answer += f", {result.lag_s or 0:+.1f} s after {name_preceding_link(result, verdict.links)} ({verdict.link(result.after).title})"
     answer += f": {result.reason}"
     if shown and (late_s := shown.at_s - result.fired_at_s) > EVENT_DELAY_S_MAX:
-        answer += f". A link dates from the start of its condition; the first sample that proves it came {seconds(late_s)} later"
+        answer += f". A link dates from its onset; the first sample that proves it came {seconds(late_s)} later"
     return Explanation(question, answer, cause_chain(history, shown) if shown else ())
 
 
@@ -232,6 +232,6 @@ def _sample_severity(event: Event) -> float:
 
 
 def _meets_condition(event: Event, result: LinkResult) -> bool:
-    """Return whether the sample meets a condition of the link. A link fires at the condition's start, when samples still look good."""
+    """Return whether the sample meets a condition of the link. At the link's onset, the samples that arrive can still look good."""
     shows = LINKS[result.link].shown_if.get(event["series"])
     return shows is not None and shows(event, result)

@@ -146,6 +146,7 @@ def test_a_link_is_in_order_after_any_of_its_causes_or_just_before() -> None:
     chain = fired((2, 60), (3, 80), (4, 90), (6, 65))
     assert (out_of_order_reasons(chain), fired_in_number_order(chain)) == ([], False)
     assert [(link.after, link.lag_s) for link in with_causes_and_lags(chain)] == [(None, None), (2, 20), (3, 10), (2, 5)]
+    assert [link.after for link in with_causes_and_lags(fired((2, 60), (6, 58), (7, 59)))] == [None, None, 6]
 
 
 def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:

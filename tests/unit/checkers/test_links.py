@@ -58,7 +58,7 @@ def test_a_cascade_fires_each_link_after_its_cause_and_does_not_recover() -> Non
     story = aging(vault(cascade().with_platform(), (130, END), None), "lb_config_age_s", "balancer", (125, END))
     links = no_deploys(story, (140, END)).verdict().links
     assert [links[number].fired_at_s for number in (0, 1, 3, 4, 5, 10)] == [50, 52, 112, 122, 121, 230]
-    assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 5, 4, 7, 9]
+    assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 5, 4, 8, 9]
     assert (links[4].lag_s, links[0].recovered_at_s, links[10].evidence["still_out"]) == (10, FLOOD, [3, 4, 5, 6, 7, 8, 9])
     assert {link.recovered_at_s for link in links[2:]} == {None}
 
@@ -109,7 +109,7 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
         (0, lambda s: s.series("kafka_answer_ms", "broker", lambda at_s: None if at_s in (*range(50, 95), 200) else 4), (50, 95), "45 s"),
         (1, lambda s: s.during("shipped_lines_per_s", "logs", (FLOOD, RECOVERY), 2000.0, 25.0), (95, 95), "the backlog reached"),
         (2, lambda s: late_renewal(throttled(s)), (101, 103), f"1 of 5 app nodes starved, {NODE} first"),
-        (2, lambda s: throttled(s).during("cri_latency_ms", NODE, (105, 130), None, 60.0, every_s=5), (106, 106), "starved"),
+        (2, lambda s: throttled(s).during("cri_latency_ms", NODE, (105, 130), None, 60.0, every_s=5), (101, 101), "starved"),
         (2, lambda s: aging(s.drop("node_throttled_ratio"), "lease_gap_s", NODE, (100, 112)), (101, 112), "lease gap was 11 s"),
         (2, lambda s: throttled(blocked(s), (160, 166)), (101, 221), "blocked although CPU was available"),
         (2, lambda s: late_renewal(throttled(blocked(s), (95, 230))), (96, 103), "starved"),
@@ -117,16 +117,16 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
         (4, lambda s: s.drop("pods_running").add(100, "pod", pod="app-00", **EVICTING), (100, None), "50 ran in the steady state"),
         (5, lambda s: s.members(range(10), 100.5, "alive", 1), (106, 128), "0 members failed or left"),
         (5, lambda s: s.during("members_failed", "pool", (100, 110), 9, 0), (100, 100), "in a pool of 53"),
-        (6, lambda s: reads(s, (100, 104), None), (101, 122.5), "took 10,000 ms or longer; the steady p99 was 2 ms"),
-        (6, lambda s: reads(s, (100, 106), None, reason="connection refused"), (103.5, 122), "got no answer"),
-        (6, lambda s: reads(s, (280, END), None, reason="connection refused"), (283.5, None), "got no answer"),
-        (7, lambda s: vault(s, (100, 140), None), (99, 141), "no instance was active for up to 40 s"),
-        (7, lambda s: vault(s, (100, END), 429).during("vault_health_code", "vault-1", (131, END), 200, 429), (99, 131), "no instance"),
+        (6, lambda s: reads(s, (100, 104), None), (90.251, 122.5), "took 10,000 ms or longer; the steady p99 was 2 ms"),
+        (6, lambda s: reads(s, (100, 106), None, reason="connection refused"), (100, 122), "got no answer"),
+        (6, lambda s: reads(s, (280, END), None, reason="connection refused"), (280, None), "got no answer"),
+        (7, lambda s: vault(s, (100, 140), None), (101, 141), "no instance was active for up to 40 s"),
+        (7, lambda s: vault(s, (100, END), 429).during("vault_health_code", "vault-1", (131, END), 200, 429), (101, 131), "no instance"),
         (7, lambda s: s.during("vault_sealed", "vault-1", (120, END), 1, 0), (120, None), "an instance was sealed"),
-        (7, lambda s: no_logins(no_logins(s, "vault-0"), "vault-1"), (109, 133), "up to 10 logins in a row failed"),
-        (8, lambda s: aging(s, "lb_config_age_s", "balancer", (100, 150)), (100, 150), "its configuration was up to 49 s old"),
+        (7, lambda s: no_logins(no_logins(s, "vault-0"), "vault-1"), (103, 133), "up to 10 logins in a row failed"),
+        (8, lambda s: aging(s, "lb_config_age_s", "balancer", (100, 150)), (115, 150), "its configuration was up to 49 s old"),
         (8, lambda s: s.during("lb_backends_live", "balancer", (100, 160), 20, 50), (100, 160), "60 % of its backends"),
-        (8, lambda s: s.during("lb_answer_ms", "balancer", (100, 105), None, 6.0), (103, 122), "25 % of the requests"),
+        (8, lambda s: s.during("lb_answer_ms", "balancer", (100, 105), None, 6.0), (100, 122), "25 % of the requests"),
         (9, lambda s: no_deploys(s, (100, 140)), (101, 141), "10 deploys in a row failed; failures of 60 deploys: 10 at serve"),
         (10, lambda _: reads(contained(), (110, 245), 900.0), (230, 263.5), "still out of the steady range: 6 (Consul slow)"),
     ],

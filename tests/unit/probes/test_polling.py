@@ -4,6 +4,7 @@ import threading
 
 import pytest
 
+from lab.core.protocols import Reading
 from lab.probes.polling import Poller, Rate
 from tests.fakes import eventually
 
@@ -14,16 +15,22 @@ def synchronous_polling():
 
 
 def test_an_answer_that_comes_in_time_is_returned_by_the_same_call():
-    assert Poller(1, wait_s=60).poll(lambda: ["now"], "s") == ["now"]
+    assert Poller(1, wait_s=60).poll(lambda: [Reading("s", "t", 1)], "s") == [Reading("s", "t", 1)]
+
+
+def test_a_failed_reading_has_the_start_and_end_of_its_measurement(clock):
+    start_s = clock.now_s()
+    (reading,) = Poller(1, 60, clock).poll(lambda: clock.sleep(7) or [Reading("s", "t", None, "reset")], "s")
+    assert reading.span_s == (start_s, start_s + 7)
 
 
 def test_hanging_measurements_start_up_to_the_limit_and_their_results_arrive_later():
     release, poller = threading.Event(), Poller(2, wait_s=0)
     for number in range(3):
-        assert poller.poll(lambda number=number: release.wait(60) and [number], "hanging") == []
+        assert poller.poll(lambda number=number: release.wait(60) and [Reading("s", "t", number)], "hanging") == []
     release.set()
     eventually(lambda: "poll-hanging" not in [thread.name for thread in threading.enumerate()])
-    assert sorted(poller.poll(list, "s")) == [0, 1]
+    assert sorted(reading.value for reading in poller.poll(list, "s")) == [0, 1]
 
 
 def test_a_rate_needs_two_readings_far_enough_apart_of_a_counter_that_was_not_reset(clock):

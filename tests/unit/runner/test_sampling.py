@@ -67,3 +67,13 @@ def test_a_watch_that_raises_leaves_a_gap_and_begins_again(run, monkeypatch):
     events, _, stuck = run(3, FakeClock(), watches=[watch])
     assert ([event.kind for event in events], stuck) == (["node", "sample", "node"], [])
     assert (events[1]["series"], events[1]["reason"]) == ("watch_nodes", "the watch raised ZeroDivisionError: division by zero")
+
+
+def test_a_reading_from_an_earlier_tick_keeps_its_start_and_end(run):
+    clock = FakeClock()
+    zero_s = clock.now_s()
+    answers = iter(
+        [[], [], [Reading("s", "t", None, "reset", (zero_s, zero_s + 3.5)), Reading("s", "t", 1, None, (zero_s + 4, zero_s + 4))]]
+    )
+    events, _, _ = run(2, clock, [SimpleProbe("slow", 2, 60, lambda: next(answers, [Reading("s", "t", 1)]))])
+    assert [(event.at_s, event.get("started_s"), event.get("ended_s")) for event in events] == [(4, 0, 3.5), (4, None, None)]
