@@ -1,61 +1,133 @@
-"""Evaluates the Prometheus queries of docs/your-platform.md with promtool, on series that have the exporters' names and labels."""
+"""Evaluates every Prometheus query in the manual with promtool, on series that have the exporters' names and labels."""
 
 import json
 import os
 import shutil
 import subprocess
-from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 from pages import blocks
 
-from lab.core.paths import cache, project
+from lab.core.paths import cache
+from scripts.update_docs import manual_pages
 
 PROMTOOL = shutil.which("promtool", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'bin'}")
-SERIES = {
-    'machine_cpu_cores{node="a",boot_id="1"}': "16x10",
-    'machine_cpu_cores{node="b",boot_id="2"}': "10x10",
-    'container_cpu_usage_seconds_total{node="a",id="/"}': "0+660x10",
-    'container_cpu_usage_seconds_total{node="b",id="/"}': "0+60x10",
-    'container_cpu_usage_seconds_total{node="a",id="/system.slice/kubelet.service"}': "0+15x10",
-    'container_cpu_usage_seconds_total{node="a",id="/system.slice/containerd.service"}': "0+15x10",
-    'container_cpu_usage_seconds_total{node="a",id="/kubepods.slice"}': "0+600x10",
-    'kube_lease_renew_time{namespace="kube-node-lease",lease="a"}': "-7+60x10",
-    'kube_lease_renew_time{namespace="kube-system",lease="kube-scheduler"}': "0x10",
-    'kube_pod_container_info{namespace="shop",pod="limited",container="logger",image="logger:1"}': "1x10",
-    'kube_pod_container_info{namespace="shop",pod="unlimited",container="logger",image="logger:1"}': "1x10",
-    'kube_pod_container_info{namespace="shop",pod="unlimited",container="app",image="app:1"}': "1x10",
-    'kube_pod_container_resource_limits{namespace="shop",pod="limited",container="logger",resource="cpu",unit="core"}': "0.01x10",
-    'kube_pod_container_resource_limits{namespace="shop",pod="unlimited",container="logger",resource="memory",unit="byte"}': "1e8x10",
-    'container_memory_working_set_bytes{namespace="shop",pod="unlimited",container="logger"}': "3e7x10",
-    'kubelet_pleg_last_seen_seconds{node="a"}': "400x10",
-    'consul_serf_member_flap{instance="server-0"}': "0+2x10",
-    'consul_rpc_queries_blocking{instance="server-0"}': "200x10",
-    'consul_rpc_queries_blocking{instance="server-1"}': "500x10",
+QUERIES = [block for page in manual_pages() for block in blocks(page) if block.language == "promql"]
+
+
+class Cases(NamedTuple):
+    """Holds the cases of one query. A series has a sample every minute, and the query is evaluated after 20 minutes.
+
+    Args:
+        matching: pairs of series and the result that they must give, as values by labels.
+        other: series that must give no result alone, and change none of the other results.
+    """
+
+    matching: list[tuple[dict[str, str], dict[str, float]]]
+    other: dict[str, str]
+
+
+def cgroup(node, path, cores):
+    return {f'container_cpu_usage_seconds_total{{node="{node}",id="{path}"}}': f"0+{60 * cores}x20"}
+
+
+def machine(instance, cores, busy, job="node-exporter"):
+    shares = {"user": busy / 2, "system": busy / 2, "idle": (1 - busy) / 2, "iowait": (1 - busy) / 4, "steal": (1 - busy) / 4}
+    return {
+        f'node_cpu_seconds_total{{job="{job}",instance="{instance}",cpu="{cpu}",mode="{mode}"}}': f"0+{60 * share}x20"
+        for cpu in range(cores)
+        for mode, share in shares.items()
+    }
+
+
+def container(metric, pod, value, name="logger", more=""):
+    return {f'{metric}{{namespace="shop",pod="{pod}",container="{name}",{more}}}': f"{value}x20"}
+
+
+INFO, LIMITS, MEMORY = "kube_pod_container_info", "kube_pod_container_resource_limits", "container_memory_working_set_bytes"
+CPU_LIMIT, MEMORY_LIMIT = 'resource="cpu",unit="core"', 'resource="memory",unit="byte"'
+LIMITED = container(INFO, "a", 1) | container(LIMITS, "a", 0.01, more=CPU_LIMIT)
+IN_USE = container(MEMORY, "a", 3e7, more='id="/first"') | container(LIMITS, "a", 1e8, more=MEMORY_LIMIT)
+FLAPS = 'consul_serf_member_flap{instance="a"}'
+CASES_BY_TITLE = {
+    "margin": Cases(
+        [
+            (
+                {'machine_cpu_cores{node="a",boot_id="1"}': "16x20"}
+                | cgroup("a", "/system.slice/kubelet.service", 0.25)
+                | cgroup("a", f"/system.slice/{runtime}.service", 0.25),
+                {'{node="a"}': 4.42},  # Kubelet and runtime keep 2.21 of 16 cores, and use 0.5.
+            )
+            for runtime in ("containerd", "crio")
+        ],
+        # Node b does not report its runtime, so its margin would be too high.
+        {'machine_cpu_cores{node="b"}': "4x20"}
+        | cgroup("b", "/system.slice/kubelet.service", 0.1)
+        | cgroup("a", "/", 11)
+        | cgroup("a", "/kubepods.slice", 10),
+    ),
+    "age of each node's heartbeat, in seconds": Cases(
+        [({'kube_lease_renew_time{namespace="kube-node-lease",lease="a"}': "-7+60x20"}, {'{namespace="kube-node-lease",lease="a"}': 7})],
+        {'kube_lease_renew_time{namespace="kube-system",lease="kube-scheduler"}': "0x20"},
+    ),
+    "age of each kubelet's list of containers, in seconds": Cases(
+        [({'kubelet_pleg_last_seen_seconds{node="a"}': "1000x20"}, {'{node="a"}': 200})],
+        {'kubelet_pleg_last_seen_seconds{node="removed"}': "0x5"},
+    ),
+    "share of the CPU in use without the largest node": Cases(
+        [(machine("a", 4, 0.5) | machine("b", 2, 0.2), {"{}": 1.2})],  # 2.4 cores are in use, and 2 are left.
+        machine("database", 8, 0.9, job="other-hosts"),
+    ),
+    "shippers without a CPU limit": Cases(
+        [(LIMITED, {"{}": 0}), (LIMITED | container(INFO, "b", 1) | container(LIMITS, "b", 1e8, more=MEMORY_LIMIT), {"{}": 1})],
+        container(INFO, "a", 1, "app") | container(LIMITS, "b", 1, "app", CPU_LIMIT),
+    ),
+    "largest share of its memory limit that a shipper uses": Cases(
+        [(IN_USE, {"{}": 0.3}), (IN_USE | container(MEMORY, "a", 9e7, more='id="/restarted"'), {"{}": 0.9})],
+        container(MEMORY, "a", 1e9, "app")
+        | container(LIMITS, "a", 1e9, "app", MEMORY_LIMIT)
+        | container(LIMITS, "a", 0.01, more=CPU_LIMIT)
+        | container(MEMORY, "unlimited", 1e9),
+    ),
+    "flaps reported in 10 minutes": Cases(
+        [
+            ({FLAPS: "0+2x20"}, {"{}": 20}),
+            ({FLAPS: "_x15 1x5"}, {"{}": 1}),  # The counter appears with the first flap.
+            ({FLAPS: "_x12 1 1 stale"}, {"{}": 1}),  # Consul drops it again after its retention time.
+            ({FLAPS: "3x20"}, {"{}": 0}),
+            ({FLAPS: "0+2x20", 'consul_serf_member_flap{instance="b"}': "_x15 1x5"}, {"{}": 21}),
+            ({"consul_runtime_num_goroutines": "90x20"}, {"{}": 0}),
+            ({"consul_server_0_runtime_num_goroutines": "90x20"}, {"{}": 0}),
+        ],
+        {'consul_serf_member_join{instance="a"}': "0+5x20", "vault_runtime_num_goroutines": "90x20"},
+    ),
+    "blocking queries on the busiest server": Cases(
+        [
+            ({'consul_rpc_queries_blocking{instance="a"}': "200x20", 'consul_rpc_queries_blocking{instance="b"}': "500x20"}, {"{}": 500}),
+            ({"consul_server_0_rpc_queries_blocking": "200x20", "consul_server_1_rpc_queries_blocking": "500x20"}, {"{}": 500}),
+        ],
+        {"consul_rpc_query": "9000x20"},
+    ),
 }
-"""Each series has a sample every minute, and the queries are evaluated after 10 minutes."""
-ANSWERS = [
-    ('{node="a"}', 4.4),  # Kubelet and runtime keep 2.2 of 16 cores, and use 0.5.
-    ('{namespace="kube-node-lease",lease="a"}', 7),
-    ("{}", 1),
-    ('{node="a"}', 200),
-    ("{}", 20),
-    ("{}", 500),
-    ("{}", 0.3),
-    ("{}", 1.2),  # The nodes use 12 cores, and 10 are left without the larger one.
-]
-"""These are the labels and values that the queries must return, in the order of the page."""
+
+
+def test_every_query_has_series_that_match_and_series_that_do_not():
+    assert sorted(block.title for block in QUERIES) == sorted(CASES_BY_TITLE)
+    assert all(cases.matching and cases.other for cases in CASES_BY_TITLE.values())
 
 
 @pytest.mark.skipif(PROMTOOL is None, reason="no promtool: scripts/readers")
-def test_each_query_returns_what_the_page_says(tmp_path: Path) -> None:
-    queries = [" ".join(block.lines) for block in blocks(project() / "docs" / "your-platform.md") if block.language == "promql"]
-    cases = [
-        {"expr": f"round({query}, 0.1)", "eval_time": "10m", "exp_samples": [{"labels": labels, "value": value}]}
-        for query, (labels, value) in zip(queries, ANSWERS, strict=True)
-    ]
-    series = [{"series": name, "values": values} for name, values in SERIES.items()]
+def test_each_query_returns_what_the_manual_says(tmp_path):
+    tests = []
+    for block in QUERIES:
+        matching, other = CASES_BY_TITLE[block.title]
+        for series, result in [*matching, ({}, {})]:
+            samples = [{"labels": labels, "value": value} for labels, value in result.items()]
+            query = {"expr": f"round({' '.join(block.lines)}, 0.01)", "eval_time": "20m", "exp_samples": samples}
+            inputs = [{"series": name, "values": values} for name, values in (series | other).items()]
+            tests.append({"name": block.title, "interval": "1m", "input_series": inputs, "promql_expr_test": [query]})
     file = tmp_path / "queries.json"
-    file.write_text(json.dumps({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": cases}]}), encoding="utf-8")
-    result = subprocess.run([str(PROMTOOL), "test", "rules", str(file)], capture_output=True, text=True, check=False)
+    file.write_text(json.dumps({"tests": tests}), encoding="utf-8")
+    result = subprocess.run([PROMTOOL, "test", "rules", file], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
