@@ -68,6 +68,8 @@ nav:
       - Which Docker: reference/engines.md
       - Longest outage: reference/edge.md
       - reference/verdict.md
+      - reference/queries.md
+      - reference/existing-cluster.md
       - reference/files.md
       - reference/exports.md
       - reference/shipper-options.md

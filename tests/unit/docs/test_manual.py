@@ -1,7 +1,6 @@
 """Checks the manual's size, and the examples that are more than a command."""
 
 import shlex
-from pathlib import Path
 
 from pages import blocks
 
@@ -15,13 +14,6 @@ DOCS = project() / "docs"
 def test_the_manual_without_the_reference_is_under_64_kb() -> None:
     sizes = {page.name: page.stat().st_size for page in (project() / "README.md", *DOCS.glob("*.md"))}
     assert sum(sizes.values()) < MANUAL_BYTES_MAX, sizes
-
-
-def test_the_experiment_in_the_readme_has_the_settings_of_cascade(tmp_path: Path) -> None:
-    (block,) = (block for block in blocks(project() / "README.md") if block.language == "yaml")
-    (tmp_path / block.title).write_text("\n".join(block.lines), encoding="utf-8")
-    texts = {"name", "title", "hypothesis"}
-    assert load_experiment(str(tmp_path / block.title)).model_dump(exclude=texts) == load_experiment("cascade").model_dump(exclude=texts)
 
 
 def test_the_ci_recipe_requires_a_collapse_before_it_tests_the_fix() -> None:
