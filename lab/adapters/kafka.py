@@ -1,4 +1,4 @@
-"""Provides a Kafka client that checks whether the broker answers and reads the end offset of a topic.
+"""Provides a Kafka client that checks whether the broker answers, reads the end offset of a topic, and adds topics and users.
 
 It uses kafka-python's protocol classes on its own socket, because that package's clients retry in background threads.
 Here each request has one deadline, nothing runs between requests, and a frozen broker costs one socket.
@@ -6,6 +6,7 @@ Here each request has one deadline, nothing runs between requests, and a frozen 
 
 import socket
 import warnings
+from collections.abc import Sequence
 from typing import Any, Final
 
 from lab.core.clock import Clock
@@ -14,12 +15,16 @@ from lab.core.errors import Unavailable
 
 with warnings.catch_warnings():
     warnings.simplefilter("ignore", DeprecationWarning)  # kafka-python uses a call that Python 3.11 deprecates.
+    from kafka.admin import UserScramCredentialUpsertion
     from kafka.errors import KafkaError
+    from kafka.protocol.admin import AlterUserScramCredentialsRequest
     from kafka.protocol.consumer import ListOffsetsRequest
     from kafka.protocol.metadata import MetadataRequest
     from kafka.protocol.parser import KafkaProtocol
 
 _UntypedKafkaProtocol: Any = KafkaProtocol
+_UntypedScramCredential: Any = UserScramCredentialUpsertion
+_SCRAM_REQUEST: Final = AlterUserScramCredentialsRequest[0]
 _METADATA_REQUEST: Final = MetadataRequest[9]
 _OFFSETS_REQUEST: Final = ListOffsetsRequest[6]
 """Kafka 2.4 to 4.3 support these API versions."""
@@ -68,6 +73,26 @@ class Broker:
         if answer.error_code:
             raise Unavailable(f"read the end offset of {topic}", f"Kafka error code {answer.error_code}")
         return int(answer.offset)
+
+    def create_topics(self, topics: Sequence[str], timeout_s: float) -> None:
+        """Make the broker create these topics with its defaults, unless they exist.
+
+        Raises:
+            Unavailable: no answer within `timeout_s`.
+        """
+        wanted = [_METADATA_REQUEST.MetadataRequestTopic(name=topic) for topic in topics]
+        self._request(_METADATA_REQUEST(topics=wanted, allow_auto_topic_creation=True), timeout_s)
+
+    def add_scram_user(self, mechanism: str, user: str, password: str, timeout_s: float) -> None:
+        """Store a user's password for SCRAM-SHA-256 or SCRAM-SHA-512. Only its salted hash is sent.
+
+        Raises:
+            Unavailable: no answer within `timeout_s`, or the broker rejects the user.
+        """
+        new = _UntypedScramCredential(user, mechanism, password)
+        request = _SCRAM_REQUEST(deletions=[], upsertions=[(user, int(new.mechanism), new.iterations, new.salt, new.salted_password)])
+        if code := self._request(request, timeout_s).results[0].error_code:
+            raise Unavailable(f"add a {mechanism} user to Kafka", f"Kafka error code {code}")
 
     def close(self) -> None:
         """Close the connection; the next request opens a new one."""

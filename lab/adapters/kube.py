@@ -225,7 +225,7 @@ class Kube:
     def text(self, path: str, *, timeout_s: float = _REQUEST_TIMEOUT_S) -> str:
         """Return a plain text response, such as metrics. Probes use this method, so it does not retry a throttled request."""
         with _as_unavailable(f"GET {path}"):
-            return self._send_request("GET", path, {}, None, timeout_s).read().decode()
+            return self._send_request("GET", path, {}, None, timeout_s).read().decode(errors="replace")
 
     def watch(self, path: str, version: str, query: Mapping[str, str] | None = None) -> KubeWatch:
         """Watch `path`, starting at resource version `version`."""
@@ -260,6 +260,10 @@ class Kube:
         """Apply a merge patch (RFC 7386) to the object at `path`; null removes a field."""
         self._request_with_retry("PATCH", path, {}, change)
 
+    def create(self, path: str, item: Object) -> Object:
+        """Create an object in the collection at `path`, and return it as the server stored it."""
+        return dict(json.loads(self._request_with_retry("POST", path, {"fieldManager": "cascade-lab"}, item)))
+
     def apply_secret(self, name: str, files: Mapping[str, SecretStr]) -> None:
         """Write these files to a Secret, which is created if missing. No message or log shows their content."""
         encoded = {file: base64.b64encode(text.get_secret_value().encode()).decode() for file, text in files.items()}
@@ -275,10 +279,11 @@ class Kube:
         except NotFound:
             return
 
-    def delete_pods(self, selector: str, *, grace_s: int = 0) -> None:
+    def delete_pods(self, selector: str, *, grace_s: int = 0, namespace: str = NAMESPACE) -> None:
         """Delete all pods with these labels at once."""
+        path = f"{NAMESPACES}/{namespace}/pods"
         self._request_with_retry(
-            "DELETE", PODS, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_DELETE_ALL_TIMEOUT_S
+            "DELETE", path, {"labelSelector": selector}, {"gracePeriodSeconds": grace_s}, timeout_s=_DELETE_ALL_TIMEOUT_S
         )
 
     def pods_collection(self) -> KubeCollection:

@@ -20,8 +20,8 @@ from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.platform.redeploy import restore_deployment
-from lab.platform.shipper_pods import refuse_crashing_shipper
 from lab.platform.wait import wait_until
+from lab.shippers.containers import refuse_crashing_shipper
 from lab.shippers.objects import COLLECTOR_NAME
 
 SETTLE_TIMEOUT_S = 480.0

@@ -10,11 +10,11 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Reading
-from lab.platform.shipper_pods import ShipperContainer, shipper_containers
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING, Poller, missing, reason
 from lab.probes.reflector import Reflector
 from lab.shippers.arrivals import TopicFollower
+from lab.shippers.containers import ShipperContainer, shipper_containers
 from lab.shippers.table import Shipper
 from lab.shippers.tally import parse_tallies
 

@@ -42,9 +42,14 @@ spec:
                   -cp '/opt/kafka/libs/*' kafka.tools.StorageTool format --ignore-formatted \
                   --cluster-id Y2FzY2FkZS1sYWItMDAwMQ --config /etc/cascade-lab/server.properties >/dev/null
               fi
+              config=/etc/cascade-lab/server.properties
+              if [ -f /etc/kafka-listeners/append.sed ]; then
+                sed -f /etc/kafka-listeners/append.sed $config | cat - /etc/kafka-listeners/listeners.properties >/dev/shm/server.properties
+                config=/dev/shm/server.properties
+              fi
               exec java -Xms128m -Xmx384m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData \
                 -XX:SharedArchiveFile=/opt/kafka/kafka.jsa -Dlog4j2.configurationFile=/etc/cascade-lab/log4j2.properties \
-                -cp "$(printf %s: /opt/kafka/libs/*.jar)" kafka.Kafka /etc/cascade-lab/server.properties
+                -cp "$(printf %s: /opt/kafka/libs/*.jar)" kafka.Kafka $config
           ports:
             - name: internal
               containerPort: 9092
@@ -68,6 +73,9 @@ spec:
             - name: config
               mountPath: /etc/cascade-lab
               readOnly: true
+            - name: listeners
+              mountPath: /etc/kafka-listeners
+              readOnly: true
             # The official image declares a volume at exactly this path. That would hide a volume mounted at the parent folder, and is
             # deleted with the container.
             - name: data
@@ -76,6 +84,11 @@ spec:
         - name: config
           configMap:
             name: kafka-config
+        # This Secret exists only while a shipper's deployment is installed, and adds the listeners that it expects (lab/shippers/listeners.py).
+        - name: listeners
+          secret:
+            secretName: kafka-listeners
+            optional: true
         # The volume is deleted with the pod; nobody needs the log lines after that.
         - name: data
           emptyDir: {}

@@ -1,0 +1,75 @@
+"""Keeps a user's shipper inside the lab's network, with firewall rules in the nodes of kind.
+
+The rules cover the pods' traffic (FORWARD), that of the node and its hostNetwork pods (OUTPUT), and Docker's DNS server in each node, which
+would forward queries to the outside. A privileged pod could delete them, so they prevent accidents and are no sandbox for hostile code.
+"""
+
+from collections.abc import Sequence
+
+from lab.core.nodes import Nodes, in_parallel
+
+CHAIN = "LAB-EGRESS"
+TIMEOUT_S = 60.0
+"""The scripts take 0.1 s on an idle machine, but wait while kube-proxy writes its rules."""
+
+_RULES = (
+    "-m conntrack --ctdir REPLY -j RETURN",  # These are answers, for example to the host at a published port.
+    "-d 127.0.0.11 -j REJECT",  # This is Docker's DNS server.
+    "-d 127.0.0.0/8 -j RETURN",
+    "-d 198.19.176.1 -j REJECT",  # This is the host on the lab's bridge.
+    "-d 198.19.177.0/24 -j REJECT",  # This is the default bridge of the lab's own engine.
+    "-d 198.19.0.0/16 -j RETURN",  # This range has the lab's nodes, pods and services (kind-config.yaml).
+    "-j REJECT",
+)
+_HOOKS = "INPUT FORWARD OUTPUT"
+_IPV6_RULE = f"! -o lo -m comment --comment {CHAIN} -j REJECT"
+_HOSTS_FILES = "/etc/hosts /var/lib/kubelet/pods/*/containers/kube-proxy/../../etc-hosts"
+
+# Without Docker's DNS server, the kubelet and kube-proxy need the API server's name in their hosts files.
+_BLOCK_SCRIPT = f"""
+api=$(sed -n 's|.*server: https://\\([^:]*\\):.*|\\1|p' /etc/kubernetes/kubelet.conf)
+entry="$(getent ahostsv4 "$api" | sed -n '1s/ .*//p') $api # {CHAIN}"
+for file in {_HOSTS_FILES}; do
+  [ ! -f "$file" ] || grep -q {CHAIN} "$file" || echo "$entry" >>"$file"
+done
+iptables-restore -w --noflush <<END
+*filter
+:{CHAIN} - [0:0]
+{"".join(f"-A {CHAIN} {rule}{chr(10)}" for rule in _RULES)}COMMIT
+END
+for hook in {_HOOKS}; do
+  iptables -w -C $hook -j {CHAIN} 2>/dev/null || iptables -w -I $hook -j {CHAIN}
+done
+if grep -qs eth0 /proc/net/if_inet6; then
+  for hook in FORWARD OUTPUT; do
+    ip6tables -w -C $hook {_IPV6_RULE} 2>/dev/null || ip6tables -w -I $hook {_IPV6_RULE}
+  done
+fi
+"""
+# The hosts files are bind mounts, so they must be rewritten in place.
+_UNBLOCK_SCRIPT = f"""
+for hook in {_HOOKS}; do
+  while iptables -w -D $hook -j {CHAIN} 2>/dev/null; do :; done
+  while ip6tables -w -D $hook {_IPV6_RULE} 2>/dev/null; do :; done
+done
+if iptables -w -S {CHAIN} >/dev/null 2>&1; then
+  iptables -w -F {CHAIN}
+  iptables -w -X {CHAIN}
+fi
+for file in {_HOSTS_FILES}; do
+  if grep -qs {CHAIN} "$file"; then
+    kept=$(grep -v {CHAIN} "$file")
+    printf '%s\\n' "$kept" >"$file"
+  fi
+done
+"""
+
+
+def block_egress(nodes: Nodes, names: Sequence[str]) -> None:
+    """Reject connections and DNS queries from these nodes and their pods to anything outside the lab. This is idempotent."""
+    in_parallel(names, lambda node: nodes.shell(node, _BLOCK_SCRIPT, timeout_s=TIMEOUT_S))
+
+
+def unblock_egress(nodes: Nodes, names: Sequence[str]) -> None:
+    """Undo `block_egress`. This is idempotent."""
+    in_parallel(names, lambda node: nodes.shell(node, _UNBLOCK_SCRIPT, timeout_s=TIMEOUT_S))
