@@ -11,6 +11,8 @@ from lab.core.strict import Strict
 Object = dict[str, Any]
 InputKind = Literal["chart", "manifests", "config"]
 SecurityProtocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+OWNER_LABEL = "cascade-lab/shipper"
+"""All objects and pods of a deployment have this label, with its name."""
 
 
 class ShipperInput(Strict):
@@ -79,6 +81,7 @@ class Deployment:
         brokers: the addresses that must lead to the lab's Kafka.
         topics: a regular expression for each topic, or family of computed topics, that it writes to.
         digest: a hash of the input's files, which changes when one of them is edited.
+        topic_names: the topics whose names are not computed.
         certificate: the certificate that the brokers must present, if any uses TLS.
         state_paths: the writable folders on the nodes that must be emptied before and after a run.
         metrics_port: the port of the shipper's own metrics, if its config turns them on.
@@ -98,6 +101,7 @@ class Deployment:
     brokers: tuple[BrokerAddress, ...]
     topics: tuple[str, ...]
     digest: str
+    topic_names: tuple[str, ...] = ()
     certificate: BrokerCertificate | None = None
     state_paths: tuple[str, ...] = ()
     metrics_port: int | None = None
