@@ -161,7 +161,7 @@ def test_a_repeating_fault_runs_its_steps_in_order(
 def test_a_partition_drops_a_share_of_what_is_sent_to_each_listener(cluster: Any, tmp_path: Path) -> None:
     fault("partition-broker", loss_ratio=0.5).inject(cluster)
     rules = (tmp_path / "LAB-CUT").read_text().splitlines()
-    assert [rule.split()[3] for rule in rules] == ["9092", "19092"]
+    assert [rule.split()[3] for rule in rules] == ["9092", "19092", "9100:9199"]
     assert all("--probability 0.5000 -j DROP" in rule for rule in rules)
     assert (tmp_path / "FORWARD").read_text() == "-j LAB-CUT\n"
 
