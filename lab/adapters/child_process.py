@@ -52,6 +52,11 @@ class ChildProcess:
         self._sending = threading.Lock()
 
     @property
+    def pid(self) -> int:
+        """Return the program's process id."""
+        return self._child.pid
+
+    @property
     def code(self) -> int | None:
         """Return the exit code, or None while the program runs."""
         return self._child.poll()

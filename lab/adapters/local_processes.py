@@ -49,3 +49,11 @@ def kill_process_tree(pid: int) -> None:
 def own_start_time_s() -> float:
     """Return the start time of this process in seconds since the epoch."""
     return float(psutil.Process(os.getpid()).create_time())
+
+
+def count_tcp_connections(pid: int) -> int:
+    """Return the number of established TCP connections of a process, which is 0 if it has exited."""
+    try:
+        return sum(connection.status == psutil.CONN_ESTABLISHED for connection in psutil.Process(pid).net_connections("tcp"))
+    except psutil.NoSuchProcess:
+        return 0

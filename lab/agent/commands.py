@@ -193,6 +193,20 @@ class Handlers:
         processes.send_signal(targets, signal.SIGKILL)
         return len(targets)
 
+    @command()
+    def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:
+        """Send a signal to the log shippers in these nodes, or only to those in the pods with these uids."""
+        shippers = processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")
+        processes.send_signal((process for process in shippers if pods is None or process.pod in pods), number)
+
+    @command()
+    def read_shipper_states(self, nodes: Sequence[str]) -> dict[str, str]:
+        """Return the states, as in proc(5), of the log shippers' processes in these nodes, as one letter each and by pod uid."""
+        states: dict[str, str] = {}
+        for process in processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER"):
+            states[process.pod] = states.get(process.pod, "") + process.state
+        return states
+
     @command(on_existing=True)
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str = "") -> None:
         self._loops.start(name, [self._node(node) for node in nodes], script, group)

@@ -117,6 +117,14 @@ class Nodes:
         """Kill the processes of all log shippers in these nodes, and return their number."""
         return self.send(Handlers.kill_shippers, self._ids_of(nodes))
 
+    def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:
+        """Send a signal to the log shippers in these nodes, or only to those in the pods with these uids."""
+        self.send(Handlers.signal_shippers, self._ids_of(nodes), int(number), pods)
+
+    def shipper_states(self, nodes: Sequence[str]) -> dict[str, str]:
+        """Return the states of the log shippers' processes by pod uid, as one letter each. A stopped process has `T`."""
+        return self.send(Handlers.read_shipper_states, self._ids_of(nodes))
+
     def stopped(self, nodes: Sequence[str], program: str) -> bool:
         """Return whether any process of a program in these nodes is stopped by a signal."""
         return "T" in self.send(Handlers.read_process_states, self._ids_of(nodes), program)

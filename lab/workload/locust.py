@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters.child_process import ChildProcess
+from lab.adapters.local_processes import count_tcp_connections
 from lab.adapters.shell import read_log_tail
 from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST, Endpoints
 from lab.core.paths import project
@@ -82,6 +83,15 @@ class LocalLoadGenerator:
         if self._watchers:
             self._watchers.end(KILL_GRACE_S)
             self._watchers = None
+
+    def limit_queries(self, number: int) -> None:
+        """Keep only this many blocking queries open. The others are closed at once, and return when the limit is raised."""
+        if self._watchers:
+            self._watchers.send(b"%d\n" % number)
+
+    def count_open_queries(self) -> int:
+        """Return the number of connections that the watchers have to Consul, according to the operating system."""
+        return count_tcp_connections(self._watchers.pid) if self._watchers else 0
 
     def describe_unanswered(self) -> str | None:
         """Describe the failed requests so far, or return None once one has succeeded."""

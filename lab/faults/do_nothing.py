@@ -1,0 +1,28 @@
+"""Changes nothing, and only marks the time from which a recovery is counted."""
+
+from typing import Literal
+
+from pydantic import Field
+
+from lab.core.durations import Seconds
+from lab.faults.operator_action import Baseline, OperatorAction, Targets
+
+
+class DoNothing(OperatorAction):
+    """Only start the clock: for the control of a comparison, or before you act with your own kubectl."""
+
+    action: Literal["do-nothing"]
+    title = "Do nothing"
+    for_s: Seconds | None = Field(0, description="time until the step counts as ended")
+
+    def apply(self, targets: Targets, baseline: Baseline) -> None:
+        """Change nothing."""
+
+    def undo(self, targets: Targets, baseline: Baseline) -> None:
+        """Change nothing."""
+
+    def is_active(self, targets: Targets, baseline: Baseline) -> bool:
+        return False
+
+    def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
+        return "nothing was changed"
