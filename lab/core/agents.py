@@ -16,9 +16,9 @@ class GossipMember:
     """Describes a member of the gossip pool.
 
     Args:
-        pod: names its pod.
+        pod: its pod.
         slot: numbers the agent within its pod, from 1. It is 0 if the pod has only one agent.
-        generation: counts the earlier agents in this slot.
+        generation: the number of earlier agents in this slot.
     """
 
     pod: str

@@ -14,9 +14,9 @@ class LabError(Exception):
     """Reports what failed, why, and what to try.
 
     Args:
-        tried: names the failed action and its object, as a phrase that follows "could not" ("start the engine").
-        cause: says why it failed, such as the system's error message, shortened by the caller.
-        next_step: says what to try, as a command that can be pasted or as one sentence.
+        tried: the failed action and its object, as a phrase that follows "could not" ("start the engine").
+        cause: why it failed, such as the system's error message, shortened by the caller.
+        next_step: what to try, as a command that can be pasted or as one sentence.
     """
 
     exit_code: ClassVar[int] = 4

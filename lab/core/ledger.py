@@ -18,9 +18,9 @@ class Entry:
 
     Args:
         id: is unique in the ledger.
-        fault: names the fault's class in the fault table.
-        record: holds the settings of the fault.
-        heal_by_s: gives the monotonic time after which the watchdog heals the fault, even if the runner is alive.
+        fault: the fault's class in the fault table.
+        record: the settings of the fault.
+        heal_by_s: the monotonic time after which the watchdog heals the fault, even if the runner is alive.
     """
 
     id: str

@@ -12,9 +12,9 @@ def start(cluster: Cluster, name: str, share: float, signal: str, between: str) 
     Args:
         cluster: provides the nodes.
         name: identifies the background script.
-        share: sets the share of each node's agents that a wave hits.
-        signal: names the signal, such as KILL.
-        between: is a shell script that runs between two waves.
+        share: the share of each node's agents that a wave hits.
+        signal: the signal, such as KILL.
+        between: a shell script that runs between two waves.
     """
     if not cluster.nodes.runs(name):
         for node in cluster.app_nodes:

@@ -105,7 +105,7 @@ def serve_live_page() -> Iterator[str | None]:
 
 @contextlib.contextmanager
 def monitor_run(run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
-    """Follow a run with the monitor of the enclosing `live_page`, or else with a new one that serves no page.
+    """Follow a run with the monitor of the enclosing `serve_live_page`, or else with a new one that serves no page.
 
     Raises:
         Unavailable: the process cannot be started.

@@ -43,8 +43,8 @@ class DeployProbe:
 
     Args:
         vaults: are tried in turn until one issues a token.
-        deployer: holds the credentials for the deploys, if the lab has any.
-        address: is where the balancer reaches the program that answers for every canary.
+        deployer: the credentials for the deploys, if the lab has any.
+        address: where the balancer reaches the program that answers for every canary.
         interval_s: allows six deploys in the shortest steady phase.
         timeout_s: fails a deploy whose instance is not served by then. It is five times what a deploy takes on an idle platform.
     """

@@ -34,10 +34,10 @@ class MemberWatch:
 
     Attributes:
         states: maps each member to alive, failed or left. It is replaced, never mutated, because another thread reads it.
-        rejoined: holds the members that have rejoined after they had failed or left.
-        joins: counts how often a member joined or rejoined.
-        returned: counts how often a member rejoined.
-        problem: says why the last request failed, or is None if it succeeded.
+        rejoined: the members that have rejoined after they had failed or left.
+        joins: how often a member joined or rejoined.
+        returned: how often a member rejoined.
+        problem: why the last request failed, or None if it succeeded.
     """
 
     name = "members"

@@ -16,16 +16,16 @@ class Pod:
     """Holds the fields of a pod that the probes need. A text field is empty if the pod does not have it yet.
 
     Args:
-        node: names the node that it was scheduled to.
-        phase: is Pending, Running, Succeeded or Failed.
-        ready: is true if all containers are ready, and the node is not known to be lost.
-        terminating: is true once its deletion was requested.
-        disruption: gives the reason of its DisruptionTarget condition, such as DeletionByTaintManager.
-        failure: gives the reason of the Failed phase.
-        container: gives the id of its first container, without the runtime's prefix.
-        created_at: gives its creationTimestamp.
-        delete_by: gives its deletionTimestamp, which is the end of its grace period.
-        unschedulable: is true while the scheduler finds no node for it.
+        node: the node that it was scheduled to.
+        phase: Pending, Running, Succeeded or Failed.
+        ready: true if all containers are ready, and the node is not known to be lost.
+        terminating: true once its deletion was requested.
+        disruption: the reason of its DisruptionTarget condition, such as DeletionByTaintManager.
+        failure: the reason of the Failed phase.
+        container: the id of its first container, without the runtime's prefix.
+        created_at: its creationTimestamp.
+        delete_by: its deletionTimestamp, which is the end of its grace period.
+        unschedulable: true while the scheduler finds no node for it.
     """
 
     name: str

@@ -23,7 +23,7 @@ class Reflector(ABC):
     """Implements `Watch` for one collection.
 
     Attributes:
-        problem: says why the cache may be out of date, or is None while the watch runs.
+        problem: why the cache may be out of date, or None while the watch runs.
     """
 
     name: str

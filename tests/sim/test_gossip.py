@@ -12,7 +12,7 @@ from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
 
 
 def a_pool(members: int, actions: list[Action] | None = None, rules: Rules | None = None, names: int = 0, seed: int = 1) -> GossipPool:
-    size = PoolSize(members, names or members, notes=10_000)
+    size = PoolSize(members, names or members, notes_max=10_000)
     return GossipPool(size, rules or Rules(), np.random.default_rng(seed), actions or [], observers=[members - 1])
 
 

@@ -33,14 +33,14 @@ def cut(chance: np.random.Generator) -> list[Action]:
     ]
 
 
-def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> dict[str, float]:
+def told(kind: type[GossipPool], story: Story, seeds: range, scale: int = 1) -> dict[str, float]:
     found = []
     for seed in seeds:
         actions = story(np.random.default_rng([seed, 1]))
         names = max(MEMBERS, 1 + max(action.member for action in actions))
-        pool = kind(PoolSize(MEMBERS, names, times=times), Rules(), np.random.default_rng([seed, 2]), actions)
+        pool = kind(PoolSize(MEMBERS, names, scale=scale), Rules(), np.random.default_rng([seed, 2]), actions)
         pool.run_until(SECONDS)
-        listed = (pool.arrays.members[count][pool.running_mask].mean() * times / MEMBERS for count in ("alive_n", "failed_n"))
+        listed = (pool.arrays.members[count][pool.running_mask].mean() * scale / MEMBERS for count in ("alive_n", "failed_n"))
         found.append([pool.sum_counter("packets") / MEMBERS, pool.sum_counter("updates") / MEMBERS**2, *listed])
     return dict(zip(("packets", "updates", "alive", "failed"), np.mean(found, axis=0), strict=True))
 
@@ -48,7 +48,7 @@ def told(kind: type[GossipPool], story: Story, seeds: range, times: int = 1) -> 
 @pytest.mark.parametrize("story", [churn, cut])
 def test_a_pool_thinned_by_four_matches_the_exact_pool(story: Story) -> None:
     exact = told(GossipPool, story, range(2))
-    assert told(ThinnedPool, story, range(10, 14), times=4) == pytest.approx(exact, rel=0.25, abs=0.05)
+    assert told(ThinnedPool, story, range(10, 14), scale=4) == pytest.approx(exact, rel=0.25, abs=0.05)
 
 
 def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_the_complete_pool() -> None:

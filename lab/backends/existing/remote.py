@@ -17,7 +17,7 @@ from lab.clusters.existing import checks, egress, install
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.existing.objects import Installation, adapt_objects
 from lab.clusters.kind import engine
-from lab.clusters.kind.leftovers import Status
+from lab.clusters.kind.leftovers import LabInventory
 from lab.core import paths
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.image_names import parse_registry
@@ -122,12 +122,12 @@ def print_plan(target: RemoteTarget, experiments: Sequence[Experiment], console:
         _show_plan(kube, target, experiments, console, runs)
 
 
-def status(context: Context, console: LabConsole) -> Status:
+def status(context: Context, console: LabConsole) -> LabInventory:
     """Return what the lab has on the cluster, and change nothing."""
     with connect(context, console) as kube:
         is_installed, objects = install.find_installation(kube) is not None, install.owned_objects(kube)
     faults = [entry.fault for entry in Ledger(context.state / paths.FAULT_LEDGER_FILE.name).open_entries()]
-    return Status([context.name] if is_installed else [], faults, [] if is_installed else objects)
+    return LabInventory([context.name] if is_installed else [], faults, [] if is_installed else objects)
 
 
 def heal(context: Context, console: LabConsole) -> list[str]:

@@ -26,7 +26,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if not present_values(samples_after_steady(counted, times)) and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
     names = eviction_times_s(history, times)
-    total = max(len(names), _evictions_by_counter(history, times))
+    total = max(len(names), _count_evictions_from_metric(history, times))
     pods = steady_pod_count(history, times)
     by_fault = {"faults": ["stress-node"]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
     common = {
@@ -55,7 +55,7 @@ def evicted_pods_share(history: History, times: RunTimes) -> float:
     """Return the share of the pods of the steady phase that were evicted, without evicted replacements."""
     names = eviction_times_s(history, times)
     before = {event["pod"] for event in history.events_of("pod") if event.at_s < times.steady_end_s}
-    total = len(before & names.keys()) if before else max(len(names), _evictions_by_counter(history, times))
+    total = len(before & names.keys()) if before else max(len(names), _count_evictions_from_metric(history, times))
     return min(1.0, total / max(1, steady_pod_count(history, times)))
 
 
@@ -65,7 +65,7 @@ def steady_pod_count(history: History, times: RunTimes) -> int:
     return int(history.header["experiment"]["workload"]["pods"] if running is None else running)
 
 
-def _evictions_by_counter(history: History, times: RunTimes) -> int:
+def _count_evictions_from_metric(history: History, times: RunTimes) -> int:
     series = read_series(history, "evictions_total")
     before, later = present_values(steady_samples(series, times)), present_values(samples_after_steady(series, times))
     return int(max(later) - max(before, default=0)) if later else 0

@@ -14,8 +14,8 @@ class Agents:
 
     Args:
         send_each: sends each node its request, and returns the replies within a time-out.
-        core: names the core node.
-        nodes: names all nodes that have an agent.
+        core: the core node.
+        nodes: all nodes that have an agent.
     """
 
     def __init__(self, send_each: Callable[[Mapping[str, Request], float], list[Any]], core: str, nodes: Sequence[str]) -> None:

@@ -16,7 +16,7 @@ LOADTESTS_PREFIX = f"{paths.project() / 'loadtests'}/"
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
+class LabInventory:
     """Lists what the lab has on this machine. Its `leftovers` belong to no running cluster and no active run."""
 
     clusters: Sequence[str]
@@ -24,7 +24,7 @@ class Status:
     leftovers: Sequence[str]
 
 
-def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
+def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> LabInventory:
     """Read the state of this machine.
 
     Args:
@@ -33,7 +33,7 @@ def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
     """
     faults = [entry.fault for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries()]
     if not clusters:
-        return Status([], faults, _list_state_folder())
+        return LabInventory([], faults, _list_state_folder())
     docker = clusters[0].docker
     first, *neighbours = [(cluster.name, docker.nodes(cluster.name)) for cluster in clusters]
     main_is_up = _all_running(first[1])
@@ -45,7 +45,7 @@ def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> Status:
     if not run_is_alive:
         left += list_lab_processes()
     running = [name for name, nodes in (first, *(neighbours if run_is_alive else ())) if main_is_up and _all_running(nodes)]
-    return Status(running, faults, left)
+    return LabInventory(running, faults, left)
 
 
 def _all_running(nodes: Sequence[NodeContainer]) -> bool:

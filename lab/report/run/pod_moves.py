@@ -33,10 +33,10 @@ class NodeLoss:
     """Describes one period in which a node was not Ready.
 
     Args:
-        is_repeat: says that the node had been lost before.
-        received: lists the replacements that were scheduled to the node before, but after any earlier loss of it.
-        evicted_at_s: lists when its pods were evicted.
-        replacements: lists the pods that were created for them.
+        is_repeat: whether the node had been lost before.
+        received: the replacements that were scheduled to the node before, but after any earlier loss of it.
+        evicted_at_s: when its pods were evicted.
+        replacements: the pods that were created for them.
     """
 
     node: str

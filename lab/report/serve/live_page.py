@@ -40,7 +40,7 @@ class LivePage:
     Args:
         run: the run that is shown.
         final_report: returns the stored report once the run is over, and None until then.
-        label: says on the page what is shown, such as `live`.
+        label: the text that tells viewers what the page shows, such as `live`.
     """
 
     def __init__(self, run: GrowingRun, final_report: Callable[[], bytes | None], label: str = "live") -> None:

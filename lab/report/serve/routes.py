@@ -30,7 +30,7 @@ LIVE_PAGES_MAX = 4
 
 
 class ReportSite:
-    """Answers all requests of the site from the runs in a folder. It is thread-safe, and makes one stored page at a time."""
+    """Serves the runs in a folder. It is thread-safe, and renders stored reports one at a time."""
 
     def __init__(self, index: RunIndex) -> None:
         self._index = index

@@ -47,13 +47,13 @@ class StatusExtrapolator:
     the simulated. Shares are compared, not numbers, because processes may start and end in between.
 
     Args:
-        times: k, the number of members that each kept one represents.
+        scale: k, the number of members that each kept one represents.
         others: (M,) members that are not kept.
         rng: source of randomness.
         pending: changes for which there was no suitable agent yet, by the state of the process, and the status before and after.
     """
 
-    times: int
+    scale: int
     others: NDArray[np.bool_]
     rng: np.random.Generator
     pending: Counter[tuple[int, int, int]] = field(default_factory=Counter)
@@ -61,7 +61,7 @@ class StatusExtrapolator:
     def record_status_change(self, process_state: int, was: int, now: int) -> None:
         """Record that the observer changed the status of a simulated member whose process is in the state `process_state`."""
         if was != now and (process_state, was, now) not in STATUS_CORRECTIONS:
-            self.pending[process_state, was, now] += self.times - 1
+            self.pending[process_state, was, now] += self.scale - 1
 
     def draw_status_changes(self, process_state: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
         """Yield members and their new status. The caller must update `status` before it takes the next one.
@@ -123,7 +123,7 @@ class PodAgents:
         self.returned = self.not_simulated = self._notes_read = 0
         self.extrapolation = None
         if isinstance(self.pool, ThinnedPool):
-            self.extrapolation = StatusExtrapolator(self.pool.times, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
+            self.extrapolation = StatusExtrapolator(self.pool.scale, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
 
     def simulate_second(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
         """Simulate the second that starts at `at_s`, and return what the observer noted: seconds, pod, state."""
@@ -172,7 +172,7 @@ class PodAgents:
         """Yield what the pool leaves out, for the fidelity statement."""
         if self.extrapolation is not None:
             yield (
-                f"Gossip is approximated: one member in {self.extrapolation.times} is simulated, and represents the others"
+                f"Gossip is approximated: one member in {self.extrapolation.scale} is simulated, and represents the others"
                 " (for the error see docs/reference/large.md). Which of them are marked wrongly is random."
             )
         if self.not_simulated:

@@ -105,7 +105,7 @@ def fill_packet(pool: PoolArrays, member: int, slot: int, room: int) -> int:
     them go first. For the j-th message of n that are queued here, sent l times of at most m, these are (k - 1) min(j, n l / m): as many as
     its place in this queue tells, but few if it is new.
     """
-    owner, others = pool.members[member], pool.setting[0].times - 1
+    owner, others = pool.members[member], pool.setting[0].scale - 1
     queued, limit = owner.queued_n, pool.tables[owner.list_n, TRANSMISSIONS]
     first = at = pool.packet_n[slot]
     used, level, before = 0, 0, 0.0

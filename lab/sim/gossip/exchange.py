@@ -53,19 +53,19 @@ def _postpone_if_blocked(pool: PoolArrays, member: int, partner: int) -> bool:
 
 
 @compiled
-def _exchange_member_lists(pool: PoolArrays, member: int, partner: int, times: int) -> None:
-    """Let two members exchange and merge their lists. The partner serves `times` members like this one, one after the other.
+def _exchange_member_lists(pool: PoolArrays, member: int, partner: int, scale: int) -> None:
+    """Let two members exchange and merge their lists. The partner serves `scale` members like this one, one after the other.
 
     Newer versions limit how many may wait for that.
     """
     process, other, setting, now = pool.members[member], pool.members[partner], pool.setting[0], pool.clock[0].now
     if not other.running or other.blocked or not keys_match(pool, member, partner):
         return
-    cost_ms = max(1, setting.times * (process.list_n + other.list_n) * PUSH_PULL_ENTRY_US // 1000)
+    cost_ms = max(1, setting.scale * (process.list_n + other.list_n) * PUSH_PULL_ENTRY_US // 1000)
     waiting_ms = max(0, other.served_until_ms - now)
     if setting.push_pulls_max > 0 and waiting_ms // cost_ms >= setting.push_pulls_max:
         return
-    other.served_until_ms = now + waiting_ms + times * cost_ms
+    other.served_until_ms = now + waiting_ms + scale * cost_ms
     process.exchanges += 1
     mine, theirs = pool.order[member, : process.list_n].copy(), pool.order[partner, : other.list_n].copy()
     sent, received = pool.heard[member][mine], pool.heard[partner][theirs]
@@ -80,7 +80,7 @@ def join_pool(pool: PoolArrays, member: int) -> None:
     """Let a new member exchange lists with its seed member (`home`). If that fails, it tries again at its next reconnect interval."""
     process = pool.members[member]
     if process.home != NONE and not process.blocked:
-        _exchange_member_lists(pool, member, process.home, pool.setting[0].times)
+        _exchange_member_lists(pool, member, process.home, pool.setting[0].scale)
 
 
 @compiled

@@ -94,7 +94,7 @@ def _read_socket(pool: PoolArrays, member: int) -> None:
         process.inbox_bytes -= line[5]
         process.waiting = int(process.inbox_n > 0)
         if line[0] < PING:
-            taken += pool.setting[0].times
+            taken += pool.setting[0].scale
             handle_message(pool, member, line[0], line[1], line[2], line[3])
         else:
             taken += 1

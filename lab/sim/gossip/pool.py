@@ -50,19 +50,19 @@ Actions = Iterable[Action] | NDArray[np.int64]
 
 @dataclass(frozen=True, slots=True)
 class PoolSize:
-    """States how much a pool may hold.
+    """Holds the array sizes of a simulated pool.
 
     Args:
-        members: that run from the start and know each other.
-        names: processes that will ever run, the first `members` included.
-        notes: most notes that the observers can write; further ones are dropped.
-        times: number of names that each kept name represents, see `ThinnedPool`.
+        members: the number of members that run from the start and know each other.
+        names: the number of processes that will ever run, the first `members` included.
+        notes_max: the number of changes that the observers can record; further ones are dropped.
+        scale: the number of names that each kept name represents, see `ThinnedPool`.
     """
 
     members: int
     names: int
-    notes: int = 0
-    times: int = 1
+    notes_max: int = 0
+    scale: int = 1
 
 
 class GossipPool:
@@ -159,7 +159,7 @@ class ThinnedPool(GossipPool):
     def __init__(
         self, size: PoolSize, rules: Rules, chance: np.random.Generator, actions: Actions = (), observers: Sequence[int] = ()
     ) -> None:
-        self.times = size.times
+        self.scale = size.scale
         members, names = (int(self.is_kept(np.arange(count)).sum()) for count in (size.members, size.names))
         super().__init__(replace(size, members=members, names=names), rules, chance, self._actions_on_kept_members(actions), observers)
         self.size = size
@@ -168,7 +168,7 @@ class ThinnedPool(GossipPool):
         super().add_actions(self._actions_on_kept_members(actions))
 
     def sum_counter(self, count: str, members: NDArray[np.bool_] | None = None) -> int:
-        return super().sum_counter(count, members) * self.times ** (2 if count in self.PER_NAME_COUNTERS else 1)
+        return super().sum_counter(count, members) * self.scale ** (2 if count in self.PER_NAME_COUNTERS else 1)
 
     def packets_sent_by(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
         """Return the packets as in the exact pool. A member that is not kept gets those of the member that represents it."""
@@ -178,17 +178,17 @@ class ThinnedPool(GossipPool):
     def observer_log(self) -> NDArray[np.int64]:
         notes = super().observer_log.copy()
         block = notes[:, 2] - self.SEED_MEMBERS
-        notes[:, 2] = np.where(block < 0, notes[:, 2], self.SEED_MEMBERS + block * self.times + block % self.times)
+        notes[:, 2] = np.where(block < 0, notes[:, 2], self.SEED_MEMBERS + block * self.scale + block % self.scale)
         return notes
 
     def is_kept(self, members: NDArray[np.int64]) -> NDArray[np.bool_]:
         """Return a mask of the members that are kept."""
-        block, within = np.divmod(members - self.SEED_MEMBERS, self.times)
-        return np.asarray((members < self.SEED_MEMBERS) | (within == block % self.times))
+        block, within = np.divmod(members - self.SEED_MEMBERS, self.scale)
+        return np.asarray((members < self.SEED_MEMBERS) | (within == block % self.scale))
 
     def _array_index_of(self, members: NDArray[np.int64]) -> NDArray[np.int64]:
         """Return the place in the arrays of each member, or of the one that represents it."""
-        return np.where(members < self.SEED_MEMBERS, members, self.SEED_MEMBERS + (members - self.SEED_MEMBERS) // self.times)
+        return np.where(members < self.SEED_MEMBERS, members, self.SEED_MEMBERS + (members - self.SEED_MEMBERS) // self.scale)
 
     def _actions_on_kept_members(self, actions: Actions) -> NDArray[np.int64]:
         """Return the part of a script that is about kept members, with their places."""
@@ -214,7 +214,7 @@ def create_pool(
     """Return the exact pool if it is small enough, otherwise a thinned one. Both have the same methods."""
     if is_exact(size.members):
         return GossipPool(size, rules, chance, actions, observers)
-    return ThinnedPool(replace(size, times=thinning_factor(size.members)), rules, chance, actions, observers)
+    return ThinnedPool(replace(size, scale=thinning_factor(size.members)), rules, chance, actions, observers)
 
 
 @structref.register
@@ -258,7 +258,7 @@ def _allocate_arrays(size: PoolSize, rules: Rules, chance: np.random.Generator, 
     for name in Timing.__dataclass_fields__:
         setting[name] = getattr(timing, name)
     setting["probe_lha"], setting["buddy"], setting["wanted"] = rules.lifeguard.probe, rules.lifeguard.buddy, wanted
-    setting["push_pulls_max"], setting["times"] = rules.push_pulls_max, size.times
+    setting["push_pulls_max"], setting["scale"] = rules.push_pulls_max, size.scale
     return PoolArrays(
         heard=np.zeros((total, total), np.int32),
         pairs=np.zeros((total, total), state.PAIR_DTYPE),
@@ -274,14 +274,14 @@ def _allocate_arrays(size: PoolSize, rules: Rules, chance: np.random.Generator, 
         packets=np.zeros((2, state.PACKET_ROWS_MAX, 6), np.int64),
         packet_n=np.zeros(2, np.int64),
         chosen=np.zeros(timing.gossip_nodes, np.int64),
-        tables=np.array([_timings_for_pool_size(length and 1 + size.times * (length - 1), timing, wanted) for length in range(total + 1)]),
+        tables=np.array([_timings_for_pool_size(length and 1 + size.scale * (length - 1), timing, wanted) for length in range(total + 1)]),
         by_gossip_ms=by_gossip_ms,
         by_probe_ms=by_probe_ms,
         gossip_starts=gossip_starts,
         probe_starts=probe_starts,
         busy=np.zeros(total, np.int64),
         script=actions,
-        log=np.zeros((size.notes, 4), np.int64),
+        log=np.zeros((size.notes_max, 4), np.int64),
         clock=np.zeros(1, state.CLOCK_DTYPE),
         chance=np.array([seed], np.uint64),
         setting=setting,

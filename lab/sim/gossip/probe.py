@@ -63,7 +63,7 @@ def _finish_list_pass(pool: PoolArrays, member: int) -> None:
     """Finish a pass over the member list. If each name represents k members, k passes count as one."""
     prober = pool.members[member]
     prober.probe_at = 0
-    prober.laps = (prober.laps + 1) % pool.setting[0].times
+    prober.laps = (prober.laps + 1) % pool.setting[0].scale
     if prober.laps == 0:
         reset_probe_list(pool, member)
 

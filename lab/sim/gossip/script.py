@@ -91,8 +91,8 @@ def start_steady_pool(pool: PoolArrays, count: int) -> None:
             pool.order[member, subject] = subject
         reset_probe_list(pool, member)
         process.probe_at = random_below(pool, count)
-        if pool.setting[0].times > 1:
-            process.laps = random_below(pool, pool.setting[0].times)
+        if pool.setting[0].scale > 1:
+            process.laps = random_below(pool, pool.setting[0].scale)
         _start_member_timers(pool, member, random_below(pool, pool.tables[count, PUSH_PULL_MS]))
 
 

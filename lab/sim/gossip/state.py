@@ -71,9 +71,9 @@ CLOCK_DTYPE = _record_dtype(np.int64, "now timers_open busy_n script_at log_n pl
 """`timers_open`: this millisecond's timers have not all fired yet. `..._made`: places of a shared array that were ever used. `..._free`:
 1 + the place to reuse next."""
 
-SETTING_DTYPE = _record_dtype(np.int64, " ".join([*Timing.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "times"]))
+SETTING_DTYPE = _record_dtype(np.int64, " ".join([*Timing.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "scale"]))
 """The setting holds the rules of constants.py as numbers. `wanted` confirmations make a suspicion shortest; `ThinnedPool` explains
-`times`."""
+`scale`."""
 TRANSMISSIONS, PUSH_PULL_MS, SUSPICION_MS = range(3)
 """The columns of `tables` are how often a message is sent, the push/pull period, and from SUSPICION_MS on the length of a suspicion with
 0, 1 ... confirmations."""

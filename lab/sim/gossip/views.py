@@ -13,8 +13,9 @@ def state_of(pool: PoolArrays, member: int, subject: int) -> int:
 
 @compiled
 def changes_view(heard: int, kind: int, inc: int) -> bool:
-    """Return whether a message would change the view `heard`, or confirm a pending suspicion. Most do not, as each update reaches each
-    member a dozen times.
+    """Return whether this message changes what the receiver believes about a member (`heard`), or confirms a suspicion.
+
+    Most messages do neither, because each update reaches each member a dozen times.
     """
     state, heard_inc = heard & STATE_BITS, heard >> INCARNATION_SHIFT
     if kind == ALIVE:

@@ -109,7 +109,7 @@ def check_result(search: SearchResult, at_least: float | None) -> Outcome:
     """Return "failure" if a run lost nodes up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
     if at_least is None:
         return "error" if search.inconclusive else "passed"
-    survives = search.survives(at_least)
+    survives = search.no_node_lost_up_to(at_least)
     return "failure" if survives is False else "passed" if survives and not search.inconclusive else "error"
 
 

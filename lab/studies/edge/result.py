@@ -101,7 +101,7 @@ class SearchResult:
         """Return whether the search has no conclusive run, or gave up because its last runs were all unknown."""
         return all(run.link_fired(NODES_LOST_LINK) is None for run in self.runs[-RUN_ATTEMPTS_MAX:])
 
-    def survives(self, value: float) -> bool | None:
+    def no_node_lost_up_to(self, value: float) -> bool | None:
         """Return whether the runs show that no node is lost up to this value, or None if they cannot tell yet."""
         if self.first_loss is not None and self.axis.step_of_value(self.first_loss) <= self.axis.step_of_value(value):
             return False

@@ -62,7 +62,7 @@ class _Bisection:
         if self.unknown_in_a_row >= RUN_ATTEMPTS_MAX:
             return None
         required = self.spec.at_least
-        return self._bisect() or (required if required and self.search.survives(required) is None else None)
+        return self._bisect() or (required if required and self.search.no_node_lost_up_to(required) is None else None)
 
     def _bisect(self) -> float | None:
         for position, link in enumerate(self.links, 1):
