@@ -1,7 +1,9 @@
 """Reads the manifests that only an existing cluster needs: the node agents, the coordinator, the load generator and the RBAC roles."""
 
+import copy
 import hashlib
 import json
+from functools import cache
 from pathlib import Path
 
 from ruamel.yaml import YAML
@@ -30,7 +32,12 @@ def support_objects() -> list[Object]:
 
 def read(name: str) -> list[Object]:
     """Return the objects of one file in manifests/existing."""
-    return list(YAML(typ="safe").load_all((FOLDER / f"{name}.yaml").read_text(encoding="utf-8")))
+    return copy.deepcopy(_parse((FOLDER / f"{name}.yaml").read_text(encoding="utf-8")))
+
+
+@cache
+def _parse(text: str) -> list[Object]:
+    return list(YAML(typ="safe").load_all(text))
 
 
 def v1_object(kind: str, name: str, **fields: object) -> Object:
