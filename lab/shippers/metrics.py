@@ -1,0 +1,96 @@
+"""Reads a shipper's own metrics, to compare them with the lab's count. To add a program, add an entry to `METRICS`."""
+
+import json
+import math
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from prometheus_client.parser import text_string_to_metric_families
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramMetrics:
+    """Describes the metrics of one program.
+
+    Args:
+        path: the path of its metrics endpoint.
+        losses: the counters that rise when it knows that it has dropped lines.
+        warnings: the metrics that rise when it cannot deliver, before or without a loss.
+        is_json: whether the endpoint has nested JSON, in which a name is a dotted path, instead of Prometheus' text format.
+    """
+
+    path: str
+    losses: tuple[str, ...]
+    warnings: tuple[str, ...]
+    is_json: bool = False
+
+
+METRICS: Mapping[str, ProgramMetrics] = {
+    "fluent-bit": ProgramMetrics(
+        "/api/v2/metrics/prometheus",
+        ("fluentbit_output_dropped_records_total", "fluentbit_input_long_line_skipped_total", "fluentbit_input_multiline_truncated_total"),
+        ("fluentbit_output_retries_total", "fluentbit_output_errors_total", "fluentbit_input_ingestion_paused"),
+    ),
+    "otel-collector": ProgramMetrics(
+        "/metrics",
+        ("otelcol_exporter_send_failed_log_records", "otelcol_exporter_enqueue_failed_log_records"),
+        ("otelcol_exporter_queue_size", "otelcol_receiver_refused_log_records"),
+    ),
+    "filebeat": ProgramMetrics(
+        "/stats",
+        ("libbeat.output.events.dropped", "libbeat.pipeline.events.dropped"),
+        ("libbeat.output.events.failed", "libbeat.pipeline.queue.filled.events"),
+        is_json=True,
+    ),
+    "vector": ProgramMetrics(
+        "/metrics",
+        ("vector_component_discarded_events_total", "vector_buffer_discarded_events_total"),
+        ("vector_component_errors_total",),
+    ),
+    "fluentd": ProgramMetrics("/metrics", (), ("fluentd_output_status_retry_count", "fluentd_output_status_num_errors")),
+}
+"""The names are from each program's manual. syslog-ng has no entry, because it offers its statistics only on a Unix socket."""
+
+
+def metrics_path(program: str) -> str | None:
+    """Return the path at which the program serves its metrics, or None if the lab knows none of them."""
+    return METRICS[program].path if program in METRICS else None
+
+
+def parse_metrics(program: str, text: str) -> dict[str, float]:
+    """Return the program's metrics that are in `METRICS`, each summed over its labels. Text that cannot be parsed is skipped."""
+    if (metrics := METRICS.get(program)) is None:
+        return {}
+    names = (*metrics.losses, *metrics.warnings)
+    values: dict[str, float] = {}
+    for name, value in (_read_json if metrics.is_json else _read_prometheus_text)(text, names):
+        if math.isfinite(value):
+            values[name] = values.get(name, 0.0) + value
+    return values
+
+
+def _read_prometheus_text(text: str, names: tuple[str, ...]) -> Iterator[tuple[str, float]]:
+    """Parse line by line, so that one damaged line does not hide the others. Some versions append `_total` to a counter's name."""
+    for line in text.splitlines():
+        if not line.startswith(names):
+            continue
+        with suppress(ValueError, IndexError):
+            for sample in (sample for family in text_string_to_metric_families(line) for sample in family.samples):
+                name = sample.name if sample.name in names else sample.name.removesuffix("_total")
+                if name in names and sample.labels.get("intentional") != "true":  # Vector marks what a filter has dropped.
+                    yield name, sample.value
+
+
+def _read_json(text: str, names: tuple[str, ...]) -> Iterator[tuple[str, float]]:
+    try:
+        document = json.loads(text, parse_int=float)
+    except (ValueError, RecursionError):
+        return
+    for name in names:
+        value: Any = document
+        for key in name.split("."):
+            value = value.get(key) if isinstance(value, dict) else None
+        if isinstance(value, float):
+            yield name, value
