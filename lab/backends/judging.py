@@ -81,7 +81,10 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.
         yield f"  limit {limit.name}: {limit.status}{why}"
-    yield f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {'as expected' if verdict.as_expected else 'NOT as expected'}"
+    outcome = ("as expected" if verdict.as_expected else "NOT as expected") + (
+        "; LOG LINES ARE MISSING" if verdict.has_missing_lines else ""
+    )
+    yield f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {outcome}"
     told = {f"link {link.link} ({link.title}) fired: {link.reason}" for link in verdict.links}
     yield from (f"  {reason}" for reason in verdict.reasons if reason not in told)
     for warning in verdict.warnings:

@@ -14,7 +14,7 @@ from lab.checkers.requests import summarize_requests
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.series import latest_time_s
-from lab.checkers.shippers import shipper_results
+from lab.checkers.shippers import read_log_accounting, shipper_results
 from lab.checkers.verdict import Answer, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.core.requests import LoadRequest
 from lab.history.history import History
@@ -65,7 +65,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(links),
-            "logs": trust.read_log_accounting(history),
+            "logs": read_log_accounting(history),
             "shippers": shipper_results(history, times),
             "requests": None if requests is None else summarize_requests(requests, history, times),
             "fidelity": header.get("fidelity"),

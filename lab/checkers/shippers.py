@@ -1,6 +1,6 @@
-"""Computes what each log shipper lost, and what the outage cost it."""
+"""Accounts for the log lines of a run: what each shipper lost, and what the outage cost it."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -10,10 +10,26 @@ from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, present_values, samples_between, steady_samples
+from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
 
 NORMAL_LAG_S = 2.0
 """A shipper has caught up when it lags by no more than its steady maximum plus the lines of this many seconds."""
+PROGRESS_WINDOW_S = 60.0
+"""If the count does not say whether a shipper was stuck, it was unless its backlog shrank within this time before the run's end."""
+
+
+class Logs(VerdictPart):
+    """Says where the log lines went. `lost` = dropped + gone_with_pod + unaccounted; `delivered` counts distinct lines."""
+
+    written: int
+    delivered: int
+    lost: int
+    backlog: int
+    gone_with_pod: int
+    unaccounted: int
+    duplicates: int
+    dropped: int = 0
 
 
 class ShipperResult(VerdictPart):
@@ -24,6 +40,8 @@ class ShipperResult(VerdictPart):
     delivered: int
     lost: int = Field(description="lines that the shipper dropped, or that were deleted with their pod")
     backlog: int = Field(description="lines that were still waiting when the lab stopped counting")
+    stuck: bool = Field(False, description="it had stopped delivering, so its backlog counts against a limit on lost lines")
+    missing_before_fault_share: float = Field(0.0, description="share of the lines that was already missing in the steady phase")
     duplicates: int
     memory_bytes_max: float | None = Field(description="peak anonymous memory of one container")
     disk_bytes_max: float | None = Field(description="peak size of one container's $STATE_DIR")
@@ -36,6 +54,37 @@ class ShipperResult(VerdictPart):
     missing_periods: list[tuple[float, float, float]] = Field(
         description="when the missing lines were written: begin and end on the run clock, and the missing share in steps of 0.1"
     )
+
+    @property
+    def missing(self) -> int:
+        """Return the number of lines that are not in Kafka, for whatever reason."""
+        return self.lost + self.backlog
+
+
+def count_lost(counts: Mapping[str, Any]) -> int:
+    """Return the lines that can no longer arrive, from the counts of an `accounting` event or of one of its rows."""
+    return int(counts["dropped"] + counts["gone_with_pod"] + counts["unaccounted"])
+
+
+def read_log_accounting(history: History) -> Logs | None:
+    """Return the log accounting of the run, if it has one."""
+    if (event := history.last_event("accounting")) is None:
+        return None
+    lines = {name: int(event.get(name) or 0) for name in COUNT_FIELDS["accounting"]}
+    return Logs(lost=count_lost(lines), **lines)
+
+
+def accounting_problems(lines: Logs | None) -> list[str]:
+    """Return a sentence for each reason why the count cannot be trusted."""
+    if lines is None:
+        return ["the log lines were not accounted for"]
+    reasons = []
+    if lines.unaccounted:
+        reasons.append(f"{lines.unaccounted:,} log lines are unaccounted for")
+    balance = lines.written - lines.delivered - lines.backlog - lines.lost
+    if balance:
+        reasons.append(f"the log accounting does not add up by {balance:,} lines")
+    return reasons
 
 
 def shipper_results(history: History, times: RunTimes | None) -> list[ShipperResult]:
@@ -59,20 +108,25 @@ def worst_shipper_total(series: str, history: History, times: RunTimes) -> tuple
             return max(took_s), True
         observed_s = results[0].observed_after_return_s
         return None if observed_s is None else (observed_s, False)
-    worst = max(result.lost if series == "shipper_lost_lines" else result.duplicates for result in results)
-    return worst, not any(result.backlog for result in results)
+    if series == "shipper_lost_lines":
+        worst = max(result.missing if result.stuck else result.lost for result in results)
+        return worst, not any(result.backlog and not result.stuck for result in results)
+    return max(result.duplicates for result in results), not any(result.backlog for result in results)
 
 
 def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, times: RunTimes) -> ShipperResult:
     name, returned_s = row["shipper"], kafka_returned_at_s(history, times)
     cores = history.samples("shipper_cpu_cores", name)
     used_s = sum((point.at_s - before.at_s) * point.value for before, point in pairwise(cores) if point.value is not None)
+    periods = [(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]]
     return ShipperResult(
         shipper=name,
         written=row["written"],
         delivered=row["delivered"],
-        lost=row["dropped"] + row["gone_with_pod"] + row["unaccounted"],
+        lost=count_lost(row),
         backlog=row["backlog"],
+        stuck=_is_stuck(row, history, times),
+        missing_before_fault_share=_missing_before_fault_share(periods, history, times),
         duplicates=row["duplicates"],
         memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
         disk_bytes_max=peak_value(history.samples("shipper_disk_bytes", name)),
@@ -82,8 +136,23 @@ def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, 
         observed_after_return_s=None if returned_s is None else round(times.end_s - returned_s, 1),
         restarts=int(peak_value(history.samples("shipper_restarts_total", name)) or 0),
         oom_kills=int(peak_value(history.samples("shipper_oom_kills_total", name)) or 0),
-        missing_periods=[(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]],
+        missing_periods=periods,
     )
+
+
+def _is_stuck(row: Mapping[str, Any], history: History, times: RunTimes) -> bool:
+    if not row["backlog"] or "stuck" in row:
+        return bool(row["backlog"] and row["stuck"])
+    undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
+    latest = present_values(samples_between(undelivered, times.end_s - PROGRESS_WINDOW_S, times.end_s))
+    return not latest or latest[-1] >= max(latest)
+
+
+def _missing_before_fault_share(periods: Sequence[tuple[float, float, float]], history: History, times: RunTimes) -> float:
+    """Look only at the first half of the steady phase, because a fault can cost the lines that were written shortly before it."""
+    begin_s, end_s = history.origin_s, (history.origin_s + times.steady_end_s) / 2
+    missing_s = sum(share * max(0.0, min(to_s, end_s) - max(from_s, begin_s)) for from_s, to_s, share in periods)
+    return round(missing_s / (end_s - begin_s), 1) if missing_s else 0.0
 
 
 def _catch_up_s(row: Mapping[str, Any], history: History, times: RunTimes, returned_s: float) -> float | None:

@@ -14,9 +14,9 @@ from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.saturation import describe_saturation
 from lab.checkers.series import by_target, present_values, read_series, steady_samples
+from lab.checkers.shippers import accounting_problems, read_log_accounting
 from lab.core.nodes import KUBELET, PODS
 from lab.core.requests import LoadRequest
-from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
 
 LATE_SAMPLES_SHARE_MAX = 0.01
@@ -53,19 +53,6 @@ starved.
 """
 
 
-class Logs(VerdictPart):
-    """Says where the log lines went. `lost` = dropped + gone_with_pod + unaccounted; `delivered` counts distinct lines."""
-
-    written: int
-    delivered: int
-    lost: int
-    backlog: int
-    gone_with_pod: int
-    unaccounted: int
-    duplicates: int
-    dropped: int = 0
-
-
 class LabCost(VerdictPart):
     """Holds the lab's own CPU use, and the number of samples that were late by more than 20 % of their interval."""
 
@@ -73,14 +60,6 @@ class LabCost(VerdictPart):
     samples: int
     samples_late: int
     late_share: float = Field(ge=0, le=1)
-
-
-def read_log_accounting(history: History) -> Logs | None:
-    """Return the log accounting of the run, if it has one."""
-    if (event := history.last_event("accounting")) is None:
-        return None
-    lines = {name: int(event.get(name) or 0) for name in COUNT_FIELDS["accounting"]}
-    return Logs(lost=lines["dropped"] + lines["gone_with_pod"] + lines["unaccounted"], **lines)
 
 
 def measure_lab_cost(history: History) -> LabCost:
@@ -104,7 +83,7 @@ def unknown_reasons(history: History, times: RunTimes | None, requests: Sequence
         reasons.append("no samples were taken")
     if requests is not None and not requests:
         reasons.append("no user requests were recorded")
-    return [*reasons, *_accounting_problems(read_log_accounting(history))]
+    return [*reasons, *accounting_problems(read_log_accounting(history))]
 
 
 def why_inconclusive(history: History) -> list[str]:
@@ -269,15 +248,3 @@ def read_end_status(history: History) -> tuple[str, str]:
 def _unfinished_reasons(history: History) -> list[str]:
     status, reason = read_end_status(history)
     return [] if status == "completed" else [f"the run was {status}{': ' + reason if reason else ''}"]
-
-
-def _accounting_problems(lines: Logs | None) -> list[str]:
-    if lines is None:
-        return ["the log lines were not accounted for"]
-    reasons = []
-    if lines.unaccounted:
-        reasons.append(f"{lines.unaccounted:,} log lines are unaccounted for")
-    balance = lines.written - lines.delivered - lines.backlog - lines.lost
-    if balance:
-        reasons.append(f"the log accounting does not add up by {balance:,} lines")
-    return reasons

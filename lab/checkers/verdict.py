@@ -13,8 +13,8 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
-from lab.checkers.shippers import ShipperResult
-from lab.checkers.trust import LabCost, Logs
+from lab.checkers.shippers import Logs, ShipperResult
+from lab.checkers.trust import LabCost
 from lab.experiments.neighbour import ExpectedState
 
 Answer = Literal["held", "deviated", "unknown"]
@@ -93,6 +93,11 @@ class Verdict(VerdictPart):
             pydantic.ValidationError: the text is not a verdict.
         """
         return cls.model_validate_json(text)
+
+    @property
+    def has_missing_lines(self) -> bool:
+        """Return whether a shipper lost lines or left them undelivered. Such a run is never shown as a success."""
+        return any(result.missing for result in self.shippers)
 
     def link(self, number: int) -> LinkResult:
         """Return the result of one link. It is unmeasured if the stored verdict does not have the link."""

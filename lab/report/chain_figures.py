@@ -8,6 +8,7 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
+from lab.report.run.shippers import is_users_shipper
 from lab.report.sweep.order_statistics import MedianWithInterval
 
 
@@ -70,7 +71,8 @@ def _logs_behind_s(verdict: Verdict) -> float | None:
 
 
 def _undelivered_lines_share(verdict: Verdict) -> float | None:
-    logs = verdict.logs
+    """Return the share of the user's own shipper if there is one, because the stock shippers next to it would hide its result."""
+    logs = next((result for result in verdict.shippers[:1] if is_users_shipper(result.shipper)), verdict.logs)
     return (logs.written - logs.delivered) / logs.written if logs and logs.written else None
 
 

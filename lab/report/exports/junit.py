@@ -118,9 +118,9 @@ def _log_accounting_case(run: StoredRun) -> JunitCase:
 
 
 def _shipper_case(result: ShipperResult) -> JunitCase:
-    """Report a shipper's counts. Lost lines fail a run only through a limit on `shipper_lost_lines`, which is a case of its own."""
-    counts = f"{result.lost:,} of {result.written:,} lost, {result.duplicates:,} duplicated, {result.backlog:,} still waiting"
-    return JunitCase(f"the lines of the shipper {result.shipper} are counted", "passed", counts)
+    """Report a shipper's counts. Only a limit on `shipper_lost_lines` fails a run, so a case with missing lines is skipped, not passed."""
+    counts = f"{result.lost:,} of {result.written:,} lost, {result.duplicates:,} duplicated, {result.backlog:,} never arrived"
+    return JunitCase(f"the lines of the shipper {result.shipper} are counted", "skipped" if result.missing else "passed", counts)
 
 
 def _suite_properties(run: StoredRun) -> dict[str, str]:

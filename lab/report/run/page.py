@@ -59,6 +59,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
             "figures": list(zip((tile[0] for tile in key_figures), SHORT_KEY_FIGURE_LABELS, strict=False)),
         },
         shippers=shippers.shipper_rows(verdict.shippers, time),
+        deployment_notes=shippers.deployment_notes(history),
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
         moves=pod_moves_context(history, time),
@@ -110,7 +111,8 @@ class PartialRun:
                 {"name": name, **self.axis.period_geometry(at_s, to_s)} for (name, at_s), to_s in zip(phases, ends, strict=True)
             ]
         experiment = {"name": "", "title": "Waiting for the run", **self.state.experiment}
-        return {"board": status_board_context(self.history, self.state, self.links), "timeline": timeline, "experiment": experiment}
+        board = status_board_context(self.history, self.state, self.links)
+        return {"board": board, "timeline": timeline, "experiment": experiment, "live_shippers": shippers.live_shipper_rows(self.state)}
 
     @property
     def shades(self) -> list[dict[str, Any]]:

@@ -15,7 +15,7 @@ from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
-from lab.shippers.table import OWN_SHIPPER
+from lab.report.run.shippers import describe_missing_lines, missing_line_hints
 
 SUMMARY_WORDS_MAX = 30
 REASON_WORDS_MAX = 23
@@ -27,27 +27,12 @@ def summarize_run(history: History, verdict: Verdict) -> str:
     """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
     if verdict.evidence.blast_radius and verdict.verdict != "unknown":
         return f"{describe_blast_radius(verdict.evidence.blast_radius)} {_describe_events(history, verdict)}"
-    return f"{'Simulated: ' if is_simulated(history) else ''}{_describe_lost_lines(verdict)}{_describe_events(history, verdict)}"
+    return f"{'Simulated: ' if is_simulated(history) else ''}{describe_missing_lines(verdict.shippers)}{_describe_events(history, verdict)}"
 
 
 def is_simulated(history: History) -> bool:
     """Return whether the simulator wrote this history."""
     return bool(history.header.get("world") == "simulated")
-
-
-def _describe_lost_lines(verdict: Verdict) -> str:
-    if not (results := verdict.shippers):
-        return ""
-    worst, losers = max(results, key=lambda result: result.lost), sum(result.lost > 0 for result in results)
-    name = "Your shipper" if worst.shipper == OWN_SHIPPER else f"The shipper {worst.shipper}"
-    lost = f"{f'{worst.lost:,}' if worst.lost else 'none'} of {worst.written:,} log lines"
-    waiting = f"; {pluralize(backlog, 'line')} had not arrived yet" if (backlog := sum(result.backlog for result in results)) else ""
-    if len(results) == 1:
-        return f"{name} lost {lost}{waiting}. "
-    own = f"; yours lost {f'{results[0].lost:,}' if results[0].lost else 'none'}" if results[0].shipper == OWN_SHIPPER else ""
-    if not losers:
-        return f"None of the {len(results)} shippers lost any of the {worst.written:,} log lines{waiting}. "
-    return f"{losers} of {len(results)} shippers lost lines, up to {lost} ({worst.shipper}){own}{waiting}. "
 
 
 def _describe_events(history: History, verdict: Verdict) -> str:
@@ -109,10 +94,11 @@ def describe_neighbour(neighbour: NeighbourVerdict) -> str:
 
 
 def extra_sentences(verdict: Verdict) -> list[str]:
-    """Return further sentences on the CPU margin of an existing cluster, on the pool after kills and on a second cluster."""
+    """Return further sentences on missing lines, the CPU margin of an existing cluster, the pool after kills and a second cluster."""
     evidence = verdict.evidence
     pool = [] if evidence.pool is None else [describe_pool(evidence.pool)]
-    return [*_cpu_margin_sentences(verdict), *pool, *([] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)])]
+    neighbour = [] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)]
+    return [*missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
 
 
 def _cpu_margin_sentences(verdict: Verdict) -> list[str]:

@@ -5,7 +5,9 @@ import io
 
 import pytest
 
+from lab.backends.judging import result_lines
 from lab.history.event_fields import COUNT_FIELDS
+from lab.report.chain_figures import FIGURES
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.run.page import render_report
@@ -14,13 +16,14 @@ from lab.report.run.shippers import COLUMNS, shipper_cells
 from tests.histories import END, FLOOD, OUTAGE, cascade, constant
 
 
-def row(name, dropped=0, backlog=0):
+def row(name, dropped=0, backlog=0, **more):
     counts = {"written": 30_000, "delivered": 30_000 - dropped - backlog, "dropped": dropped, "backlog": backlog}
     return {
         **dict.fromkeys(COUNT_FIELDS["accounting"], 0),
         **counts,
         "shipper": name,
         "missing_periods": [[244, 234, 1.0]] if dropped else [],
+        **more,
     }
 
 
@@ -57,7 +60,9 @@ def test_shipper_that_is_still_behind_shows_a_lower_bound_for_its_time():
     [
         ("shipper_lost_lines", 0, {}, "kept"),
         ("shipper_lost_lines", 0, {"dropped": 1}, "broken"),
-        ("shipper_lost_lines", 0, {"backlog": 900}, "unknown"),
+        ("shipper_lost_lines", 0, {"backlog": 900, "stuck": False}, "unknown"),
+        ("shipper_lost_lines", 0, {"backlog": 900, "stuck": True}, "broken"),
+        ("shipper_lost_lines", 0, {"backlog": 9000}, "broken"),
         ("shipper_catch_up_s", 30, {"dropped": 1000}, "kept"),
         ("shipper_catch_up_s", 10, {}, "broken"),
         ("shipper_catch_up_s", 30, {"backlog": 900}, "broken"),
@@ -73,8 +78,15 @@ def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
     ("rows", "sentence"),
     [
         ([row("fluent-bit", 1000)], "The shipper fluent-bit lost 1,000 of 30,000 log lines. "),
-        ([row("own", backlog=7)], "Your shipper lost none of 30,000 log lines; 7 lines had not arrived yet. "),
-        ([row("own"), row("syslog-ng", 9)], "1 of 2 shippers lost lines, up to 9 of 30,000 log lines (syslog-ng); yours lost none. "),
+        ([row("own", backlog=7, stuck=False)], "Your shipper was still behind when the count ended, and 7 of 30,000 log lines never"),
+        (
+            [row("rsyslog"), row("filebeat", backlog=9000, stuck=True)],
+            "1 of 2 shippers did not deliver every line: filebeat stopped delivering, and 9,000 of 30,000 log lines never arrived. ",
+        ),
+        (
+            [row("own"), row("syslog-ng", 9)],
+            "1 of 2 shippers did not deliver every line: syslog-ng lost 9 of 30,000 log lines; yours lost none",
+        ),
     ],
 )
 def test_first_sentence_states_the_lost_lines(rows, sentence):
@@ -92,4 +104,33 @@ def test_report_and_exports_have_the_lost_lines():
     assert [one["lost"] for one in csv.DictReader(io.StringIO(files["shippers.csv"]))] == ["0", "1234"]
     assert any('fate="lost"' in line and "fluent-bit" in line and line.endswith(" 1234.0") for line in files["summary.txt"].splitlines())
     page = render_report(history, verdict)
-    assert ("<b>1,234 (" in page, page.count('<i class="gap"')) == (True, 1)
+    assert ('<b class="status fired">1,234 (' in page, page.count('<i class="gap"')) == (True, 1)
+
+
+@pytest.mark.parametrize("counts", [{"dropped": 5}, {"backlog": 9000, "stuck": True}, {}])
+def test_run_with_missing_lines_keeps_its_verdict_but_is_never_green(counts):
+    history, verdict = run(row("fluent-bit-daemonset", **counts))
+    page, terminal = render_report(history, verdict), "\n".join(result_lines(history, verdict))
+    junit = EXPORTERS_BY_FORMAT["junit"](StoredRun("run", history, verdict))["junit.xml"].decode()
+    assert verdict.as_expected
+    shown = ['class="badge yes"' not in page, "lab shipper test fluent-bit\n" in terminal, "LINES ARE MISSING" in terminal]
+    assert [*shown, 'never arrived" />' in junit] == [bool(counts)] * 4
+
+
+def test_lines_that_a_config_drops_before_the_fault_are_reported_apart():
+    history, verdict = run(row("own", 27_000, missing_periods=[[END + 4, 0, 0.9]]), row("fluent-bit", 1000))
+    assert [result.missing_before_fault_share for result in verdict.shippers] == [0.9, 0]
+    assert "own missed about 90\u00a0% of the lines before any fault" in "\n".join(result_lines(history, verdict))
+
+
+def test_sweep_figure_is_that_of_the_users_shipper():
+    (figure,) = (figure for figure in FIGURES if figure.name == "lines_undelivered_share")
+    assert figure.of(run(row("own", 3000), row("rsyslog"))[1]) == 0.1
+    assert figure.of(run(row("rsyslog"), row("fluent-bit", 3000))[1]) == 0.05
+
+
+def test_report_lists_what_the_lab_changed_in_a_deployment():
+    history, verdict = run(row("own"))
+    history.header.fields["deployment"] = {"substitutions": ["<b>broker</b> leads to the lab"], "left_out": ["ServiceMonitor x"]}
+    section = render_report(history, verdict).partition('id="deployment"')[2].partition("</section>")[0]
+    assert ("&lt;b&gt;broker" in section, "<li>ServiceMonitor x</li>" in section) == (True, True)
