@@ -1,6 +1,6 @@
 """Defines a shipper's deployment: the Kubernetes objects that a chart, manifests or a config file become, and what they expect."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -20,7 +20,9 @@ class ShipperInput(Strict):
 
     path: str = Field(description="a Helm chart, manifests (file, folder or kustomization), a config file, or a stock shipper's name")
     values: list[str] = Field(default_factory=list, description="values files of a chart, as for helm --values")
-    set_values: list[str] = Field(default_factory=list, description="single values of a chart, as for helm --set")
+    set_values: list[str] = Field(
+        default_factory=list, description="single values of a chart, as for helm --set; for other inputs, variables as NAME=VALUE"
+    )
     version: str = Field("", description="version of a chart in a repository, as for helm --version")
     namespace: str = Field("", description="namespace of the objects that name none")
     program: str = Field("", description="program that reads the config, if the lab does not recognise it")
@@ -81,15 +83,18 @@ class Deployment:
         brokers: the addresses that must lead to the lab's Kafka.
         topics: a regular expression for each topic, or family of computed topics, that it writes to.
         digest: a hash of the input's files, which changes when one of them is edited.
-        topic_names: the topics whose names are not computed.
         certificate: the certificate that the brokers must present, if any uses TLS.
-        state_paths: the writable folders on the nodes that must be emptied before and after a run.
+        state_paths: the folders, files and file patterns on the nodes in which it keeps offsets and buffers.
         metrics_port: the port of the shipper's own metrics, if its config turns them on.
         flush_s: the longest time for which its config holds a line back.
         filters: a sentence for each setting that drops or samples lines on purpose.
         substitutions: a sentence for each thing that the lab supplies or changes.
         left_out: a sentence for each object that is not installed.
         secrets: the values that must not appear in any output.
+        topic_names: the topics whose whole name is known before the shipper runs.
+        discovery_s: the longest time until its config notices a new log file.
+        warnings: a sentence for each thing that may not work in the lab, such as an output other than Kafka, with what to do.
+        config_files: the config files that were read, by their names in messages.
     """
 
     name: str
@@ -101,7 +106,6 @@ class Deployment:
     brokers: tuple[BrokerAddress, ...]
     topics: tuple[str, ...]
     digest: str
-    topic_names: tuple[str, ...] = ()
     certificate: BrokerCertificate | None = None
     state_paths: tuple[str, ...] = ()
     metrics_port: int | None = None
@@ -110,9 +114,18 @@ class Deployment:
     substitutions: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     secrets: frozenset[str] = field(default=frozenset(), repr=False)
+    topic_names: tuple[str, ...] = ()
+    discovery_s: float = 0.0
+    warnings: tuple[str, ...] = ()
+    config_files: tuple[str, ...] = ()
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""
-        for secret in sorted(self.secrets, key=len, reverse=True):
-            text = text.replace(secret, "***")
-        return text
+        return redact(text, self.secrets)
+
+
+def redact(text: str, secrets: Iterable[str]) -> str:
+    """Return the text with `***` in place of each secret."""
+    for secret in sorted(filter(None, secrets), key=len, reverse=True):
+        text = text.replace(secret, "***")
+    return text

@@ -1,0 +1,139 @@
+"""Reads the configs of Filebeat."""
+
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from functools import reduce
+from typing import Any
+
+from lab.shippers.formats.format import Format
+from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
+from lab.shippers.formats.reader import Reader
+from lab.shippers.formats.text import Text, TextFile, listed, merge, section, sections, where, yaml_config, yaml_tree
+
+_HOME = "/usr/share/filebeat"
+_FILE_INPUTS = ("filestream", "log", "container")
+_DROPPING_PROCESSORS = ("drop_event", "rate_limit")
+_CONTAINER_LOGS = "/var/log/containers/*.log"
+_KEY_DOTS_MAX = 4
+"""The lab reads no setting that is deeper than `queue.mem.flush.timeout` or `filebeat.config.inputs.path`."""
+
+
+def _read(reader: Reader, paths: Sequence[str]) -> None:
+    overrides = [{Text(key, "-E"): Text(value, "-E")} for key, _, value in (option.partition("=") for option in reader.options("-E"))]
+    files = [file for path in paths for file in reader.open(path)]
+    tree: dict[str, Any] = reduce(merge, map(_nested, [*map(yaml_config, files), *overrides]), {})
+    for name, settings in section(tree, "output").items():
+        if name == "kafka" and _enabled(reader, section(settings)):
+            _kafka(reader, name, section(settings))
+        elif _enabled(reader, section(settings)):
+            reader.settings.other_outputs.append(Text(name, where(name)))
+    for settings in _inputs(reader, section(tree, "filebeat"), posixpath.dirname(paths[0])):
+        if _enabled(reader, settings):
+            _input(reader, settings)
+    _processors(reader, tree.get("processors"))
+    data = [*reader.options("--path.data", "-path.data"), section(tree, "path").get("data"), f"{_HOME}/data"]
+    reader.keeps_state(folder=_with_paths(next(filter(None, data)), _HOME))
+    for own in (section(tree, "queue", "disk").get("path"), section(tree, "filebeat", "registry").get("path")):
+        reader.keeps_state(folder=own if isinstance(own, str) and own.startswith("/") else None)
+    reader.holds_lines(reader.seconds(section(tree, "queue", "mem", "flush").get("timeout"), 10.0))
+    if _enabled(reader, section(tree, "http"), default=False):
+        reader.settings.metrics_port = reader.port(section(tree, "http").get("port"), 5066)
+
+
+def _nested(tree: Any) -> Any:
+    """Expand keys with dots, which Filebeat treats like nested keys."""
+    if isinstance(tree, list):
+        return [_nested(item) for item in tree]
+    if not isinstance(tree, dict):
+        return tree
+    result: dict[str, Any] = {}
+    for key, value in tree.items():
+        entry = _nested(value)
+        for part in reversed(key.split(".", _KEY_DOTS_MAX)):
+            entry = {Text(part, where(key)): entry}
+        result.update(merge({name: result[name] for name in entry if name in result}, entry))
+    return result
+
+
+def _enabled(reader: Reader, settings: dict[str, Any], *, default: bool = True) -> bool:
+    return reader.flag(settings.get("enabled"), default=default)
+
+
+def _with_paths(raw: Any, config_folder: str) -> Text:
+    """Expand Filebeat's own variables: its folders, and the fields of a discovered container, which can have any value."""
+    text = str(raw).replace("${path.config}", config_folder).replace("${path.home}", _HOME)
+    return Text(re.sub(r"\$\{(?:data|kubernetes)\.[^}]*\}", "*", text), where(raw))
+
+
+def _inputs(reader: Reader, filebeat: dict[str, Any], folder: str) -> Iterator[dict[str, Any]]:
+    yield from sections(filebeat.get("inputs"))
+    external = section(filebeat, "config", "inputs")
+    if "path" in external and _enabled(reader, external):
+        files: list[TextFile] = reader.open(_with_paths(external["path"], folder), folder)
+        yield from (settings for file in files for settings in sections(_nested(yaml_tree(file))))
+    for provider in sections(section(filebeat, "autodiscover").get("providers")):
+        yield from (settings for template in sections(provider.get("templates")) for settings in sections(template.get("config")))
+        hints = section(provider, "hints")
+        if _enabled(reader, hints, default=False):
+            yield section(hints, "default_config") or {
+                "type": Text("container", where(hints)),
+                "paths": Text(_CONTAINER_LOGS, where(hints)),
+            }
+    reader.settings.other_inputs += [reader.value(module.get("module")) for module in sections(filebeat.get("modules"))]
+
+
+def _input(reader: Reader, settings: dict[str, Any]) -> None:
+    kind = reader.value(settings.get("type"), default="log")
+    if kind not in _FILE_INPUTS:
+        reader.settings.other_inputs.append(kind)
+        return
+    scanner = section(settings, "prospector", "scanner")
+    discovery_s = reader.seconds(scanner.get("check_interval") or settings.get("scan_frequency"), 10.0)
+    reader.reads_files([_with_paths(path, _HOME) for path in listed(settings.get("paths"))], (), discovery_s)
+    reader.settings.follows_links = reader.flag(scanner.get("symlinks", settings.get("symlinks")), default=kind == "container")
+    for key in (key for key in settings if key in ("include_lines", "exclude_lines")):
+        reader.drops_lines(f"setting {key}", key)
+    _processors(reader, settings.get("processors"))
+
+
+def _processors(reader: Reader, processors: Any) -> None:
+    for name, settings in (entry for processor in sections(processors) for entry in processor.items()):
+        if name in _DROPPING_PROCESSORS:
+            reader.drops_lines(f"processor {name}", name)
+        elif name in ("then", "else"):
+            _processors(reader, settings)
+        elif name == "script":
+            for file in [*listed(section(settings).get("file")), *listed(section(settings).get("files"))]:
+                reader.open(_with_paths(file, _HOME), _HOME, parsed=False)
+
+
+def _kafka(reader: Reader, name: str, settings: dict[str, Any]) -> None:
+    if "kerberos" in settings and _enabled(reader, section(settings, "kerberos")):
+        raise no_stand_in(settings["kerberos"], "Kerberos")
+    raw_topics = [*listed(settings.get("topic")), *(rule.get("topic") for rule in sections(settings.get("topics")))]
+    topics = [topic_with_wildcards(reader, topic, r"%\{[^}]*\}") for topic in raw_topics or [Text("", where(name))]]
+    output = KafkaOutput(name, settings.get("hosts"), topics, user=settings.get("username"), password=settings.get("password"))
+    mechanism = section(settings, "sasl").get("mechanism")
+    if output.user or reader.value(mechanism, "mechanism").upper().startswith(("OAUTH", "AWS")):
+        output.mechanism = mechanism or "PLAIN"
+    if (tls := section(settings, "ssl")) and _enabled(reader, tls):
+        output.tls = True
+        output.tls_files = {"ca": tls.get("certificate_authorities"), "certificate": tls.get("certificate"), "key": tls.get("key")}
+    add_output(reader, output)
+    old_default = "1.0.0" if re.search(r":[678]\.[0-9]+\.[^:/]*$", reader.image) else ""
+    version = reader.value(settings.get("version"), "tuning", old_default)
+    warn_of_old_protocol(reader, Text(version, version.where or where(name)), "version")
+
+
+FILEBEAT = Format(
+    name="filebeat",
+    title="Filebeat",
+    program_pattern=re.compile(r"filebeat"),
+    config_pattern=re.compile(r"(?m)^\s{0,2}\"?(?:filebeat(?:\.[\w.]+)?|output\.(?:kafka|elasticsearch|logstash)[\w.]*)\"?:"),
+    variable_pattern=re.compile(r"\$\{(?P<name>[A-Za-z_]\w*)(?::\?[^}]*|:(?P<default>[^}]*))?\}"),
+    config_options=("-c", "--c"),
+    default_config=f"{_HOME}/filebeat.yml",
+    read=_read,
+    kafka_example="`output.kafka` with `hosts` and `topic`",
+)

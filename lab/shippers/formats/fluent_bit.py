@@ -1,0 +1,137 @@
+"""Reads the configs of Fluent Bit, in the classic format and in YAML."""
+
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from lab.shippers.formats.format import Format
+from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
+from lab.shippers.formats.reader import Reader
+from lab.shippers.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
+
+Section = tuple[str, dict[str, Any]]
+"""This is a section's kind, such as `input`, and its settings by lower-case key. A repeated key has a list."""
+_LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")
+_DROPPING_FILTERS = ("grep", "throttle", "throttle_size", "sampling")
+_FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
+_LUA_DROP = re.compile(r"return\s+-1\b")
+
+
+def _read(reader: Reader, paths: Sequence[str]) -> None:
+    folder = posixpath.dirname(paths[-1])
+    found = list(_include(reader, paths[-1], folder))
+    service = {key: value for kind, settings in found if kind == "service" for key, value in settings.items()}
+    for kind, settings in found:
+        name = reader.value(settings.get("name"))
+        if kind in ("input", "filter", "output") and not name:
+            raise mistake(settings, f"this {kind} has no name", "add the plugin's name, such as `name tail`")
+        if step := {"output": _output, "input": _input}.get(kind):
+            step(reader, Text(name.lower(), name.where), settings)
+    for kind, settings in found:
+        if kind == "filter":
+            _filter(reader, settings, folder)
+        for name in (name for key in _FILE_KEYS for name in listed(settings.get(key))):
+            reader.open(name, folder, parsed=False)
+    for name in reader.options("-R", "--parser"):
+        reader.open(name, parsed=False)
+    reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
+    reader.keeps_state(folder=service.get("storage.path"))
+    if reader.flag(service.get("http_server")):
+        reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
+
+
+def _include(reader: Reader, name: Any, folder: str) -> Iterator[Section]:
+    for file in reader.open(name, folder):
+        yield from _yaml_sections(reader, file) if file.path.endswith((".yaml", ".yml")) else _classic_sections(reader, file, folder)
+
+
+def _classic_sections(reader: Reader, file: TextFile, folder: str) -> list[Section]:
+    found: list[Section] = []
+    for line in file.lines():
+        key, value = [*line.split(None, 1), ""][:2]
+        if key.upper() == "@INCLUDE":
+            found += _include(reader, Text(value, line.where), folder)
+        elif key.upper() == "@SET":
+            name, _, content = value.partition("=")
+            reader.defined[name.strip()] = Text(content.strip(), line.where)
+        elif header := re.fullmatch(r"\s*\[(\w+)\](\s*#.*)?", line):
+            found.append((header[1].lower(), {}))
+        elif not found or not line[0].isspace():
+            raise mistake(line, "this line is neither a [SECTION] nor a setting that is indented below one", "indent it, or correct it")
+        elif not value:
+            raise mistake(line, "this setting has no value", "write the key and the value on one line, with a space between them")
+        else:
+            settings, text = found[-1][1], Text(value, line.where)
+            name = Text(key.lower(), line.where)
+            settings[name] = [*listed(settings.get(name)), text] if name in _FILE_KEYS else text
+    return found
+
+
+def _yaml_sections(reader: Reader, file: TextFile) -> Iterator[Section]:
+    tree = _with_plain_keys(yaml_config(file))
+    reader.defined.update(section(tree, "env"))
+    for name in listed(tree.get("includes")):
+        yield from _include(reader, name, posixpath.dirname(file.path))
+    yield "service", _with_plain_keys(section(tree, "service"))
+    pipeline = _with_plain_keys(section(tree, "pipeline"))
+    for kind in ("input", "filter", "output"):
+        for settings in map(_with_plain_keys, sections(pipeline.get(f"{kind}s"))):
+            yield kind, settings
+            yield from (("filter", _with_plain_keys(step)) for step in sections(section(settings, "processors").get("logs")))
+
+
+def _with_plain_keys(settings: dict[str, Any]) -> dict[str, Any]:
+    """Write the keys as in the classic format. YAML configs may also use camel case."""
+    return {Text(re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower(), where(key)): value for key, value in settings.items()}
+
+
+def _input(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
+    reader.keeps_state(file=settings.get("db"))
+    if name != "tail":
+        reader.settings.other_inputs.append(name)
+        return
+    if "path" not in settings:
+        raise mistake(name, "the input tail has no path", "add one, such as /var/log/containers/*.log")
+    patterns, excluded = reader.values(settings["path"], "logs"), reader.values(settings.get("exclude_path"))
+    reader.reads_files(patterns, excluded, reader.seconds(settings.get("refresh_interval"), 60.0))
+
+
+def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
+    name = reader.value(settings.get("name"))
+    scripts = [file.text for file in reader.open(settings["script"], folder, parsed=False)] if "script" in settings else []
+    code = "\n".join([*scripts, str(settings.get("code", ""))])
+    for variable in re.findall(r"os\.getenv\(\s*[\"'](\w+)[\"']\s*\)(?!\s*or\b)", code):
+        reader.variables.get(Text(variable, name.where), "", None)
+    if name.lower() in _DROPPING_FILTERS or _LUA_DROP.search(code):
+        reader.drops_lines(f"filter {name}", name)
+
+
+def _output(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
+    if name != "kafka":
+        if name not in _LOCAL_OUTPUTS:
+            reader.settings.other_outputs.append(name)
+        return
+    if reader.flag(settings.get("aws_msk_iam")) or "aws_msk_iam_cluster_arn" in settings:
+        raise no_stand_in(name, "MSK IAM")
+    topics = reader.values(settings.get("topics"), "topic") or [Text("fluent-bit")]
+    if "topic_key" in settings and reader.flag(settings.get("dynamic_topic")):
+        topics.append(Text("*"))
+    output = KafkaOutput(name, settings.get("brokers"), topics)
+    options = {key.removeprefix("rdkafka."): value for key, value in settings.items() if key.startswith("rdkafka.")}
+    apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
+    add_output(reader, output)
+
+
+FLUENT_BIT = Format(
+    name="fluent-bit",
+    title="Fluent Bit",
+    program_pattern=re.compile(r"fluent-?bit|td-agent-bit"),
+    config_pattern=re.compile(r"(?m)^\s*\[(?i:SERVICE|INPUT|OUTPUT|FILTER)\]|^@(?:INCLUDE|SET) |^(?:pipeline|includes):"),
+    variable_pattern=re.compile(r"\$\{(?P<name>[\w.-]+)(?::-(?P<default>[^}]*))?\}"),
+    config_options=("-c", "--config"),
+    default_config="/fluent-bit/etc/fluent-bit.conf",
+    read=_read,
+    kafka_example="an output with `name kafka`, `brokers` and `topics`",
+    image_files=("/fluent-bit/etc/parsers*.conf", "/fluent-bit/etc/plugins.conf"),
+)

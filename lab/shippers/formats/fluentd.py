@@ -1,0 +1,179 @@
+"""Reads the configs of Fluentd."""
+
+import json
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.shippers.formats.format import Format
+from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in, topic_with_wildcards
+from lab.shippers.formats.reader import Reader
+from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake, section
+
+_KAFKA_OUTPUTS = ("kafka", "kafka2", "kafka_buffered", "rdkafka", "rdkafka2")
+_LOCAL_OUTPUTS = (
+    "stdout",
+    "null",
+    "file",
+    "copy",
+    "relabel",
+    "route",
+    "roundrobin",
+    "rewrite_tag_filter",
+    "detect_exceptions",
+    "prometheus",
+)
+_DROPPING_FILTERS = ("grep", "throttle", "sampling", "sampling_filter", "suppress")
+_QUOTED = re.compile(r"\"(?P<double>(?:#\{[^{}]*\}|\\.|[^\"\\])*+)\"|'(?P<single>(?:\\.|[^'\\])*+)'")
+
+
+@dataclass(slots=True, repr=False)
+class _Directive:
+    name: Text
+    argument: str = ""
+    settings: dict[str, Any] = field(default_factory=dict)
+    children: list["_Directive"] = field(default_factory=list)
+
+    def descendants(self) -> Iterator["_Directive"]:
+        for child in self.children:
+            yield child
+            yield from child.descendants()
+
+    def child(self, name: str) -> "_Directive":
+        return next((child for child in self.children if child.name == name), _Directive(Text(name)))
+
+
+def _read(reader: Reader, paths: Sequence[str]) -> None:
+    root = _Directive(Text(""))
+    for file in reader.open(paths[-1]):
+        _parse(reader, file, root)
+    for directive in sorted(root.descendants(), key=lambda directive: directive.name == "source"):
+        kind = reader.value(directive.settings.get("@type") or directive.settings.get("type"))
+        if directive.name in ("match", "store"):
+            _output(reader, kind, directive)
+        elif directive.name == "source":
+            _source(reader, kind, directive.settings)
+        elif directive.name == "filter" and kind in _DROPPING_FILTERS:
+            reader.drops_lines(f"filter {kind}", kind)
+        elif directive.name in ("buffer", "storage") and (path := directive.settings.get("path")):
+            _buffer_path(reader, path)
+    reader.keeps_state(folder=root.child("system").settings.get("root_dir"))
+
+
+def _parse(reader: Reader, file: TextFile, parent: _Directive) -> None:
+    stack, lines = [parent], file.lines()
+    for line in lines:
+        key, rest = [*line.split(None, 1), ""][:2]
+        if tag := re.fullmatch(r"\s*<(/?)(\w+)([^>]*)>\s*(?:#.*)?", line):
+            if not tag[1] and len(stack) < NESTING_MAX:
+                stack[-1].children.append(_Directive(Text(tag[2], line.where), tag[3].strip()))
+                stack.append(stack[-1].children[-1])
+            elif len(stack) == 1 or stack.pop().name != tag[2] or not tag[1]:
+                raise mistake(line, f"the tag {tag[2]} does not match the directive that is open", "close the directives in order")
+        elif key == "@include":
+            for included in reader.open(_value(Text(rest, line.where), lines), posixpath.dirname(file.path)):
+                _parse(reader, included, stack[-1])
+        else:
+            stack[-1].settings[key] = _value(Text(rest, line.where), lines)
+    if len(stack) > 1:
+        raise mistake(stack[-1].name, f"<{stack[-1].name}> is not closed", f"add </{stack[-1].name}>")
+
+
+def _value(start: Text, lines: Iterator[Text]) -> Text:
+    """Return a value without quotes and comment. An array or a hash continues until its brackets are closed."""
+    if quoted := _QUOTED.match(start):
+        return Text(re.sub(r"\\([\\\"'])", r"\1", quoted["double"] or quoted["single"] or ""), start.where)
+    if not start.startswith(("[", "{")):
+        return Text(re.split(r"\s#", start)[0].strip(), start.where)
+    parts, depth, line = [], 0, start
+    while line:
+        parts.append(line)
+        bare = _QUOTED.sub("", line)
+        depth += bare.count("[") + bare.count("{") - bare.count("]") - bare.count("}")
+        line = next(lines, Text("")) if depth > 0 else Text("")
+    return Text(" ".join(parts), start.where)
+
+
+def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    if kind == "tail":
+        patterns, excluded = reader.values(settings.get("path"), "logs"), reader.values(settings.get("exclude_path"))
+        reader.reads_files(patterns, excluded, reader.seconds(settings.get("refresh_interval"), 60.0))
+        reader.keeps_state(file=settings.get("pos_file"))
+    elif kind == "prometheus":
+        reader.settings.metrics_port = reader.port(settings.get("port"), 24231)
+    else:
+        reader.settings.other_inputs.append(kind)
+
+
+def _buffer_path(reader: Reader, raw: Text) -> None:
+    """Record a buffer's folder. A path with a star is the pattern of its files."""
+    if "*" in raw:
+        reader.keeps_state(file=raw)
+    else:
+        reader.keeps_state(folder=raw)
+
+
+def _output(reader: Reader, kind: Text, directive: _Directive) -> None:
+    settings, buffer = directive.settings, directive.child("buffer")
+    if kind not in _KAFKA_OUTPUTS:
+        if kind and kind not in _LOCAL_OUTPUTS:
+            reader.settings.other_outputs.append(kind)
+        return
+    named = settings.get("topic") or settings.get("default_topic")
+    topics = [topic_with_wildcards(reader, named, r"[$#]\{[^}]*\}")] if named else []
+    if not any(topics) or ("topic" not in settings and ("topic_key" in settings or "topic" in buffer.argument)):
+        topics = [*filter(None, topics), Text("*")]
+    output = KafkaOutput(kind, settings.get("brokers") or Text("localhost:9092", kind.where), topics)
+    _security(reader, output, settings)
+    if "rdkafka_options" in settings:
+        apply_librdkafka_options(reader, output, _hash(settings["rdkafka_options"]))
+    add_output(reader, output)
+    if path := settings.get("buffer_path"):
+        _buffer_path(reader, path)
+    if buffer.settings.get("flush_mode") != "immediate":
+        reader.holds_lines(reader.seconds(buffer.settings.get("flush_interval") or settings.get("flush_interval"), 60.0))
+
+
+def _security(reader: Reader, output: KafkaOutput, settings: dict[str, Any]) -> None:
+    if reader.value(settings.get("principal")):
+        raise no_stand_in(settings["principal"], "Kerberos")
+    if any(key.startswith(("aws_msk", "sasl_aws_msk")) for key in settings):
+        raise no_stand_in(output.place, "MSK IAM")
+    output.user, output.password = settings.get("username"), settings.get("password")
+    if reader.value(output.user, "user"):
+        scram = reader.value(settings.get("scram_mechanism"), "tuning")
+        output.mechanism = Text(f"SCRAM-SHA-{scram.removeprefix('sha')}", scram.where) if scram else "PLAIN"
+    files = {"ca": "ssl_ca_cert", "certificate": "ssl_client_cert", "key": "ssl_client_cert_key"}
+    ca, certificate, key = (reader.values(settings.get(name), "file") for name in files.values())
+    output.tls_files = {"ca": ca, "certificate": certificate, "key": key}
+    output.tls = bool(ca or certificate) or reader.flag(settings.get("ssl_ca_certs_from_system"))
+
+
+def _hash(raw: Text) -> dict[str, Text]:
+    """Parse a hash, which is JSON or a list of `key:value`."""
+    try:
+        entries = section(json.loads(raw)) if raw.startswith("{") else dict(entry.partition(":")[::2] for entry in raw.split(","))
+    except (ValueError, RecursionError):
+        raise mistake(raw, "this hash is not valid JSON", "correct it") from None
+    return {key.strip(): Text(str(value).strip(), raw.where) for key, value in entries.items()}
+
+
+FLUENTD = Format(
+    name="fluentd",
+    title="Fluentd",
+    program_pattern=re.compile(r"fluentd|td-agent(?!-bit)"),
+    config_pattern=re.compile(r"(?m)^\s*<(?:source|match|label|system)\b[^>\n]*>|^@include +[^\s\"]"),
+    variable_pattern=re.compile(
+        r"#\{ENV(?:\[|\.fetch\()['\"](?P<name>\w+)['\"][\])]?"
+        r"(?:\s*(?:\|\||,)\s*(?:nil|use_nil|use_default|['\"]?)(?P<default>[^'\"})]*)['\"]?\)?)?\}"
+    ),
+    config_options=("-c", "--config"),
+    default_config="/fluentd/etc/fluent.conf",
+    read=_read,
+    kafka_example="a <match> with `@type kafka2`, `brokers` and `default_topic`",
+    image="fluent/fluentd-kubernetes-daemonset:v1.19.0-debian-kafka2-1.1",
+    config_variable="FLUENTD_CONF",
+    image_files=tuple(f"/fluentd/etc/{name}.conf" for name in ("systemd", "prometheus", "disable", "tail_container_parse")),
+)

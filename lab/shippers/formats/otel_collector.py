@@ -1,0 +1,127 @@
+"""Reads the configs of the OpenTelemetry Collector."""
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import reduce
+from typing import Any
+
+from lab.shippers.formats.format import Format
+from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, warn_of_old_protocol
+from lab.shippers.formats.reader import Reader
+from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config
+
+_LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")
+_DROPPING_PROCESSORS = ("filter", "probabilistic_sampler", "logdedup", "log_dedup")
+_WHOLE_FILE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
+_Component = tuple[Text, Text, dict[str, Any]]
+"""This is a component's type, its full name and its settings."""
+
+
+def _read(reader: Reader, paths: Sequence[str]) -> None:
+    tree: dict[str, Any] = reduce(merge, (_with_includes(reader, yaml_config(file)) for path in paths for file in reader.open(path)), {})
+    pipelines = section(tree, "service", "pipelines")
+    logs = [section(pipeline) for name, pipeline in pipelines.items() if name.partition("/")[0] == "logs"]
+    exporters = list(_components(tree, "exporters", logs))
+    if not any(kind == "kafka" for kind, _, _ in exporters):
+        for name in (name for name in section(tree, "exporters") if name.partition("/")[0] == "kafka"):
+            raise mistake(name, f"no logs pipeline uses the exporter {name}", "add it to service.pipelines.logs.exporters")
+    for kind, name, settings in exporters:
+        if kind == "kafka":
+            _kafka(reader, name, settings, logs=True)
+        elif kind not in _LOCAL_EXPORTERS:
+            reader.settings.other_outputs.append(name)
+    for kind, name, settings in _components(tree, "exporters", sections(list(pipelines.values()))):
+        if kind == "kafka" and (kind, name, settings) not in exporters:
+            _kafka(reader, name, settings, logs=False)
+    for component in _components(tree, "receivers", logs):
+        _receiver(reader, *component)
+    for component in _components(tree, "processors", logs):
+        _processor(reader, *component)
+    _service(reader, tree)
+
+
+def _with_includes(reader: Reader, tree: Any) -> Any:
+    if isinstance(tree, dict):
+        return {key: _with_includes(reader, value) for key, value in tree.items()}
+    if isinstance(tree, str) and (match := _WHOLE_FILE.fullmatch(tree)):
+        files: list[TextFile] = reader.open(Text(match[1], where(tree)))
+        return _with_includes(reader, yaml_config(files[0])) if files else {}
+    return tree
+
+
+def _components(tree: dict[str, Any], group: str, users: Sequence[dict[str, Any]]) -> Iterator[_Component]:
+    """Yield the components of a group that these pipelines use."""
+    defined = {key: key for key in section(tree, group)}
+    for name in dict.fromkeys(name for user in users for name in listed(user.get(group)) if isinstance(name, str)):
+        if name in defined:
+            yield Text(name.partition("/")[0], where(defined[name])), Text(name, where(defined[name])), section(tree, group, name)
+        elif name not in section(tree, "connectors"):
+            raise mistake(name, f"it uses {name}, which is not defined under `{group}`", "define it, or correct the name")
+
+
+def _receiver(reader: Reader, kind: Text, name: Text, settings: dict[str, Any]) -> None:
+    if kind == "receiver_creator":
+        reader.reads_files([Text("/var/log/pods/*/*/*.log", name.where)])
+    elif kind in ("filelog", "file_log"):
+        reader.reads_files(
+            listed(settings.get("include")), listed(settings.get("exclude")), reader.seconds(settings.get("poll_interval"), 0.2)
+        )
+    else:
+        reader.settings.other_inputs.append(name)
+    for operator in sections(settings.get("operators")):
+        if operator.get("type") == "filter":
+            reader.drops_lines("operator filter", operator)
+
+
+def _processor(reader: Reader, kind: Text, name: Text, settings: dict[str, Any]) -> None:
+    if kind in _DROPPING_PROCESSORS:
+        reader.drops_lines(f"processor {name}", name)
+    elif kind == "batch":
+        reader.holds_lines(reader.seconds(settings.get("timeout"), 0.2))
+    if variable := section(settings, "filter").get("node_from_env_var"):
+        reader.variables.get(reader.value(variable), "", None)
+
+
+def _service(reader: Reader, tree: dict[str, Any]) -> None:
+    for kind, _, settings in _components(tree, "extensions", [section(tree, "service")]):
+        if kind == "file_storage":
+            reader.keeps_state(folder=settings.get("directory") or "/var/lib/otelcol/file_storage")
+            reader.keeps_state(folder=section(settings, "compaction").get("directory"))
+    metrics = section(tree, "service", "telemetry", "metrics")
+    ports = [section(entry, "pull", "exporter", "prometheus").get("port") for entry in sections(metrics.get("readers"))]
+    if reader.value(metrics.get("level")).lower() != "none":
+        reader.settings.metrics_port = reader.port(next(filter(None, [*ports, metrics.get("address")]), None))
+
+
+def _kafka(reader: Reader, name: Text, settings: dict[str, Any], *, logs: bool) -> None:
+    auth, signal = section(settings, "auth"), section(settings, "logs")
+    if "kerberos" in auth:
+        raise no_stand_in(auth, "Kerberos")
+    topics = [reader.value(signal.get("topic") or settings.get("topic"), "topic", "otlp_logs")]
+    if settings.get("topic_from_attribute") or signal.get("topic_from_metadata_key"):
+        topics.append(Text("*"))
+    output = KafkaOutput(name, settings.get("brokers") or Text("localhost:9092", name.where), topics if logs else ())
+    if login := section(auth, "sasl") or section(auth, "plain_text"):
+        output.mechanism, output.user, output.password = login.get("mechanism") or "PLAIN", login.get("username"), login.get("password")
+    tls = settings.get("tls", auth.get("tls"))
+    if isinstance(tls, dict) and (not reader.flag(tls.get("insecure")) or "ca_file" in tls or "ca_pem" in tls):
+        output.tls = True
+        output.tls_files = {"ca": tls.get("ca_file"), "certificate": tls.get("cert_file"), "key": tls.get("key_file")}
+        output.tls_texts = {"ca": tls.get("ca_pem"), "certificate": tls.get("cert_pem"), "key": tls.get("key_pem")}
+        reader.settings.server_names += reader.values(tls.get("server_name_override"))
+    add_output(reader, output)
+    warn_of_old_protocol(reader, reader.value(settings.get("protocol_version"), "tuning"), "protocol_version")
+    reader.holds_lines(reader.seconds(section(settings, "sending_queue", "batch").get("flush_timeout"), 0.0))
+
+
+OTEL_COLLECTOR = Format(
+    name="otel-collector",
+    title="OpenTelemetry Collector",
+    program_pattern=re.compile(r"otelcol|otel-collector|opentelemetry-collector"),
+    config_pattern=re.compile(r"(?m)^(?:receivers|exporters):|^\s*\"(?:receivers|exporters)\":"),
+    variable_pattern=re.compile(r"\$\$|\$\{file:(?P<file>[^}]+)\}|\$\{(?:env:)?(?P<name>[A-Za-z_]\w*)(?::-(?P<default>[^}]*))?\}"),
+    config_options=("--config",),
+    default_config="/etc/otelcol-contrib/config.yaml",
+    read=_read,
+    kafka_example="the exporter `kafka`, also in service.pipelines.logs.exporters",
+)

@@ -1,0 +1,1 @@
+"""Turns a user's chart, manifests or config file into Kubernetes objects, and supplies what those objects expect."""

@@ -1,0 +1,116 @@
+"""Reads Kubernetes objects from files, from a kustomization or from standard input."""
+
+import base64
+import functools
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from lab.adapters import shell
+from lab.core.errors import Refused
+from lab.shippers.deployment import InputKind, Object
+from lab.shippers.formats.text import TextFile, decode, listed, yaml_documents
+from lab.shippers.inputs.draft import Draft, dns_label, identity
+from lab.shippers.inputs.shapes import check_shape
+
+INPUT_BYTES_MAX = 8_000_000
+"""The output of `kubectl get` for a DaemonSet with 500 pods is about this large."""
+RENDER_TIMEOUT_S = 120.0
+"""Helm and kustomize need about a second, unless they download a chart or a base."""
+KUSTOMIZATION_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+YAML_SUFFIXES = (".yaml", ".yml", ".json")
+_OBJECT_START = re.compile(r"(?m)^(?:- )?apiVersion:|\A\s*\{\s*\"(?:apiVersion|kind)\"|^ {1,4}\"apiVersion\":|^\{ ?(?:apiVersion|kind):")
+
+
+def read_text_file(path: Path, label: str, bytes_max: int = INPUT_BYTES_MAX) -> TextFile:
+    """Read a user's file, which may also be a pipe."""
+    try:
+        with path.open("rb") as opened:
+            return _text_file(opened.read(bytes_max + 1), label, bytes_max)
+    except OSError as error:
+        raise Refused(f"read {label}", error.strerror or str(error), "correct the path") from None
+
+
+@functools.cache
+def read_standard_input() -> TextFile:
+    """Read standard input. The result is kept, because a command may load its input more than once."""
+    if sys.stdin is None or sys.stdin.isatty():
+        raise Refused("read standard input", "nothing is piped into it", "helm template NAME CHART | lab shipper test -")
+    return _text_file(sys.stdin.buffer.read(INPUT_BYTES_MAX + 1), "standard input", INPUT_BYTES_MAX)
+
+
+def _text_file(raw: bytes, label: str, bytes_max: int) -> TextFile:
+    if len(raw) > bytes_max:
+        raise Refused(f"read {label}", f"it has more than {bytes_max:,} bytes", "give only the shipper's own files")
+    return TextFile("", label, decode(raw, label))
+
+
+def has_objects(file: TextFile) -> bool:
+    """Return whether a file looks like manifests."""
+    return bool(_OBJECT_START.search(file.text))
+
+
+def kustomize(folder: Path, label: str, kubectl: str) -> TextFile:
+    """Render a kustomization."""
+    result = shell.run_unchecked([kubectl, "kustomize", str(folder.resolve())], timeout_s=RENDER_TIMEOUT_S)
+    if result.code:
+        message = next((line for line in result.err.splitlines() if line.lower().startswith("error")), "it failed")
+        # The rest of such a message quotes an object, a patch or the literal of a Secret.
+        cause = re.split(r"map\[|[\[{`]|(?<=literal source)|(?<=utf8 bytes)", message)[0].removeprefix("error: ")[-400:]
+        raise Refused(f"render {label}", f"kustomize: {cause.strip()}", f"see the whole message: kubectl kustomize {label}")
+    return TextFile("", label, result.out)
+
+
+def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "manifests") -> Draft:
+    """Return the objects of these files, named after their DaemonSet. A later object replaces one of the same name, as with kubectl."""
+    draft = Draft(label, "shipper", kind, [], [file.text.encode() for file in files])
+    found: dict[tuple[str, str, str], Object] = {}
+    for file in files:
+        for number, item in enumerate(_items(_without_nulls(yaml_documents(file))), 1):
+            if isinstance(item, dict) and "sops" in item and item.get("kind") == "Secret":
+                item.pop("data", None), item.pop("stringData", None), item.pop("sops")
+                draft.left_out.append(f"The values of a Secret in {file.label} are left out, because SOPS has encrypted them.")
+            check_shape(item, f"{file.label}, object {number}")
+            found[identity(item)] = _with_text_values(item) if item["kind"] == "Secret" else item
+    draft.objects = list(found.values())
+    if not draft.objects:
+        raise Refused(f"read {label}", "it has no Kubernetes objects", "give manifests, a chart or a config file")
+    draft.name = next((dns_label(item["metadata"]["name"]) for item in draft.objects if item["kind"] == "DaemonSet"), draft.name)
+    return draft
+
+
+def _items(documents: list[Any]) -> Iterator[Any]:
+    for document in documents:
+        if isinstance(document, list):
+            yield from _items(document)
+        elif isinstance(document, dict) and str(document.get("kind")).endswith("List"):
+            yield from _items(listed(document.get("items")))
+        else:
+            yield document
+
+
+def _without_nulls(value: Any) -> Any:
+    """Remove empty fields, which templates often leave and Kubernetes ignores."""
+    if isinstance(value, dict):
+        return {key: _without_nulls(item) for key, item in value.items() if item is not None}
+    return [_without_nulls(item) for item in value if item is not None] if isinstance(value, list) else value
+
+
+def _with_text_values(secret: Object) -> Object:
+    texts, binary = {}, {}
+    for key, encoded in secret.get("data", {}).items():
+        try:
+            texts[key] = base64.b64decode("".join(encoded.split()), validate=True).decode()
+        except UnicodeDecodeError:
+            binary[key] = encoded
+        except ValueError:  # It is a placeholder that a deployment tool fills in, so the key counts as missing.
+            continue
+    return secret | {"data": binary, "stringData": texts | secret.get("stringData", {})}
+
+
+def with_encoded_values(secret: Object) -> Object:
+    """Return a Secret with all values in `data`, as the API server stores it."""
+    encoded = {key: base64.b64encode(text.encode()).decode() for key, text in secret.get("stringData", {}).items()}
+    return {key: value for key, value in secret.items() if key != "stringData"} | {"data": secret.get("data", {}) | encoded}

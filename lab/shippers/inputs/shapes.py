@@ -1,0 +1,170 @@
+"""Checks the fields of Kubernetes objects that the lab reads, so that a malformed object gets an error that names the field."""
+
+from typing import Any
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic.alias_generators import to_camel
+
+from lab.core.errors import Refused
+
+WORKLOAD_KINDS = ("DaemonSet", "Deployment", "StatefulSet", "Pod")
+
+
+class _Shape(BaseModel):
+    model_config = ConfigDict(alias_generator=to_camel, strict=True, defer_build=True)
+
+
+class _Named(_Shape):
+    name: str
+
+
+class _Labelled(_Shape):
+    labels: dict[str, str] = {}
+    annotations: dict[str, str] = {}
+
+
+class _Metadata(_Named, _Labelled):
+    namespace: str = ""
+    owner_references: list[_Named] = []
+
+
+class _Key(_Named):
+    key: str
+
+
+class _ValueFrom(_Shape):
+    secret_key_ref: _Key | None = None
+    config_map_key_ref: _Key | None = None
+
+
+class _Variable(_Named):
+    value: str = ""
+    value_from: _ValueFrom | None = None
+
+
+class _VariableSource(_Shape):
+    prefix: str = ""
+    secret_ref: _Named | None = None
+    config_map_ref: _Named | None = None
+
+
+class _Mount(_Named):
+    mount_path: str
+    sub_path: str = ""
+
+
+class _Container(_Named):
+    image: str
+    command: list[str] = []
+    args: list[str] = []
+    working_dir: str = ""
+    env: list[_Variable] = []
+    env_from: list[_VariableSource] = []
+    volume_mounts: list[_Mount] = []
+
+
+class _Path(_Shape):
+    path: str
+
+
+class _Item(_Path):
+    key: str
+
+
+class _NamedFiles(_Named):
+    items: list[_Item] = []
+
+
+class _SecretFiles(_Shape):
+    secret_name: str
+    items: list[_Item] = []
+
+
+class _Projection(_Shape):
+    secret: _NamedFiles | None = None
+    config_map: _NamedFiles | None = None
+
+
+class _Projected(_Shape):
+    sources: list[_Projection] = []
+
+
+class _Volume(_Named):
+    secret: _SecretFiles | None = None
+    config_map: _NamedFiles | None = None
+    projected: _Projected | None = None
+    host_path: _Path | None = None
+
+
+class _PodSpec(_Shape):
+    containers: list[_Container] = Field(min_length=1)
+    init_containers: list[_Container] = []
+    volumes: list[_Volume] = []
+    affinity: dict[str, Any] = {}
+    service_account_name: str = ""
+    service_account: str = ""
+    priority_class_name: str = ""
+
+
+class _Template(_Shape):
+    metadata: _Labelled
+    spec: _PodSpec
+
+
+class _WorkloadSpec(_Shape):
+    selector: dict[str, Any]
+    template: _Template
+
+
+class _Object(_Shape):
+    api_version: str
+    kind: str
+    metadata: _Metadata
+
+
+class _Workload(_Object):
+    spec: _WorkloadSpec
+
+
+class _Pod(_Object):
+    spec: _PodSpec
+
+
+class _Values(_Object):
+    data: dict[str, str] = {}
+    string_data: dict[str, str] = {}
+
+
+class _Subject(_Named):
+    namespace: str = ""
+
+
+class _Binding(_Object):
+    subjects: list[_Subject] = []
+
+
+class _Service(_Object):
+    spec: dict[str, Any]
+
+
+_SHAPES: dict[str, type[_Object]] = {
+    **dict.fromkeys(WORKLOAD_KINDS, _Workload),
+    **dict.fromkeys(("Secret", "ConfigMap"), _Values),
+    **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), _Binding),
+    "Pod": _Pod,
+    "Service": _Service,
+}
+
+
+def check_shape(item: Any, place: str) -> None:
+    """Refuse an object in which a field that the lab reads is missing or has the wrong type."""
+    if not isinstance(item, dict) or "kind" not in item:
+        raise Refused(f"read {place}", "it is not a Kubernetes object, which has apiVersion, kind and metadata", "remove or correct it")
+    try:
+        _SHAPES.get(str(item["kind"]), _Object).model_validate(item)
+    except ValidationError as error:
+        first = error.errors(include_input=False)[0]
+        problem = "must be a mapping" if first["type"] == "model_type" else first["msg"].lower().removeprefix("input ")
+        problem = "is missing" if first["type"] == "missing" else problem
+        advice = "put quotes around the value" if first["type"] == "string_type" else "correct it; Kubernetes would refuse it too"
+        raise Refused(f"read {place}", f"the field {'.'.join(map(str, first['loc']))} of the {item['kind']} {problem}", advice) from None

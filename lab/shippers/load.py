@@ -1,0 +1,154 @@
+"""Loads a chart, manifests, a config file or a stock shipper as a `Deployment`. This needs no cluster."""
+
+import hashlib
+import ipaddress
+import re
+
+from lab.adapters import shell
+from lab.adapters.kubeconfig import kubectl as installed_kubectl
+from lab.core.errors import Refused
+from lab.core.formatting import join_with_and
+from lab.shippers.deployment import OWNER_LABEL, BrokerAddress, Deployment, ShipperInput, ShipperWorkload, redact
+from lab.shippers.formats.text import Text
+from lab.shippers.inputs import chart, pod, selection
+from lab.shippers.inputs.certificates import supply_certificates
+from lab.shippers.inputs.container import Container
+from lab.shippers.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
+from lab.shippers.inputs.detect import FindProgram, chart_reference, read_other_input
+from lab.shippers.inputs.draft import Draft, containers, pod_spec
+from lab.shippers.inputs.logs import connect_pod_logs
+from lab.shippers.inputs.shapes import WORKLOAD_KINDS
+from lab.shippers.inputs.shipper import FoundShipper, NoKafkaOutput, find_shipper
+from lab.shippers.inputs.variables import LAB_BROKER_HOST, lab_password
+
+
+def installed_helm() -> str:
+    """Return the path of the user's helm."""
+    if found := shell.which("helm"):
+        return str(found)
+    raise Refused("find helm", "it is not installed", "install it, or render the chart elsewhere and give the manifests")
+
+
+def load_deployment(source: ShipperInput, *, helm: FindProgram = installed_helm, kubectl: FindProgram = installed_kubectl) -> Deployment:
+    """Read an input, and adapt its objects to the lab. Two loads in one process give the same passwords and keys.
+
+    Args:
+        source: the input. Relative paths start in the current folder.
+        helm: returns the path of helm; it is called only for a chart.
+        kubectl: returns the path of kubectl; it is called only for a kustomization.
+
+    Raises:
+        Refused: the input has a mistake, or needs something for which the lab has no stand-in. The message has no secret.
+    """
+    reference = chart_reference(source.path)
+    draft = chart.render_chart(source, reference, str(helm())) if reference else read_other_input(source, kubectl)
+    draft.secrets |= secret_values(draft)
+    try:
+        return _adapt(draft, source)
+    except Refused as error:
+        hints = chart.unknown_keys(source, reference, str(helm())) if reference and isinstance(error, NoKafkaOutput) else []
+        advice = "correct the key in the values" if hints else error.next_step
+        raise Refused(*(redact(text, draft.secrets) for text in (error.tried, "; ".join([error.cause, *hints[:3]]), advice))) from None
+
+
+def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
+    selection.remove_generated_objects(draft)
+    selection.assign_namespaces(draft, source.namespace)
+    for workload in (item for item in draft.objects if item["kind"] in WORKLOAD_KINDS and draft.kind != "chart"):
+        for spec in pod_spec(workload)["containers"]:
+            pod.set_variables(Container(draft, workload, spec), source.set_values)
+    shipper = find_shipper(draft, source.program)
+    container, settings = shipper.container, shipper.settings
+    _collect_secrets(shipper)
+    _check_brokers(draft, settings.brokers)
+    if source.image:
+        draft.substitutions.append(f"The image {source.image} replaces {container.spec['image']}.")
+        container.spec["image"] = source.image
+    selection.keep_objects_of(draft, container.workload)
+    pod.replace_foreign_volumes(container)
+    connect_pod_logs(container, settings)
+    shipper.variables.apply()
+    certificate = supply_certificates(container, settings)
+    pod.supply_missing_objects(container)
+    pod.place_on_app_nodes(container)
+    objects = selection.installable_objects(draft)
+    name = container.workload["metadata"]["name"]
+    topics = list(dict.fromkeys(settings.topics))
+
+    def sentences(texts: list[str]) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(redact(text, draft.secrets) for text in texts))
+
+    return Deployment(
+        name=draft.name,
+        kind=draft.kind,
+        program=shipper.format.name,
+        objects=objects,
+        workload=ShipperWorkload("DaemonSet", container.namespace, name, container.spec["name"], {OWNER_LABEL: draft.name}),
+        images=tuple(dict.fromkeys(spec["image"] for spec in [container.spec, *containers(container.pod)])),
+        brokers=tuple(dict.fromkeys(settings.brokers)),
+        topics=tuple(map(_topic_pattern, topics)),
+        digest=_digest(draft, source),
+        certificate=certificate,
+        state_paths=pod.state_on_node(container, settings),
+        metrics_port=settings.metrics_port,
+        flush_s=settings.flush_s,
+        filters=sentences(settings.filters),
+        substitutions=sentences(draft.substitutions),
+        left_out=sentences(draft.left_out),
+        secrets=frozenset(draft.secrets),
+        topic_names=tuple(topic for topic in topics if "*" not in topic),
+        discovery_s=settings.discovery_s,
+        warnings=sentences([*settings.warnings, *map(_other_output_warning, settings.other_outputs)]),
+        config_files=tuple(file.label for file in shipper.files),
+    )
+
+
+def _collect_secrets(shipper: FoundShipper) -> None:
+    draft = shipper.container.draft
+    draft.secrets -= shipper.variables.public_values
+    draft.secrets |= {lab_password(), *(broker.login.password for broker in shipper.settings.brokers if broker.login)}
+    draft.secrets |= {value for file in shipper.files for value in inline_credentials(file.text)}
+    draft.secrets |= {value for spec in containers(shipper.container.pod) for value in credentials_in_tree(spec.get("env"))}
+
+
+def _check_brokers(draft: Draft, brokers: list[BrokerAddress]) -> None:
+    """Refuse addresses that cannot lead to the lab's Kafka, and say that the others do."""
+    protocols: dict[tuple[str, int], str] = {}
+    for broker in brokers:
+        if broker.host == "localhost" or _is_loopback(broker.host):
+            cause = f"its broker {broker.host}:{broker.port} is in the shipper's own pod, so it cannot lead to the lab's Kafka"
+            raise Refused(f"use {draft.label}", cause, "name the brokers as in production; any other name or IPv4 address works")
+        if protocols.setdefault((broker.host, broker.port), broker.protocol) != broker.protocol:
+            cause = f"its outputs use {protocols[broker.host, broker.port]} and {broker.protocol} at {broker.host}:{broker.port}"
+            raise Refused(f"use {draft.label}", cause, "give all outputs to one broker the same TLS and SASL settings")
+    if foreign := [f"{host}:{port}" for host, port in protocols if host != LAB_BROKER_HOST]:
+        draft.substitutions.append(f"Connections to {join_with_and(foreign)} lead to the lab's Kafka, which is one broker.")
+    if any(broker.login and broker.login.password != lab_password() for broker in brokers):
+        draft.substitutions.append("The lab's Kafka accepts the user and the password that are written in the input.")
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return address.is_loopback or address.is_unspecified
+
+
+def _topic_pattern(topic: str) -> str:
+    """Return the regular expression for a topic with wildcards. It never matches Kafka's own topics, which start with `__`."""
+    pattern = ".*".join(map(re.escape, re.split(r"\*+", topic)))
+    return f"(?!__){pattern}" if topic.startswith("*") else pattern
+
+
+def _other_output_warning(output: Text) -> str:
+    return (
+        f"The output {output} ({output.where}) is not Kafka, so it reaches nothing in the lab and its lines are not counted. "
+        "Its retries can fill buffers that it shares with the Kafka output; if lines are lost, test again without it."
+    )
+
+
+def _digest(draft: Draft, source: ShipperInput) -> str:
+    options = [*source.set_values, source.namespace, source.program, source.image]
+    parts = [*draft.content, *(option.encode(errors="replace") for option in options)]
+    return hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).hexdigest()[:16]
