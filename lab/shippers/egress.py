@@ -23,6 +23,9 @@ _RULES = (
 )
 _HOOKS = "INPUT FORWARD OUTPUT"
 _IPV6_RULE = f"! -o lo -m comment --comment {CHAIN} -j REJECT"
+_SERVICE_RANGE_HALVES = "198.19.192.0/21 198.19.200.0/21"
+"""A node has an `unreachable` route to the service range (`lab.clusters.kind.network`), which would keep hostNetwork pods from Kafka,
+CoreDNS and the API server. Routes to its two halves take precedence."""
 _HOSTS_FILES = "/etc/hosts /var/lib/kubelet/pods/*/containers/kube-proxy/../../etc-hosts"
 
 # Without Docker's DNS server, the kubelet and kube-proxy need the API server's name in their hosts files.
@@ -40,6 +43,7 @@ END
 for hook in {_HOOKS}; do
   iptables -w -C $hook -j {CHAIN} 2>/dev/null || iptables -w -I $hook -j {CHAIN}
 done
+for range in {_SERVICE_RANGE_HALVES}; do ip route replace $range dev eth0; done
 if grep -qs eth0 /proc/net/if_inet6; then
   for hook in FORWARD OUTPUT; do
     ip6tables -w -C $hook {_IPV6_RULE} 2>/dev/null || ip6tables -w -I $hook {_IPV6_RULE}
@@ -52,6 +56,7 @@ for hook in {_HOOKS}; do
   while iptables -w -D $hook -j {CHAIN} 2>/dev/null; do :; done
   while ip6tables -w -D $hook {_IPV6_RULE} 2>/dev/null; do :; done
 done
+for range in {_SERVICE_RANGE_HALVES}; do ip route del $range 2>/dev/null || true; done
 if iptables -w -S {CHAIN} >/dev/null 2>&1; then
   iptables -w -F {CHAIN}
   iptables -w -X {CHAIN}
