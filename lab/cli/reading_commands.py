@@ -9,6 +9,7 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, listen
+from lab.backends.scorecard import judge_folder
 from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.cli.help import register_command
 from lab.cli.output import path_option, write_output
@@ -17,14 +18,16 @@ from lab.cli.watch_command import active_run_folders
 from lab.core.errors import Refused
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE
+from lab.history.shipper_test import is_shipper_test
 from lab.live.console import terminal
 from lab.report.diff import page as comparison
 from lab.report.diff.sides import align_run
-from lab.report.exports.stored import StoredRun
+from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT, ExportFormat
 from lab.report.folder import read_and_judge
 from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
+from lab.report.scorecard import exports as scorecard_exports
 from lab.report.serve.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
 from lab.report.serve.run_index import ListedRun, RunIndex, display_name, read_header
 
@@ -98,16 +101,28 @@ def export(
     """Export a stored run to another format.
 
     junit: build servers. openmetrics: Prometheus. parquet: pandas, polars, DuckDB. csv: everything else. chaostoolkit: experiment and
-    journal.
+    journal. A shipper test has junit and csv.
     """
-    history, verdict = read_and_judge(run)
-    path = run / HISTORY_FILE
-    made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
-    files = EXPORTERS_BY_FORMAT[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
+    files = _export_shipper_test(run, form) if is_shipper_test(run) else _export_run(run, form)
     folder = out or run / form
     for name, content in files.items():
         write_output(folder / name, content)
         terminal().line(str(folder / name))
+
+
+def _export_run(run: Path, form: ExportFormat) -> ExportedFiles:
+    history, verdict = read_and_judge(run)
+    path = run / HISTORY_FILE
+    made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
+    return EXPORTERS_BY_FORMAT[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
+
+
+def _export_shipper_test(run: Path, form: ExportFormat) -> ExportedFiles:
+    exporters = scorecard_exports.EXPORTERS_BY_FORMAT
+    if form not in exporters:
+        raise Refused(f"export {run} as {form}", "a shipper test has no such export", f"use --format {' or --format '.join(exporters)}")
+    judged = judge_folder(run)
+    return exporters[form](judged.test, judged.scorecard)
 
 
 @register_command(
@@ -131,7 +146,8 @@ def serve(
     The site is read-only, and only reachable on 127.0.0.1. Ctrl-C stops it.
     """
     if replay:
-        read_header(replay)
+        if not is_shipper_test(replay):
+            read_header(replay)
         replay = Path(os.path.normpath(replay.absolute()))
         runs = replay.parent
     elif runs != DEFAULT_RUNS_FOLDER and not runs.is_dir():

@@ -15,6 +15,7 @@ from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
+from lab.report.folder import refuse_shipper_test
 from lab.report.serve.run_index import read_header
 from lab.runner.lock import active_run_folder
 
@@ -50,6 +51,7 @@ def watch(
     Keys: p pauses the view (not the run), ? explains the symbols, q quits. In the terminal of `lab run`, a aborts the run.
     """
     folder = run or _active_or_latest_run()
+    refuse_shipper_test(folder)
     console = terminal()
     if at is not None and second is not None:
         raise Refused("print the state of the run", "--second and --at both name a time", "remove one of them")

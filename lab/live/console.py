@@ -5,13 +5,14 @@ Each step shows the elapsed time and its time limit, if any. It is marked as fai
 
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from rich.console import Console
 from rich.progress import Progress as Bars
 from rich.progress import SpinnerColumn, TextColumn
+from rich.text import Text
 
 from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
@@ -78,6 +79,12 @@ class LabConsole:
         for shown in map(escape_control_characters, texts):
             log.info("%s", shown)
             self.rich.print(shown, markup=False)
+
+    def styled_line(self, pieces: Sequence[tuple[str, str]]) -> None:
+        """Print one line that consists of texts, each with a Rich style."""
+        shown = Text.assemble(*((escape_control_characters(text), style) for text, style in pieces))
+        log.info("%s", shown.plain)
+        self.rich.print(shown)
 
     def error(self, error: LabError) -> None:
         """Print the error's notes, then what failed, why, and what to try."""

@@ -11,6 +11,7 @@ from lab.core.formatting import pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
+from lab.history.shipper_test import is_shipper_test
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
 
@@ -21,15 +22,23 @@ def read_and_judge(folder: Path) -> tuple[History, Verdict]:
     The verdict has a warning if the requests are missing or unreadable.
 
     Raises:
-        Refused: the history is missing or damaged.
+        Refused: the history is missing or damaged, or is that of a shipper test.
     """
     if not find_stored(folder / HISTORY_FILE):
         _refuse_folder_of_runs(folder)
+    refuse_shipper_test(folder)
     history = History.read(folder / HISTORY_FILE)
     requests, problem = _load_user_requests(history, folder)
     verdict = judge(history, requests)
     history.add_samples(list(requests_as_samples(requests or ())))
     return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
+
+
+def refuse_shipper_test(folder: Path) -> None:
+    """Refuse the folder of a shipper test, which has scenarios instead of an experiment's phases and links."""
+    if is_shipper_test(folder):
+        next_step = f"print its scorecard with `lab judge {quote(str(folder))}`, or see its page with `lab serve`"
+        raise Refused(f"read {folder} as the run of an experiment", "it is a shipper test", next_step)
 
 
 def _refuse_folder_of_runs(folder: Path) -> None:

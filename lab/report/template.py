@@ -10,7 +10,7 @@ import jinja2
 from lab.core import formatting
 
 TEMPLATE_FOLDER = Path(__file__).parent / "templates"
-STYLE_SHEET_FILES = ("vendor/uplot.min.css", "page.css", "parts.css", "pod_moves.css", "small.css", "board.css")
+STYLE_SHEET_FILES = ("vendor/uplot.min.css", "page.css", "parts.css", "pod_moves.css", "small.css", "board.css", "scorecard.css")
 SCRIPT_FILES = ("vendor/uplot.min.js", "charts.js", "controls.js", "numbers.js", "log.js")
 
 

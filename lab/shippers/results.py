@@ -22,7 +22,10 @@ class _Stored(BaseModel):
 
 
 class PlannedShipper(_Stored):
-    """Describes a deployment without its secrets. `source` is the input as the user named it; the rest is as in `Deployment`."""
+    """Describes a deployment without its secrets. `source` is the input as the user named it.
+
+    The last two fields are from `lab.shippers.advice.fixes.describe_config`, and the rest is as in `Deployment`.
+    """
 
     name: str
     source: str = ""
@@ -36,6 +39,8 @@ class PlannedShipper(_Stored):
     filters: tuple[str, ...] = ()
     substitutions: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
+    classic_syntax: bool = False
+    applied_fixes: tuple[str, ...] = ()
 
 
 class PlannedScenario(_Stored):

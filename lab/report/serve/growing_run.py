@@ -10,6 +10,7 @@ from lab.checkers.run_times import RunTimes
 from lab.core.clock import Clock
 from lab.history.history import Event, History
 from lab.report.run.state import RunTracker
+from lab.shippers.results import PLAN_EVENT
 
 JUDGING_CPU_SHARE = 0.005
 """Judging may use this share of one core, a tenth of the lab's own budget. A higher share shows links sooner but disturbs the probes."""
@@ -47,6 +48,11 @@ class GrowingRun:
         self._judged_events = 0
         self._judge_at_s = clock.now_s()
 
+    @property
+    def is_shipper_test(self) -> bool:
+        """Return whether the events are those of a shipper test, which has no links and no state to track."""
+        return self.history.first_event(PLAN_EVENT) is not None
+
     def update(self, *, force: bool = False) -> float:
         """Read the new events, and judge the links if the CPU budget allows it or `force` is set.
 
@@ -59,6 +65,8 @@ class GrowingRun:
         with self.lock:
             events = self.read_events()
             self.history.extend(events)
+            if self.is_shipper_test:
+                return JUDGING_PAUSE_S_MIN
             for event in events:
                 self.tracker.observe(event)
             now_s = self.clock.now_s()

@@ -6,9 +6,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
 
+from lab.checkers.scorecard import judge_shipper_test
 from lab.core.errors import LabError, Refused
 from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, History
+from lab.history.shipper_test import is_shipper_test, read_shipper_test
 from lab.history.tail import HistoryTail
 from lab.report.diff import page as diff
 from lab.report.diff.sides import align_run
@@ -16,6 +18,7 @@ from lab.report.exports.openmetrics import prometheus_text
 from lab.report.folder import read_and_judge
 from lab.report.run import page
 from lab.report.run.control import find_control_run
+from lab.report.scorecard.page import render_scorecard_page
 from lab.report.serve.growing_run import REPLAY_CPU_FACTOR, GrowingRun, Replay
 from lab.report.serve.live_metrics import no_active_run_metrics
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
@@ -123,6 +126,9 @@ def _read_run_file(folder: Path, file: str) -> bytes:
             return stored.read()
     if file != "report.html":
         raise Refused(f"show {file}", f"the run {display_name(folder.name)} has no such file", "choose one from the list")
+    if is_shipper_test(folder):
+        test = read_shipper_test(folder)
+        return render_scorecard_page(test, judge_shipper_test(test)).encode()
     history, verdict = read_and_judge(folder)
     return page.render_report(history, verdict, find_control_run(folder, history)).encode()
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from lab.checkers.scorecard import Scorecard
 from lab.checkers.verdict import Verdict
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
@@ -15,7 +16,9 @@ from lab.core.requests import REQUESTS_FILES
 from lab.core.stored import find_stored, open_stored, subfolders_with_file
 from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, parse_event
+from lab.history.shipper_test import is_shipper_test
 from lab.history.tail import HistoryTail
+from lab.report.folder import refuse_shipper_test
 from lab.report.serve.live_metrics import LiveMetrics
 
 ACTIVE_HISTORY_AGE_S_MAX = 15.0
@@ -25,6 +28,8 @@ CONTENT_TYPE_BY_RUN_FILE = {
     "report.html": "text/html; charset=utf-8",
     "verdict.json": "application/json",
     "experiment.json": "application/json",
+    "junit.xml": "text/plain; charset=utf-8",
+    "summary.md": "text/plain; charset=utf-8",
     HISTORY_FILE: "application/x-ndjson",
     **dict.fromkeys(REQUESTS_FILES, "text/csv; charset=utf-8"),
 }
@@ -33,7 +38,7 @@ CONTENT_TYPE_BY_RUN_FILE = {
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """A row of the run list. `verdict` is None if the run was not judged; `problem` says why the run cannot be read."""
+    """A row of the run list. `verdict`, or a shipper test's `scorecard`, is None until it is judged. `problem` is a read error."""
 
     name: str
     simulated: bool = False
@@ -41,6 +46,8 @@ class ListedRun:
     in_progress: bool = False
     files: tuple[str, ...] = ()
     problem: str = ""
+    is_shipper_test: bool = False
+    scorecard: Scorecard | None = None
 
     @property
     def title(self) -> str:
@@ -62,8 +69,9 @@ def read_header(folder: Path) -> dict[str, Any]:
     """Read only the first event of the history in `folder`.
 
     Raises:
-        Refused: it cannot be read, is damaged, or is from a newer version of the lab.
+        Refused: it cannot be read, is damaged, is that of a shipper test, or is from a newer version of the lab.
     """
+    refuse_shipper_test(folder)
     path = folder / HISTORY_FILE
     try:
         with open_stored(path) as file:
@@ -139,13 +147,15 @@ class RunIndex:
 
     @staticmethod
     def _read_listed_run(folder: Path, in_progress: bool) -> ListedRun:
+        is_test = is_shipper_test(folder)
         try:
-            simulated = read_header(folder).get("world") == "simulated"
+            simulated = not is_test and read_header(folder).get("world") == "simulated"
             files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
         except (LabError, OSError) as error:
             return ListedRun(folder.name, problem=str(getattr(error, "cause", error)))
-        try:
-            verdict = Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
-        except (OSError, ValueError):
-            verdict = None
-        return ListedRun(folder.name, simulated, verdict, in_progress and verdict is None, files)
+        verdict, scorecard = None, None
+        with suppress(OSError, ValueError):
+            text = (folder / "verdict.json").read_text(encoding="utf-8")
+            verdict, scorecard = (None, Scorecard.model_validate_json(text)) if is_test else (Verdict.from_json(text), None)
+        in_progress = in_progress and not (verdict or scorecard)
+        return ListedRun(folder.name, simulated, verdict, in_progress, files, is_shipper_test=is_test, scorecard=scorecard)

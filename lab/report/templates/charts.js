@@ -80,6 +80,27 @@ var lab = (() => {
     }
     plot.ctx.restore();
   };
+  // A chart can have its own marks: shaded periods, and vertical lines for moments. A label that would overlap another goes below it.
+  const drawMarks = (plot, marks) => {
+    const { ctx, bbox: { left, top, width, height } } = plot;
+    const rowEnds = [];
+    ctx.save();
+    ctx.font = 11 * devicePixelRatio + "px system-ui, sans-serif";
+    [ctx.textAlign, ctx.textBaseline] = ["left", "top"];
+    for (const mark of marks.filter(({ begin_s, end_s }) => end_s >= view[0] && begin_s <= view[1])) {
+      const from = Math.max(left, plot.valToPos(mark.begin_s, "x", true));
+      const to = Math.min(left + width, plot.valToPos(mark.end_s, "x", true));
+      ctx.fillStyle = tone(mark.end_s > mark.begin_s ? "fault-shade" : "soft");
+      ctx.fillRect(from, top, Math.max(to - from, devicePixelRatio), height);
+      const size = ctx.measureText(mark.label).width + 8 * devicePixelRatio;
+      const x = Math.min(from, left + width - size);
+      const row = [...rowEnds, -Infinity].findIndex((end) => end <= x);
+      rowEnds[row] = x + size;
+      ctx.fillStyle = tone("ink");
+      ctx.fillText(mark.label, x + 4 * devicePixelRatio, top + (3 + 14 * row) * devicePixelRatio);
+    }
+    ctx.restore();
+  };
   const drawBound = (plot, bound) => {
     const { left, width } = plot.bbox;
     const y = plot.valToPos(bound, "y", true);
@@ -209,7 +230,7 @@ var lab = (() => {
       series: [{}, ...panel.lines.map(seriesOf(panel, scale))],
       bands: areas(panel),
       hooks: {
-        drawClear: [shade],
+        drawClear: [shade, (plot) => drawMarks(plot, panel.marks ?? [])],
         draw: panel.bound ? [(plot) => drawBound(plot, panel.bound)] : [],
         setSelect: [selected],
         setCursor: [(plot) => { if (plot.over.matches(":hover")) showAt(plot.cursor.left >= 0 ? plot.posToVal(plot.cursor.left, "x") : null); }],
@@ -243,6 +264,7 @@ var lab = (() => {
     JSON.parse(page.getElementById("chart-data").textContent).panels.forEach((panel, place) => {
       const chart = charts[place];
       unstack(panel);
+      chart.panel.marks = panel.marks;
       panel.lines.forEach((line, index) => Object.assign(chart.panel.lines[index], line));
       page.querySelectorAll("#panel-" + panel.id + " .value").forEach((value, index) => {
         chart.values[index].dataset.rest = value.textContent || " ";

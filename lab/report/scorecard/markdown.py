@@ -1,0 +1,71 @@
+"""Writes the Markdown summary of a shipper test, for a pull request or a job summary."""
+
+import re
+from collections.abc import Iterator
+
+from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
+from lab.core.formatting import NBSP, join_with_and
+from lab.report.scorecard.wording import OUTCOME_TITLES, explain, short_result, summarize
+from lab.shippers.results import Plan
+
+_MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
+_ENTITIES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@&#8203;", "#": "#&#8203;", "://": ":&#8203;//", "www.": "www&#8203;."}
+"""A space without width keeps GitHub from making a mention or a link of the text."""
+
+
+def render_markdown(plan: Plan, card: Scorecard) -> str:
+    """Return the verdict, a table with a column for each shipper, and the details of each shipper in a folded section."""
+    lines = [f"## Shipper test: {OUTCOME_TITLES[card.outcome].lower()}", "", f"Result: {escape(summarize(card))}", ""]
+    lines += [_table_row("scenario", *(escape(shipper.name) for shipper in card.shippers)), "|---" * (len(card.shippers) + 1) + "|"]
+    for place, scenario in enumerate(plan.scenarios):
+        lines.append(_table_row(escape(scenario.name), *(_cell(shipper.scenarios[place]) for shipper in card.shippers)))
+    if any(verdict.metrics for shipper in card.shippers for verdict in shipper.scenarios):
+        lines.append(_table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
+    for shipper in card.shippers:
+        if details := list(_detail_lines(shipper)):
+            title = _escape_html(shipper.name)
+            lines += ["", f"<details><summary>{title}: what happened, and what to change</summary>", "", *details, "", "</details>"]
+    if plan.command:
+        lines += ["", *_code_block(plan.command, "sh")]
+    return "\n".join(lines) + "\n"
+
+
+def escape(text: str) -> str:
+    """Return text that Markdown shows as it is, on one line. It must not stand at the start of a line."""
+    return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
+
+
+def _escape_html(text: str) -> str:
+    one_line = "".join(character if character.isprintable() or character == NBSP else " " for character in text)
+    return re.sub("|".join(map(re.escape, _ENTITIES)), lambda found: _ENTITIES[found[0]], one_line)
+
+
+def _table_row(*cells: str) -> str:
+    return f"| {' | '.join(cells)} |"
+
+
+def _cell(verdict: ScenarioVerdict) -> str:
+    text = escape(short_result(verdict))
+    return f"**{text}**" if verdict.outcome == "failed" else text
+
+
+def _admitted_cell(shipper: ShipperVerdict) -> str:
+    answers = [verdict.metrics.admitted for verdict in shipper.scenarios if verdict.metrics]
+    if set(answers) <= {"unknown"}:
+        return "unknown" if answers else "-"
+    return f"{answers.count('yes')} of {len(answers)}" + (f", {answers.count('partly')} partly" if "partly" in answers else "")
+
+
+def _detail_lines(shipper: ShipperVerdict) -> Iterator[str]:
+    for verdict in shipper.scenarios:
+        if verdict.outcome != "passed" or verdict.notes:
+            yield f"- **{escape(verdict.scenario)}** ({verdict.outcome}): {escape(' '.join(explain(verdict)))}"
+    for advice in shipper.advice:  # The lab wrote the advice, and its code spans are Markdown.
+        yield from ("", f"**For {escape(join_with_and(advice.scenarios))}:** {advice.cause} {advice.instruction} {advice.note}".rstrip())
+        if advice.lines:
+            yield from ("", *_code_block(advice.lines.rstrip()))
+
+
+def _code_block(text: str, language: str = "") -> list[str]:
+    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", text)), default=0))
+    return [fence + language, text, fence]

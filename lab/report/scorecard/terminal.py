@@ -1,0 +1,44 @@
+"""Lays out the scorecard for a terminal. A line is a list of pieces, each with its text and its Rich style."""
+
+from collections.abc import Iterator
+
+from lab.checkers.scorecard import Scorecard, ShipperVerdict
+from lab.core.formatting import join_with_and
+from lab.report.scorecard.wording import OUTCOME_TITLES, explain, short_result, summarize
+
+StyledLine = list[tuple[str, str]]
+STYLES = {"failed": "bold red", "unknown": "yellow", "accepted": "yellow", "passed": "green"}
+MARKS = {"failed": "FAIL", "unknown": "?", "accepted": "LOSS", "passed": "ok"}
+
+
+def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
+    """Yield the details and the advice first, so that the scorecard and the verdict stay on the screen."""
+    for shipper in card.shippers:
+        yield from _detail_lines(shipper)
+    for shipper in card.shippers:
+        yield []
+        yield [(f"Scorecard of {shipper.name}", "bold")]
+        width = max((len(verdict.scenario) for verdict in shipper.scenarios), default=0)
+        results = [short_result(verdict) for verdict in shipper.scenarios]
+        for verdict, result in zip(shipper.scenarios, results, strict=True):
+            known = f"{'':<{max(map(len, results)) - len(result)}}  in its metrics: {verdict.metrics.admitted}" if verdict.metrics else ""
+            style = STYLES[verdict.outcome]
+            yield [(f"  {MARKS[verdict.outcome]:<5}", style), (f"{verdict.scenario:<{width}}  ", ""), (result, style), (known, "dim")]
+    yield []
+    yield [(f"{OUTCOME_TITLES[card.outcome]}: ", STYLES[card.outcome]), (summarize(card), "")]
+
+
+def _detail_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:
+    for verdict in shipper.scenarios:
+        if verdict.count and (verdict.outcome != "passed" or verdict.notes):
+            yield []
+            yield [(f"{shipper.name}, {verdict.scenario}: ", "bold"), (verdict.outcome, STYLES[verdict.outcome])]
+            yield from ([(f"  {sentence}", "")] for sentence in explain(verdict))
+    for advice in shipper.advice:
+        yield []
+        yield [(f"What to change in {shipper.name} for {join_with_and(advice.scenarios)}", "bold")]
+        yield [(f"  {advice.cause}", "")]
+        yield [(f"  {advice.instruction}", "")]
+        yield from ([(f"      {line}", "cyan")] for line in advice.lines.splitlines())
+        if advice.note:
+            yield [(f"  {advice.note}", "")]

@@ -1,0 +1,80 @@
+"""Words the results of a shipper test, so that the terminal, the files and the page say the same."""
+
+from collections.abc import Iterator
+
+from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
+from lab.core.formatting import NBSP, join_with_and, number, pluralize
+
+OUTCOME_TITLES = {"failed": "Failed", "unknown": "No verdict", "accepted": "Passed with accepted losses", "passed": "Passed"}
+
+
+def summarize(card: Scorecard) -> str:
+    """Return the result in one sentence, followed by the reasons why the test is incomplete."""
+    if len(card.shippers) == 1:
+        sentence = f"{card.shippers[0].name} {_describe_shipper(card.shippers[0])}."
+    else:
+        sentence = "; ".join(f"{shipper.name} {_describe_shipper(shipper)}" for shipper in card.shippers) + "."
+    return " ".join([sentence, *card.reasons])
+
+
+def _describe_shipper(shipper: ShipperVerdict) -> str:
+    total = pluralize(len(shipper.scenarios), "scenario")
+    losses = [verdict for verdict in shipper.scenarios if verdict.is_loss and verdict.count]
+    unknown = sum(verdict.outcome == "unknown" for verdict in shipper.scenarios)
+    if not losses:
+        return f"has no verdict in {unknown} of {total}" if unknown else f"lost no line in {total}"
+    missing = sum(verdict.count.missing for verdict in losses if verdict.count)
+    parts = [f"failed to deliver {pluralize(missing, 'line')} in {len(losses)} of {total}"] if missing else []
+    if accepted := sum(verdict.outcome == "accepted" for verdict in losses):
+        parts = [f"{part} ({accepted} accepted)" for part in parts]
+    if stuck := [verdict.scenario for verdict in losses if verdict.count and verdict.count.stuck]:
+        parts.append(f"was stuck in {join_with_and(stuck)}")
+    return join_with_and([*parts, *([f"has no verdict in {unknown}"] if unknown else [])])
+
+
+def short_result(verdict: ScenarioVerdict) -> str:
+    """Return the text of a cell of the scorecard, such as `1,840 lost (0.8 %)`."""
+    if (count := verdict.count) is None:
+        return "not counted"
+    if verdict.outcome == "passed":
+        return f"no loss, {pluralize(count.duplicates, 'duplicate')}" if count.duplicates else "no loss"
+    if not count.missing and not count.stuck:
+        return "unknown: not proven"
+    fate = "cut" if count.cut == count.missing else "lost" if verdict.is_loss and not count.stuck and not count.cut else "missing"
+    parts = [*(["stuck"] if count.stuck else []), *([f"{count.missing:,} {fate} ({missing_share(verdict)})"] if count.missing else [])]
+    return ("" if verdict.outcome == "failed" else f"{verdict.outcome}: ") + ", ".join(parts)
+
+
+def missing_share(verdict: ScenarioVerdict) -> str:
+    """Return the missing lines as a percentage. A partial loss is never rounded to 100 %."""
+    if (count := verdict.count) is None or not count.written:
+        return "-"
+    share = count.missing / count.written
+    return f"<0.01{NBSP}%" if 0 < share < 0.0001 else number(min(share, 0.99) if share < 1 else share, "share")
+
+
+def describe_count(verdict: ScenarioVerdict) -> str:
+    """Return a sentence that accounts for every line, or an empty text if they were not counted."""
+    if (count := verdict.count) is None:
+        return ""
+    fates = {
+        "arrived cut": count.cut,
+        "lost": count.lost,
+        "never arrived": count.never_arrived,
+        "filtered on purpose": count.filtered,
+        "too large for Kafka": count.excused,
+    }
+    parts = [f"{count.whole:,} arrived whole", *(f"{lines:,} {fate}" for fate, lines in fates.items() if lines)]
+    duplicates = f"; {pluralize(count.duplicates, 'duplicate')}" if count.duplicates else ""
+    return f"Of {pluralize(count.written, 'line')}, {', '.join(parts)}{duplicates}.{' The shipper stopped sending.' if count.stuck else ''}"
+
+
+def explain(verdict: ScenarioVerdict) -> Iterator[str]:
+    """Yield the sentences on a scenario: the count, the notes, what was observed if that was not enough, and the shipper's metrics."""
+    if verdict.count:
+        yield describe_count(verdict)
+    yield from verdict.notes
+    if verdict.evidence and not verdict.happened:
+        yield verdict.evidence
+    if verdict.metrics:
+        yield f"Would you have known? {verdict.metrics.sentence}"

@@ -1,0 +1,32 @@
+- name: state-on-node
+  scenarios: [rolling-update, update-in-outage, kill-in-outage, backlog, deleted-pods]
+  cause: Filebeat stops reading at 3,200 queued lines, and the kubelet removes the files that it has not read.
+  config: |
+    queue.disk:
+      max_size: 1GB
+    filebeat.inputs:
+      - type: filestream
+        close.on_state_change.removed: false
+        prospector.scanner.check_interval: 500ms
+  note: The queue is in Filebeat's data folder (`path.data`), which must be a hostPath volume.
+
+- name: frequent-scan
+  scenarios: [short-lived-pods]
+  cause: Filebeat looks for new files every 10 s, and ignores a file until it has 1,024 bytes.
+  config: |
+    filebeat.inputs:
+      - type: filestream
+        close.on_state_change.removed: false
+        prospector.scanner.check_interval: 500ms
+        prospector.scanner.fingerprint.length: 64
+  note: A new fingerprint length makes Filebeat send the existing files once more.
+
+- name: join-long-lines
+  scenarios: [long-lines, oversized-line]
+  cause: The runtime splits a line every 16 KB, and only the `container` parser joins the pieces.
+  config: |
+    filebeat.inputs:
+      - type: filestream
+        parsers:
+          - container:
+              stream: all

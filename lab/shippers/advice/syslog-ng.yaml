@@ -1,0 +1,40 @@
+- name: commit-before-ack
+  scenarios: [outage, rolling-update, update-in-outage, kill-in-outage]
+  cause: syslog-ng counts a line as sent once librdkafka has it, and librdkafka drops it after 300 s or when the process ends.
+  config: |
+    kafka-c(
+      sync-send(yes)
+      batch-lines(1000)
+      batch-timeout(500)
+      config("transactional.id" => "logs-`NODE_NAME`")
+    );
+  note: >-
+    Each batch becomes a Kafka transaction, so every instance needs its own `transactional.id`, and consumers need
+    `isolation.level=read_committed`. The persist file must be on a hostPath volume.
+
+- name: disk-buffer
+  scenarios: [backlog, deleted-pods]
+  cause: When its queue is full, syslog-ng drops lines, or with flow control stops reading until the kubelet has removed the file.
+  config: |
+    kafka-c(
+      disk-buffer(
+        reliable(yes)
+        disk-buf-size(1073741824)
+        dir("/var/lib/syslog-ng")
+      )
+    );
+  state_folder: /var/lib/syslog-ng
+  note: The log path also needs `flags(flow-control)`.
+
+- name: join-long-lines
+  scenarios: [long-lines, oversized-line]
+  cause: The runtime splits a line every 16 KB, and syslog-ng has no parser that joins the pieces.
+  config: |
+    wildcard-file(
+      log-msg-size(900000)
+      multi-line-mode(prefix-suffix)
+      multi-line-prefix('^$')
+      multi-line-suffix('^(?!\S+ std(?:out|err) P ).*')
+    );
+    rewrite { subst('\n\S+ std(?:out|err) [PF] ', "", value("MESSAGE") flags(global)); };
+  note: The rewrite rule goes between source and destination. A line above 900 KB arrives in pieces.

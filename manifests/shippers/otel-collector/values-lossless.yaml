@@ -1,0 +1,43 @@
+# These values give the official chart (open-telemetry/opentelemetry-collector) the settings of lossless.yaml, which explains them.
+mode: daemonset
+image:
+  repository: otel/opentelemetry-collector-contrib
+command:
+  # Without this, a file's offset is stored while its lines are still in memory.
+  extraArgs: [--feature-gates=stanza.synchronousLogEmitter]
+presets:
+  logsCollection:
+    enabled: true
+    storeCheckpoints: true
+    maxRecombineLogSize: 524288
+config:
+  receivers:
+    filelog:
+      start_at: beginning
+      retry_on_failure: {enabled: true, max_elapsed_time: 0}
+  exporters:
+    kafka:
+      brokers: [kafka.example.com:9092]
+      logs: {topic: otel-collector-lossless}
+      protocol_version: 2.7.0
+      retry_on_failure:
+        max_elapsed_time: 0
+      sending_queue:
+        storage: file_storage
+        block_on_overflow: true
+        queue_size: 100000
+        batch: {sizer: bytes, min_size: 1, max_size: 900000}
+  service:
+    pipelines:
+      logs:
+        # The chart's `batch` processor would hold lines in memory before the queue.
+        processors: [memory_limiter]
+        exporters: [kafka]
+# Shipping logs needs none of the chart's host ports. Without them, this release can run next to another one.
+ports:
+  otlp: {enabled: false}
+  otlp-http: {enabled: false}
+  jaeger-compact: {enabled: false}
+  jaeger-thrift: {enabled: false}
+  jaeger-grpc: {enabled: false}
+  zipkin: {enabled: false}

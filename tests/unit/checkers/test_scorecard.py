@@ -1,0 +1,86 @@
+"""Tests the verdict of a shipper test, from its history to the exit code."""
+
+import pytest
+
+from lab.backends.scorecard import judge_folder
+from lab.shippers.results import PlannedShipper
+from tests.shipper_tests import FLUENT_BIT, outcome, store
+
+DROPPED, RETRIES = "fluentbit_output_dropped_records_total", "fluentbit_output_retries_total"
+
+
+def judge(folder, result, scenario="outage", **options):
+    return judge_folder(store(folder, {"control": [outcome()], scenario: [result] if result else []}, **options)).scorecard
+
+
+@pytest.mark.parametrize(
+    ("result", "options", "expected"),
+    [
+        pytest.param(outcome(), {}, ("passed", 0), id="late, but all arrived"),
+        pytest.param(outcome(duplicates=900, filtered=500), {}, ("passed", 0), id="duplicates and filters"),
+        pytest.param(outcome(excused=1), {}, ("passed", 0), id="only the oversized line"),
+        pytest.param(outcome(excused=1, lost=1), {}, ("failed", 1), id="its neighbour too"),
+        pytest.param(outcome(cut=1, still_arriving=True), {}, ("failed", 1), id="cut"),
+        pytest.param(outcome(never_arrived=1), {}, ("failed", 1), id="never arrived"),
+        pytest.param(outcome(never_arrived=700, stuck=True), {}, ("failed", 1), id="stuck"),
+        pytest.param(outcome(stuck=True), {}, ("failed", 1), id="stuck after the last line"),
+        pytest.param(outcome(never_arrived=700, still_arriving=True), {}, ("unknown", 3), id="later than the wait"),
+        pytest.param(outcome(lost=5), {"accepted": ["outage"]}, ("accepted", 0), id="accepted"),
+        pytest.param(outcome(lost=5), {"accepted": ["control"]}, ("failed", 1), id="accepted elsewhere"),
+        pytest.param(outcome(happened=False), {"accepted": ["outage"]}, ("unknown", 3), id="not proven"),
+        pytest.param(outcome(lost=5, happened=False), {}, ("failed", 1), id="lost although not proven"),
+        pytest.param(outcome(), {"saturation": "no idle CPU"}, ("passed", 0), id="saturated"),
+        pytest.param(outcome(lost=5), {"saturation": "no idle CPU"}, ("failed", 1), id="saturated and lost"),
+        pytest.param(outcome(never_arrived=5, stuck=True), {"saturation": "no idle CPU"}, ("unknown", 3), id="saturated and stuck"),
+        pytest.param(outcome(lost=5), {"saturation": "no idle CPU", "scenario": "backlog"}, ("unknown", 3), id="saturated in a race"),
+        pytest.param(None, {"status": "interrupted"}, ("unknown", 3), id="interrupted"),
+        pytest.param(outcome(), {"status": "running"}, ("unknown", 3), id="killed before its end"),
+        pytest.param(outcome(lost=5), {"status": "aborted"}, ("failed", 1), id="aborted after a loss"),
+    ],
+)
+def test_outcome_and_exit_code(tmp_path, result, options, expected):
+    card = judge(tmp_path, result, **options)
+    assert (card.outcome, card.exit_code) == expected
+    assert card.shippers[0].scenarios[0].outcome == "passed"
+
+
+def test_one_shippers_loss_is_not_charged_to_another(tmp_path):
+    shippers = (FLUENT_BIT, PlannedShipper(name="other"))
+    card = judge_folder(store(tmp_path, {"outage": [outcome(), outcome(lost=1)]}, shippers=shippers)).scorecard
+    assert [(shipper.outcome, len(shipper.advice)) for shipper in card.shippers] == [("passed", 0), ("failed", 1)]
+
+
+@pytest.mark.parametrize(
+    ("scrapes", "expected"),
+    [
+        pytest.param([("a", {DROPPED: 7}), ("a", {DROPPED: 107})], ("yes", DROPPED), id="counted"),
+        pytest.param([("a", {DROPPED: 500}), ("a", {DROPPED: 530}), ("b", {DROPPED: 30})], ("yes", DROPPED), id="across a restart"),
+        pytest.param([("a", {}), ("a", {DROPPED: 1})], ("partly", DROPPED), id="too few"),
+        pytest.param([("a", {DROPPED: 500}), ("a", {DROPPED: 500})], ("no", None), id="an earlier loss"),
+        pytest.param([("a", {RETRIES: 0}), ("a", {RETRIES: 4})], ("no", RETRIES), id="only a warning"),
+        pytest.param([], ("unknown", None), id="no answer"),
+    ],
+)
+def test_own_metrics_are_compared_with_the_count(tmp_path, scrapes, expected):
+    elsewhere = [("control", "c", {}), ("control", "c", {DROPPED: 999})]
+    card = judge(tmp_path, outcome(lost=100), scrapes=[*elsewhere, *(("outage", *scrape) for scrape in scrapes)])
+    answer = card.shippers[0].scenarios[1].metrics
+    assert (answer.admitted, answer.alert_on) == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "happened", "expected"),
+    [
+        ({}, True, "config:\n  outputs: |\n    [OUTPUT]\n        name kafka\n        rdkafka.message.timeout.ms 0\n"),
+        ({"kind": "manifests", "classic_syntax": True}, True, "[OUTPUT]\n    name kafka\n"),
+        ({"kind": "config"}, True, "pipeline:\n  outputs:\n"),
+        ({"applied_fixes": ("no-message-timeout",)}, True, "The config already has"),
+        ({"program": "vector"}, True, "The lab knows no cause"),
+        ({}, False, "The lab knows no cause"),
+    ],
+)
+def test_advice_fits_the_input(tmp_path, changes, happened, expected):
+    card = judge(tmp_path, outcome(lost=9, happened=happened), shippers=(FLUENT_BIT.model_copy(update=changes),))
+    (advice,) = card.shippers[0].advice
+    assert (advice.lines or advice.cause).startswith(expected)
+    assert advice.scenarios == ["outage"]
