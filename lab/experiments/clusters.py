@@ -13,7 +13,7 @@ STRESSED_NODES_MAX = 5
 """The watchdog and `lab heal` know only the nodes of the usual cluster, so a fault may act only on nodes that it has too."""
 UNSUPPORTED_FIELDS = (
     *(f"workload.{name}" for name in ("agents_per_pod", "gossip_slowdown", "logging", "consul_and_vault", "watches", "through")),
-    *(f"workload.{name}" for name in ("shipper", "shipper_config", "shipper_image", "shipper_command", "compared_shippers")),
+    *(f"workload.{name}" for name in ("shipper", "shipper_config", "shipper_image", "shipper_command", "deployment", "compared_shippers")),
     *(f"kubernetes.{name}" for name in Kubernetes.model_fields),
     *("shape.runtime", "consul.version", "consul.encryption", "vault.storage", "neighbour.pods", "remedies", "components"),
 )

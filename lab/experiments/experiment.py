@@ -17,7 +17,7 @@ from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.neighbour import ExpectedState, Neighbour
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
-from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, select_shippers
+from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, ShipperDeployment, changed_shipper, with_compared
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settings
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
@@ -77,6 +77,9 @@ class Workload(Strict):
     shipper_command: Annotated[list[str], Traits(simulated=False, calibration=True)] = Field(
         default_factory=list, description="your own command for the shipper; $(CONFIG_FILE) is the path of its config"
     )
+    deployment: Annotated[
+        ShipperDeployment, Traits(simulated=False, calibration=True, needs_kind="it changes the nodes; use workload.shipper_config")
+    ] = ShipperDeployment()
     compared_shippers: Annotated[list[ComparedShipper], Traits(simulated=False, calibration=True)] = Field(
         default_factory=list, description="further shippers that ship the same lines, each to its own topic"
     )
@@ -111,8 +114,9 @@ class Workload(Strict):
 
     @property
     def shippers(self) -> tuple[shipper_table.Shipper, ...]:
-        """Return all shippers of a run. The first one writes to the topic `logs`."""
-        return select_shippers(self.shipper, self.shipper_config, self.shipper_image, self.shipper_command, self.compared_shippers)
+        """Return all shippers of a run. The first one writes to the topic `logs`, unless it is a deployment."""
+        first = changed_shipper(self.shipper, self.shipper_config, self.shipper_image, self.shipper_command)
+        return with_compared(shipper_table.DEPLOYED_SHIPPER if self.deployment.path else first, self.compared_shippers)
 
 
 class Shape(Strict):
@@ -273,6 +277,8 @@ class Experiment(Strict):
     def _check_without_kafka(self) -> None:
         if self.workload.flood_lines_per_s:
             raise ValueError(f"workload.flood_lines_per_s ({self.workload.flood_lines_per_s:g}) must be 0 without workload.logging")
+        if self.workload.deployment.path:
+            raise ValueError("workload.deployment needs workload.logging")
         if [shipper.name for shipper in self.workload.shippers] != [DEFAULT_SHIPPER]:
             raise ValueError(f"workload.shipper ({self.workload.shipper}) needs workload.logging")
         for number, spec in enumerate(self.faults):
@@ -297,6 +303,9 @@ class Experiment(Strict):
     def _check_shipper(self, info: ValidationInfo) -> "Experiment":
         """Refuse a shipper that cannot start. Stored runs are read without a context, because their config file may be gone."""
         name, first = self.workload.shipper, self.workload.shippers[0]
+        if first.deployed or self.workload.deployment != ShipperDeployment():
+            self._check_deployment()
+            return self
         if first.service and (first.name != name or self.workload.compared_shippers):
             raise ValueError(f"workload.shipper ({name}) is part of the node, so it cannot be changed or compared with others")
         if not first.image and not first.service:
@@ -306,8 +315,22 @@ class Experiment(Strict):
         if name == DEFAULT_SHIPPER and self.workload.shipper_image and not self.workload.shipper_command:
             raise ValueError("workload.shipper_image needs workload.shipper own or own-daemonset, or the name of the stock shipper in it")
         if info.context and self.workload.shipper_config:
+            if first.command and not shipper_table.SHIPPERS[name].config and not self.workload.shipper_command:
+                raise ValueError(
+                    f"workload.shipper_config needs the program that reads it, such as workload.shipper fluent-bit, not {name}"
+                )
             read_shipper_config(first.config)
         return self
+
+    def _check_deployment(self) -> None:
+        workload = self.workload
+        if workload.deployment.path in ("", "-"):
+            raise ValueError("workload.deployment.path must name a chart, a file or a folder, so that the run can be repeated")
+        for name in ("shipper_config", "shipper_image", "shipper_command"):
+            if getattr(workload, name):
+                raise ValueError(f"workload.{name} cannot be used with workload.deployment, which has its own config, image and command")
+        if shipper_table.SHIPPERS[workload.shipper].service:
+            raise ValueError(f"workload.shipper ({workload.shipper}) writes no log files, which workload.deployment needs")
 
     def _check_neighbour(self) -> None:
         if self.expected.neighbour != "unasked" and not self.neighbour.pods:

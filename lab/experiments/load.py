@@ -21,6 +21,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain_errors
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
 from lab.experiments.links import LINK_MODULES
+from lab.experiments.shipper_files import locate_shipper_files
 from lab.experiments.yaml_source import PARSER_ERRORS, decode_text, parse_fields, scalars_as_text_parser, to_plain_data
 
 PACKAGE_FOLDER = Path(__file__).resolve().parent
@@ -33,6 +34,8 @@ SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"
 """This file is the published schema (`lab.experiments.fields.schema_text`)."""
 
 FILE_EXTENSIONS = (".yaml", ".yml", ".json")
+_DEPLOYMENT = ("workload", "deployment")
+"""This group can also be written as a text, which stands for its field `path`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,14 +103,18 @@ def validate_experiment(tree: CommentedMap, changed: Mapping[Location, str], nam
     Args:
         tree: as parsed.
         changed: what `apply_overrides` changed, for the messages.
-        name: shown in messages.
+        name: shown in messages. If it is the file's path, a shipper's files are looked for next to it.
 
     Raises:
         Refused: it is not a valid experiment; the message lists every error.
     """
     written = to_plain_data(tree)
+    values = coerce_to_field_types(written)
+    if not is_builtin(name) and isinstance(values.get("workload"), dict):
+        overridden = [keys[1:] for keys in changed if keys[0] == "workload"]
+        locate_shipper_files(values["workload"], expand_user(name).parent, overridden)
     try:
-        return Experiment.model_validate(coerce_to_field_types(written), context={"links": LINK_MODULES})
+        return Experiment.model_validate(values, context={"links": LINK_MODULES})
     except ValidationError as error:
         wrong = explain_errors(error, written, tree, changed)
         raise Refused(
@@ -204,6 +211,10 @@ def _apply_override(tree: CommentedMap, override: str) -> Location:
     keys = parse_location(field)
     if not equals or not field.strip():
         raise Refused(f"use --set {override}", f"it is not FIELD=VALUE{_allowed_values_hint(keys)}", "write it as --set workload.pods=40")
+    if keys == _DEPLOYMENT and not text.lstrip().startswith("{"):
+        keys = (*keys, "path")
+    if keys[:-1] == _DEPLOYMENT and isinstance(workload := tree.get("workload"), dict) and isinstance(workload.get("deployment"), str):
+        workload["deployment"] = CommentedMap(path=workload["deployment"])
     value = _parse_value(text, keys, override)
     branch: Any = tree
     for key, below in pairwise(keys):

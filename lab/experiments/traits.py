@@ -38,17 +38,17 @@ class Setting:
 
 
 def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
-    """Yield every field of an experiment, or of one of its groups. A list counts as one field.
+    """Yield every field of an experiment, or of one of its groups. A list, or a group with its own traits, counts as one field.
 
     Raises:
         TypeError: a field has no `Traits`.
     """
     for name, field in type(model).model_fields.items():
         value = getattr(model, name)
-        if isinstance(value, BaseModel):
+        traits = next((item for item in field.metadata if isinstance(item, Traits)), None)
+        if traits is None and isinstance(value, BaseModel):
             yield from iter_settings(value, f"{prefix}{name}.")
             continue
-        traits = next((item for item in field.metadata if isinstance(item, Traits)), None)
         if traits is None:
             raise TypeError(f"the field {prefix}{name} has no Traits annotation")
         yield Setting(prefix + name, value, value == field.get_default(call_default_factory=True), traits)

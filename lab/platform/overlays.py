@@ -19,7 +19,7 @@ from lab.experiments.experiment import LINES_PER_REQUEST, Experiment, Workload
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.platform.gossip_key import gossip_file, gossip_key
 from lab.shippers import objects as shipper_objects
-from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, Shipper
+from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS, Shipper
 
 OVERLAY_ANNOTATION = "cascade-lab/arm"
 FINGERPRINT_ANNOTATION = "cascade-lab/manifests"
@@ -93,7 +93,13 @@ class Overlay:
     @property
     def shipper_pods(self) -> tuple[Shipper, ...]:
         """Return the shippers whose containers the overlay adds to the default manifests."""
-        return () if self.shippers == _DEFAULT_SHIPPERS else tuple(shipper for shipper in self.shippers if not shipper.service)
+        added = (shipper for shipper in self.shippers if not shipper.service and not shipper.deployed)
+        return () if self.shippers == _DEFAULT_SHIPPERS else tuple(added)
+
+    @property
+    def has_own_shipper_pods(self) -> bool:
+        """Return whether one of these containers runs the user's config, image or command."""
+        return any(shipper.name == OWN_SHIPPER for shipper in self.shipper_pods)
 
     @property
     def has_log_collectors(self) -> bool:
@@ -137,7 +143,7 @@ def hash_overlay_files(overlay: Overlay, manifests: Path) -> str:
                 content = path.read_bytes()
                 digest.update(f"{name.as_posix()} {len(content)}\n".encode() + content)
     if overlay.shipper_pods:
-        digest.update(json.dumps(shipper_objects.component_files(overlay.shipper_pods)).encode())
+        digest.update(json.dumps(shipper_objects.component_files(overlay.shippers)).encode())
     return digest.hexdigest()[:16]
 
 
@@ -176,7 +182,7 @@ def write_kustomization(overlay: Overlay, pods: int, folder: Path | None = None)
     folder.mkdir(parents=True, exist_ok=True)
     files = {"kustomization.yaml": kustomization(overlay, paths.project() / "manifests", folder, pods)}
     if overlay.shipper_pods:
-        files |= {f"shippers/{name}": content for name, content in shipper_objects.component_files(overlay.shipper_pods).items()}
+        files |= {f"shippers/{name}": content for name, content in shipper_objects.component_files(overlay.shippers).items()}
     for name, content in files.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(json.dumps(content, indent=1, ensure_ascii=False), encoding="utf-8")  # JSON is YAML.

@@ -13,6 +13,7 @@ SHIPPER_NAME_VARIABLE = "LAB_SHIPPER"
 """Every container of a shipper has this variable, with the shipper's name."""
 COLLECTOR_NAME = "collector"
 """This is the name and label of the DaemonSet."""
+CONFIG_MAP_NAME = "shippers"
 CONFIG_BYTES_MAX = 500_000
 """A ConfigMap holds at most 1 MiB."""
 
@@ -54,13 +55,13 @@ def read_shipper_config(path: str) -> str:
 def component_files(shippers: Sequence[Shipper]) -> dict[str, Any]:
     """Return the content of each file of the component, by name. With a DaemonSet, it must follow manifests/factors/stdout."""
     sidecars = [shipper for shipper in shippers if not shipper.per_node]
-    collectors = [shipper for shipper in shippers if shipper.per_node]
+    collectors = [shipper for shipper in shippers if shipper.per_node and not shipper.deployed]
     configs = {_config_name(shipper): read_shipper_config(shipper.config) for shipper in shippers if shipper.config}
-    resources = {"configs.json": {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata("shippers"), "data": configs}}
+    resources = {"configs.json": {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata(CONFIG_MAP_NAME), "data": configs}}
     if collectors:
         resources["collector.json"] = _collector_daemonset(collectors)
     containers = [_shipper_container(shipper) for shipper in sidecars]
-    if collectors:
+    if len(sidecars) < len(shippers):
         containers.append({"name": "app", "env": [{"name": "ALSO_TO_FILE", "value": "1" if sidecars else ""}]})
     pod = {"containers": containers, "volumes": _shipper_volumes(sidecars)}
     patch = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": _metadata("app"), "spec": {"template": {"spec": pod}}}
@@ -108,7 +109,7 @@ def _shipper_container(shipper: Shipper) -> dict[str, Any]:
 def _shipper_volumes(shippers: Sequence[Shipper]) -> list[dict[str, Any]]:
     """Give each shipper a state folder, which survives a restart of its container."""
     states = [{"name": f"state-{shipper.name}", "emptyDir": {}} for shipper in shippers]
-    return [{"name": "shipper-configs", "configMap": {"name": "shippers"}}, *states]
+    return [{"name": "shipper-configs", "configMap": {"name": CONFIG_MAP_NAME}}, *states]
 
 
 def _collector_daemonset(collectors: Sequence[Shipper]) -> dict[str, Any]:

@@ -22,6 +22,7 @@ class Shipper:
         per_node: says that it runs once on each node and reads the pods' stdout, instead of as a sidecar that reads a file.
         service: names its systemd unit, if it runs on the node itself and not in a pod.
         topic: names the topic that it writes to.
+        deployed: says that it is installed from its own objects (`lab.shippers.install`), which also name its image and topics.
     """
 
     name: str
@@ -31,11 +32,15 @@ class Shipper:
     per_node: bool = False
     service: str = ""
     topic: str = TOPIC
+    deployed: bool = False
 
 
 _SYSLOG_NG_STATE_OPTIONS = ("--persist-file=$(STATE_DIR)/persist", "--pidfile=$(STATE_DIR)/pid", "--control=$(STATE_DIR)/control")
 _FILEBEAT_OPTIONS = ("-e", "--strict.perms=false", "--path.data=$(STATE_DIR)", "--path.logs=$(STATE_DIR)")
 """Filebeat logs to stderr, accepts a config file of any owner, and writes only to its state folder, so it runs as any user."""
+
+DEPLOYED_SHIPPER = Shipper(OWN_SHIPPER, per_node=True, topic="lab-compared", deployed=True)
+"""This stands for `workload.deployment`. Its topic is only the prefix of the compared shippers' topics, which it must not write to."""
 
 STOCK_SHIPPERS = (
     Shipper(OWN_SHIPPER),

@@ -11,7 +11,8 @@ from lab.experiments.traits import calibration_key, iter_settings
 
 
 def test_every_field_declares_its_traits() -> None:
-    assert [setting.path for setting in iter_settings(load_experiment("cascade"))] == [field.path for field in all_fields()]
+    paths = ("workload.deployment" if field.path.startswith("workload.deployment.") else field.path for field in all_fields())
+    assert [setting.path for setting in iter_settings(load_experiment("cascade"))] == list(dict.fromkeys(paths))
 
 
 def test_a_field_without_traits_is_an_error() -> None:
