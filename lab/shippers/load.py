@@ -57,7 +57,9 @@ def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
     for workload in (item for item in draft.objects if item["kind"] in WORKLOAD_KINDS and draft.kind != "chart"):
         for spec in pod_spec(workload)["containers"]:
             pod.set_variables(Container(draft, workload, spec), source.set_values)
-    shipper = find_shipper(draft, source.program)
+    if draft.kind != "chart":
+        draft.substitutions += [f"The variable {entry.partition('=')[0]} gets the value from --set." for entry in source.set_values]
+    shipper = find_shipper(draft, source.program, source.image)
     container, settings = shipper.container, shipper.settings
     _collect_secrets(shipper)
     _check_brokers(draft, settings.brokers)

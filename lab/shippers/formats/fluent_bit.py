@@ -87,7 +87,9 @@ def _with_plain_keys(settings: dict[str, Any]) -> dict[str, Any]:
 
 
 def _input(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
-    reader.keeps_state(file=settings.get("db"))
+    if database := reader.value(settings.get("db"), "state"):
+        for suffix in ("", "-wal", "-shm"):  # SQLite keeps the latest offsets in these files.
+            reader.keeps_state(file=database + suffix)
     if name != "tail":
         reader.settings.other_inputs.append(name)
         return

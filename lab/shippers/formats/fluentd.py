@@ -10,7 +10,7 @@ from typing import Any
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in, topic_with_wildcards
 from lab.shippers.formats.reader import Reader
-from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake, section
+from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake, section, where
 
 _KAFKA_OUTPUTS = ("kafka", "kafka2", "kafka_buffered", "rdkafka", "rdkafka2")
 _LOCAL_OUTPUTS = (
@@ -25,6 +25,8 @@ _LOCAL_OUTPUTS = (
     "detect_exceptions",
     "prometheus",
 )
+_IMAGE_INPUTS = "/fluentd/etc/kubernetes.conf"
+"""This file of the official DaemonSet image reads the pods' logs, and many configs include it."""
 _DROPPING_FILTERS = ("grep", "throttle", "sampling", "sampling_filter", "suppress")
 _QUOTED = re.compile(r"\"(?P<double>(?:#\{[^{}]*\}|\\.|[^\"\\])*+)\"|'(?P<single>(?:\\.|[^'\\])*+)'")
 
@@ -73,12 +75,20 @@ def _parse(reader: Reader, file: TextFile, parent: _Directive) -> None:
             elif len(stack) == 1 or stack.pop().name != tag[2] or not tag[1]:
                 raise mistake(line, f"the tag {tag[2]} does not match the directive that is open", "close the directives in order")
         elif key == "@include":
-            for included in reader.open(_value(Text(rest, line.where), lines), posixpath.dirname(file.path)):
-                _parse(reader, included, stack[-1])
+            _include(reader, _value(Text(rest, line.where), lines), posixpath.dirname(file.path), stack[-1])
         else:
             stack[-1].settings[key] = _value(Text(rest, line.where), lines)
     if len(stack) > 1:
         raise mistake(stack[-1].name, f"<{stack[-1].name}> is not closed", f"add </{stack[-1].name}>")
+
+
+def _include(reader: Reader, name: Text, folder: str, parent: _Directive) -> None:
+    files = reader.open(name, folder)
+    for file in files:
+        _parse(reader, file, parent)
+    if not files and reader.path(name, folder) == _IMAGE_INPUTS:
+        reader.reads_files([Text("/var/log/containers/*.log", name.where)], (), 60.0)
+        reader.keeps_state(file="/var/log/fluentd-containers.log.pos")
 
 
 def _value(start: Text, lines: Iterator[Text]) -> Text:
@@ -100,7 +110,7 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if kind == "tail":
         patterns, excluded = reader.values(settings.get("path"), "logs"), reader.values(settings.get("exclude_path"))
         reader.reads_files(patterns, excluded, reader.seconds(settings.get("refresh_interval"), 60.0))
-        reader.keeps_state(file=settings.get("pos_file"))
+        reader.keeps_state(file=_with_wildcards(reader, settings.get("pos_file")))
     elif kind == "prometheus":
         reader.settings.metrics_port = reader.port(settings.get("port"), 24231)
     else:
@@ -108,11 +118,18 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
 
 
 def _buffer_path(reader: Reader, raw: Text) -> None:
-    """Record a buffer's folder. A path with a star is the pattern of its files."""
-    if "*" in raw:
-        reader.keeps_state(file=raw)
+    """Record a buffer's folder. A path with a star is the pattern of its files, and a plugin's storage may be one JSON file."""
+    path = _with_wildcards(reader, raw)
+    if "*" in path or path.endswith(".json"):
+        reader.keeps_state(file=path)
     else:
-        reader.keeps_state(folder=raw)
+        reader.keeps_state(folder=path)
+
+
+def _with_wildcards(reader: Reader, raw: Any) -> Text:
+    """Return a state path with `*` for each part that Ruby code computes."""
+    path = re.sub(r"#\{File\.join\(['\"]([^'\"]*)[^}]*\}", r"\1/*", reader.value(raw, "state"))
+    return Text(re.sub(r"#\{[^}]*\}", "*", path), where(raw))
 
 
 def _output(reader: Reader, kind: Text, directive: _Directive) -> None:
@@ -173,7 +190,7 @@ FLUENTD = Format(
     default_config="/fluentd/etc/fluent.conf",
     read=_read,
     kafka_example="a <match> with `@type kafka2`, `brokers` and `default_topic`",
-    image="fluent/fluentd-kubernetes-daemonset:v1.19.0-debian-kafka2-1.1",
+    image="fluent/fluentd-kubernetes-daemonset:v1.19.3-debian-kafka2-1.1",
     config_variable="FLUENTD_CONF",
-    image_files=tuple(f"/fluentd/etc/{name}.conf" for name in ("systemd", "prometheus", "disable", "tail_container_parse")),
+    image_files=tuple(f"/fluentd/etc/{name}.conf" for name in ("kubernetes", "systemd", "prometheus", "disable", "tail_container_parse")),
 )

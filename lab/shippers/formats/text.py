@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 
 NESTING_MAX = 100
 """Real files are about 15 levels deep. The limit keeps the recursive parsers within their stacks."""
-ALIAS_VALUES_MAX = 200_000
+ALIAS_VALUES_MAX = 50_000
 """YAML aliases may add this many values to a file, because a few nested ones can expand to billions."""
 
 # PyYAML reads YAML 1.1 as Kubernetes does (0644 is octal), and its C parser is fast enough for the output of `kubectl get`.

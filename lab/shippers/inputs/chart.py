@@ -3,6 +3,7 @@
 import difflib
 import os
 import re
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -14,13 +15,13 @@ from lab.shippers.deployment import ShipperInput, redact
 from lab.shippers.formats.text import TextFile, section, strings, where, yaml_config, yaml_documents
 from lab.shippers.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
 from lab.shippers.inputs.draft import Draft, dns_label
-from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, draft_of_files, read_text_file
+from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, draft_of_files, read_standard_input, read_text_file
 
 KUBERNETES_VERSION = "1.34.3"
 """Charts choose API versions by this. A test keeps it equal to the version of the lab's nodes."""
 _ADVICE_BY_ERROR = {
     "missing in charts/": "download the chart's dependencies: helm dependency build {chart}",
-    "repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
+    "Error: repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
     "schema": "correct these values; the chart lists its own: helm show values {chart}",
 }
 
@@ -36,9 +37,7 @@ def render_chart(source: ShipperInput, chart: str, helm: str) -> Draft:
     result = _helm(helm, source, ["template", *options], [name, chart], values)
     if result.code:
         cause = redact(_error_text(result.err), credentials | _possible_secrets(source, values))
-        advice = next(
-            (text for part, text in _ADVICE_BY_ERROR.items() if part in cause), "correct the values; helm template shows the same"
-        )
+        advice = next((text for part, text in _ADVICE_BY_ERROR.items() if part in result.err), "correct the values or the chart")
         raise Refused(f"render the chart {source.path}", f"helm: {cause}", advice.format(chart=source.path))
     rendered = TextFile("", f"the output of the chart {source.path}", result.out)
     if not result.out.strip():
@@ -46,7 +45,8 @@ def render_chart(source: ShipperInput, chart: str, helm: str) -> Draft:
     draft = draft_of_files([rendered], f"the chart {source.path}", "chart")
     draft.name = name
     if Path(chart).exists():  # A chart may render random values, so its files make a better digest.
-        draft.content = [*_chart_content(Path(chart)), *(file.text.encode() for file in values)]
+        configs = [text for item in draft.objects if item["kind"] == "ConfigMap" for text in item.get("data", {}).values()]
+        draft.content = [*_chart_content(Path(chart)), *(text.encode() for text in [*configs, *(file.text for file in values)])]
     return draft
 
 
@@ -75,21 +75,27 @@ def _unknown_keys(values: dict[str, Any], defaults: dict[str, Any], prefix: str)
 
 
 def _values_files(source: ShipperInput) -> list[TextFile]:
-    files = [read_text_file(paths.expand_user(name), name) for name in source.values]
+    """Read and check the values files. As for helm, commas separate names, and `-` is standard input."""
+    names = [name for entry in source.values for name in ([entry] if paths.expand_user(entry).exists() else entry.split(","))]
+    files = [read_standard_input() if name == "-" else read_text_file(paths.expand_user(name), name) for name in names]
     for file in files:
         yaml_config(file)
     return files
 
 
 def _helm(helm: str, source: ShipperInput, options: list[str], arguments: list[str], values: list[TextFile]) -> shell.ExitResult:
-    files = [f"--values={paths.expand_user(file.label)}" for file in values]
-    version = [f"--version={source.version}"] if source.version else []
-    try:
-        argv = [helm, *options, *files, *version, "--", *arguments]
-        return shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env={"KUBECONFIG": os.devnull, "HELM_DEBUG": "false"})
-    except Unavailable as error:  # Its message has the command line, with the values of --set.
-        cause = error.cause.partition(" s: ")[0] + " s" if error.cause.startswith("timed out") else error.cause
-        raise Unavailable(f"run helm for the chart {source.path}", cause, "check that helm runs, and can reach the chart") from None
+    """Run helm with copies of the values files, because a pipe can be read only once."""
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
+        copies = [Path(folder, f"values-{number}.yaml") for number in range(1, len(values) + 1)]
+        for copy, file in zip(copies, values, strict=True):
+            copy.write_text(file.text, encoding="utf-8")
+        version = [f"--version={source.version}"] if source.version else []
+        argv = [helm, *options, *(f"--values={copy}" for copy in copies), *version, "--", *arguments]
+        try:
+            return shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env={"KUBECONFIG": os.devnull, "HELM_DEBUG": "false"})
+        except Unavailable as error:  # Its message has the command line, with the values of --set.
+            cause = f"it did not end within {RENDER_TIMEOUT_S:.0f} s" if error.cause.startswith("timed out") else error.cause
+            raise Unavailable(f"run helm for the chart {source.path}", cause, "check that helm runs, and can reach the chart") from None
 
 
 def _release_name(chart: str) -> str:
@@ -101,10 +107,9 @@ def _release_name(chart: str) -> str:
 
 
 def _chart_content(chart: Path) -> Iterator[bytes]:
-    files = [file for file in sorted(chart.rglob("*")) if not any(part.startswith(".") for part in file.relative_to(chart).parts)]
-    for file in files if chart.is_dir() else [chart]:
-        if file.is_file() and (file == chart or file.relative_to(chart).parts[0] in ("Chart.yaml", "values.yaml") or file.parent != chart):
-            yield file.read_bytes()
+    """Yield the files that define a chart. Its folder may also hold other things, such as the results of runs."""
+    files = [chart, chart / "Chart.yaml", chart / "values.yaml", *sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])]
+    return (file.read_bytes() for file in files if file.is_file())
 
 
 def _error_text(output: str) -> str:

@@ -15,7 +15,7 @@ from lab.shippers.formats.table import FORMATS, format_named, formats_of_config
 from lab.shippers.formats.text import TextFile, mistake
 from lab.shippers.inputs.container import Container
 from lab.shippers.inputs.draft import NODE_STATE_FOLDER, Draft, dns_label, new_object, read_access
-from lab.shippers.inputs.globs import is_within
+from lab.shippers.inputs.globs import fixed_folder, is_within
 from lab.shippers.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.shippers.inputs.manifests import read_text_file
 from lab.shippers.inputs.shipper import check_inputs_and_outputs
@@ -200,15 +200,13 @@ def _inspect(file: TextFile, folder: Path, config_format: Format, variables: Map
 def _mount_state(container: Container, settings: Settings) -> None:
     """Keep the folders for offsets and buffers on the node, so that they outlast the pod."""
     draft = container.draft
-    folders = {*settings.state_folders, *map(posixpath.dirname, settings.state_files)}
+    folders = {*map(fixed_folder, [*settings.state_files, *(f"{folder}/" for folder in settings.state_folders)])}
     kept = []
-    for folder in sorted({STATE_FOLDER, *(folder.partition("/*")[0] or "/" for folder in folders)}):
+    for folder in sorted({STATE_FOLDER, *folders}):
         if any(is_within(needed, folder) for needed in _IMAGE_FOLDERS) or folder in NODE_LOG_FOLDERS:
             cause = f"it keeps offsets or buffers directly in {folder}, where the lab cannot mount a volume"
             raise Refused(f"use {draft.label}", cause, "keep them in a folder of their own, or give the manifests that deploy it")
-        on_node = container.node_path(folder) or ""
-        if not is_within(on_node, NODE_STATE_FOLDER):
-            on_node = f"{NODE_STATE_FOLDER}/{draft.name}/{dns_label(folder)}"
+        on_node = f"{NODE_STATE_FOLDER}/{draft.name}{folder}"
         container.add_mount(folder, {"hostPath": {"path": on_node, "type": "DirectoryOrCreate"}})
         kept += [folder] if folder != STATE_FOLDER or STATE_FOLDER in folders else []
     if kept:

@@ -45,6 +45,7 @@ class Container:
     def store(self, key: Key, value: str) -> None:
         """Set a value of a Secret or a ConfigMap."""
         self.draft.entries(key.kind, self.namespace, key.name)[key.key] = value
+        self.draft.supplied.add((key.kind, key.name, key.key))
 
     def mounts(self) -> Iterator[tuple[str, Object, Object]]:
         """Yield the path, the entry and the volume of each mount, beginning with the deepest path."""

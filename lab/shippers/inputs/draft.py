@@ -24,6 +24,7 @@ class Draft:
         content: the bytes from which the digest is computed.
         program: the shipper's program, if it is known before the objects are searched.
         file_labels: the user's name of a config file, by its path in the container.
+        supplied: the kind, name and key of each value of a Secret or ConfigMap that the lab has set.
     """
 
     label: str
@@ -33,6 +34,7 @@ class Draft:
     content: list[bytes]
     program: str = ""
     file_labels: dict[str, str] = field(default_factory=dict)
+    supplied: set[tuple[str, str, str]] = field(default_factory=set)
     substitutions: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set)

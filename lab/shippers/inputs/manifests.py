@@ -11,7 +11,7 @@ from typing import Any
 from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.shippers.deployment import InputKind, Object
-from lab.shippers.formats.text import TextFile, decode, listed, yaml_documents
+from lab.shippers.formats.text import TextFile, decode, listed, section, yaml_documents
 from lab.shippers.inputs.draft import Draft, dns_label, identity
 from lab.shippers.inputs.shapes import check_shape
 
@@ -27,10 +27,17 @@ _OBJECT_START = re.compile(r"(?m)^(?:- )?apiVersion:|\A\s*\{\s*\"(?:apiVersion|k
 def read_text_file(path: Path, label: str, bytes_max: int = INPUT_BYTES_MAX) -> TextFile:
     """Read a user's file, which may also be a pipe."""
     try:
-        with path.open("rb") as opened:
-            return _text_file(opened.read(bytes_max + 1), label, bytes_max)
+        return _text_file(_read_pipe(path) if path.is_fifo() else _read_bytes(path), label, bytes_max)
     except OSError as error:
         raise Refused(f"read {label}", error.strerror or str(error), "correct the path") from None
+
+
+def _read_bytes(path: Path) -> bytes:
+    with path.open("rb") as opened:
+        return opened.read(INPUT_BYTES_MAX + 1)
+
+
+_read_pipe = functools.cache(_read_bytes)
 
 
 @functools.cache
@@ -70,8 +77,11 @@ def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "man
     for file in files:
         for number, item in enumerate(_items(_without_nulls(yaml_documents(file))), 1):
             if isinstance(item, dict) and "sops" in item and item.get("kind") == "Secret":
-                item.pop("data", None), item.pop("stringData", None), item.pop("sops")
+                for key in ("data", "stringData", "sops"):
+                    item.pop(key, None)
                 draft.left_out.append(f"The values of a Secret in {file.label} are left out, because SOPS has encrypted them.")
+            if "generateName" in (metadata := section(item, "metadata")):
+                metadata.setdefault("name", str(metadata["generateName"]).rstrip("-"))
             check_shape(item, f"{file.label}, object {number}")
             found[identity(item)] = _with_text_values(item) if item["kind"] == "Secret" else item
     draft.objects = list(found.values())

@@ -70,7 +70,7 @@ def supply_missing_objects(container: Container) -> None:
         entries, item = draft.entries(kind, namespace, name), draft.find(kind, namespace, name) or {}
         entries |= dict.fromkeys(keys - {*entries, *item.get("data", ()), *item.get("binaryData", ())}, "")
         for key, value in entries.items():
-            if kind == "Secret" and CREDENTIAL_NAME.search(key) and value != lab_password() and "-----BEGIN" not in value:
+            if kind == "Secret" and CREDENTIAL_NAME.search(key) and (kind, name, key) not in draft.supplied and "-----BEGIN" not in value:
                 entries[key] = lab_password()
                 draft.substitutions.append(f"The key {key} of the Secret {name} gets a password of the lab.")
     account = pod.get("serviceAccountName") or pod.get("serviceAccount") or "default"
@@ -102,10 +102,9 @@ def place_on_app_nodes(container: Container) -> None:
 
 def state_on_node(container: Container, settings: Settings) -> tuple[str, ...]:
     """Return the paths on a node in which the shipper keeps state. The node's own folders are never among them."""
-    files = [path + suffix for path in settings.state_files for suffix in (("", "-wal", "-shm") if "*" not in path else ("",))]
     writable = [path for path, mount, _ in container.mounts() if not mount.get("readOnly")]
     own = [path for path in writable if not is_within(container.node_path(path) or "/", "/var/log")]
-    on_node = {container.node_path(path) or "/" for path in [*own, *settings.state_folders, *files]}
+    on_node = {container.node_path(path) or "/" for path in [*own, *settings.state_folders, *settings.state_files]}
     private = {path for path in on_node if not any(is_within(path, system) or is_within(system, path) for system in _SYSTEM_FOLDERS)}
     private -= {"/tmp", "/var/tmp", "/home", "/mnt"}
     return tuple(sorted(path for path in private if not any(is_within(posixpath.dirname(path), other) for other in private)))

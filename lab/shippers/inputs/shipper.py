@@ -1,7 +1,7 @@
 """Finds the shipper's container among the objects, and reads its config through its arguments and mounts."""
 
+import itertools
 import posixpath
-import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -45,8 +45,8 @@ def check_inputs_and_outputs(settings: Settings, config_format: Format, label: s
         raise mistake(inputs[0] if inputs else label, cause, "test the shipper that reads the pods' log files, or add such an input")
 
 
-def find_shipper(draft: Draft, program: str) -> FoundShipper:
-    """Return the one container that reads log files and writes to Kafka.
+def find_shipper(draft: Draft, program: str, image: str) -> FoundShipper:
+    """Return the one container that reads log files and writes to Kafka. `program` and `image` are the user's options.
 
     Raises:
         Refused: there is none or more than one, or it is not in a DaemonSet.
@@ -54,7 +54,7 @@ def find_shipper(draft: Draft, program: str) -> FoundShipper:
     found, errors = [], []
     for container, config_format in _candidates(draft, program or draft.program):
         try:
-            found.append(_read_config(container, config_format))
+            found.append(_read_config(container, config_format, image or container.spec["image"]))
         except Refused as error:
             errors.append(error)
     on_each_node = [shipper for shipper in found if shipper.container.workload["kind"] == "DaemonSet"]
@@ -79,15 +79,17 @@ def _candidates(draft: Draft, program: str) -> Iterator[tuple[Container, Format]
         by_name = [each for each in FORMATS.values() if each.program_pattern.search(words)]
         by_config = [each for file in container.find("/**") for each in formats_of_config(file.text)]
         formats = [wanted] if wanted else by_name[:1] or by_config[:1]
-        ranked += [((container.workload["kind"] != "DaemonSet", each not in by_name), container, each) for each in formats]
+        # The first candidate's error is shown, so a sidecar that only shares the config's volume comes last.
+        has_config = any(formats_of_config(file.text) and file.path in str(container.spec) for file in container.find("/**"))
+        ranked += [((container.workload["kind"] != "DaemonSet", each not in by_name, not has_config), container, each) for each in formats]
     yield from ((container, each) for _, container, each in sorted(ranked, key=lambda entry: entry[0]))
 
 
-def _read_config(container: Container, config_format: Format) -> FoundShipper:
+def _read_config(container: Container, config_format: Format, image: str) -> FoundShipper:
     variables = ContainerVariables(container)
-    arguments = [
-        part for word in [*container.spec.get("command", ()), *container.spec.get("args", ())] for part in _split(variables.expand(word))
-    ]
+    arguments = _program_arguments(
+        [variables.expand(word) for word in [*container.spec.get("command", ()), *container.spec.get("args", ())]]
+    )
     folder = container.spec.get("workingDir") or posixpath.dirname(config_format.default_config)
     names = [name.removeprefix("file:") for name in option_values(arguments, config_format.config_options)]
     names += [f"{name}/*" for name in option_values(arguments, config_format.folder_options)]
@@ -97,18 +99,19 @@ def _read_config(container: Container, config_format: Format) -> FoundShipper:
     for path in paths:
         if not container.find(path):
             raise _config_not_found(container, config_format, path)
-    reader = Reader(config_format, container, variables, arguments, container.spec.get("workingDir", "/"), container.spec["image"])
+    reader = Reader(config_format, container, variables, arguments, container.spec.get("workingDir", "/"), image)
     settings = reader.read(paths)
     check_inputs_and_outputs(settings, config_format, container.draft.label)
     return FoundShipper(container, config_format, variables, settings, tuple(dict.fromkeys(reader.opened)))
 
 
-def _split(word: str) -> list[str]:
-    """Split the script of `sh -c` into its words."""
-    try:
-        return shlex.split(word) if " -" in word else [word]
-    except ValueError:
-        return word.split()
+def _program_arguments(words: list[str]) -> list[str]:
+    """Return the command line, or the words of the script if a shell starts the program."""
+    for index, word in enumerate(words):
+        if posixpath.basename(word) in ("sh", "ash", "bash", "dash"):
+            script = " ".join(itertools.dropwhile(lambda option: option.startswith("-"), words[index + 1 :]))
+            return [part.strip("\"';") for part in script.split()]
+    return words
 
 
 def _config_not_found(container: Container, config_format: Format, path: str) -> Refused:

@@ -28,7 +28,13 @@ _VALUE_BY_ROLE: Mapping[Role, str] = {
     "logs": POD_LOGS,
     "log_folder": "/var/log/containers",
 }
-_VALUE_BY_NAME = {"PORT$": "9092", "LEVEL$": "info", "(URL|URI|ENDPOINT)$": "http://stand-in.test:9092", "HOSTS?$": "stand-in.test"}
+_VALUE_BY_NAME = {
+    "PORT$": "9092",
+    "LEVEL$": "info",
+    "(DIR|PATH)$": "/tmp",
+    "(URL|URI|ENDPOINT)$": "http://stand-in.test:9092",
+    "HOSTS?$": "stand-in.test",
+}
 _FIELD_BY_NAME = {
     "(HOST|NODE)_IP$": "status.hostIP",
     "POD_IP$": "status.podIP",
@@ -79,6 +85,8 @@ class ContainerVariables:
         value, key = self._defined().get(name, (None, None))
         if value is None and key is None and (default is not None or _SET_BY_RUNTIME.fullmatch(name)):
             return KNOWN_AT_RUN_TIME if default is None else default
+        if value is None and key is None and not role and name.endswith("_FILE"):  # A made-up path would be worse than none.
+            return ""
         if value is None and default is not None and role == "tuning":
             self.chosen[name] = Choice(name, role, default, key)
         elif value is None or (key and key.kind == "Secret" and role in _REPLACED_IN_SECRETS):
