@@ -5,6 +5,7 @@ import struct
 
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
+from lab.adapters.kafka_topic import Partition, split_batches
 from lab.shippers.arrivals import LineArrivals
 
 
@@ -23,8 +24,9 @@ def batch(values, base=0, codec=0):
 def arrived(**pods):
     """Return the arrivals of these sequence numbers by pod, with one record each."""
     arrivals = LineArrivals()
+    arrivals.expect(dict.fromkeys(pods, 0), 0.0)
     if values := [line(pod, seq) for pod, numbers in pods.items() for seq in numbers]:
-        arrivals.add(batch(values), 0.0)
+        arrivals.add(split_batches(batch(values)), 0.0)
     return arrivals
 
 
@@ -40,12 +42,15 @@ class FakeTopics:
         self.batches = {}
         self.closed = False
 
-    def send(self, topic, values, after_s=0.0):
-        self.batches.setdefault(topic, []).append((self.clock.now_s() + after_s, values))
+    def send(self, topic, values, after_s=0.0, partition=0):
+        self.batches.setdefault(Partition(topic, partition), []).append((self.clock.now_s() + after_s, values))
 
-    def fetch(self, topic, offset):
+    def partitions(self):
+        return list(self.batches)
+
+    def fetch(self, partition, offset):
         found, end = b"", 0
-        for values in (values for at_s, values in self.batches.get(topic, ()) if at_s <= self.clock.now_s()):
+        for values in (values for at_s, values in self.batches.get(partition, ()) if at_s <= self.clock.now_s()):
             found = batch(values, end) if end == offset else found
             end += len(values)
         return found, end

@@ -12,17 +12,14 @@ from lab.core.series import SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.platform.cluster import PlatformCluster
-from lab.platform.shipper_pods import nothing_shipped_error
 from lab.probes.neighbour import split_agents_by_pool
 from lab.probes.table import ProbeContext
 from lab.shippers.accounting import account_for_lines
 from lab.shippers.arrivals import LineArrivals, TopicFollower
 from lab.shippers.counter import count_acknowledged, count_arrived
+from lab.shippers.no_lines import FIRST_LINE_TIMEOUT_S, nothing_shipped_error
 from lab.shippers.table import DEFAULT_SHIPPER
 from lab.shippers.tally import parse_tallies
-
-FIRST_LINE_TIMEOUT_S = 45.0
-"""Locust needs up to 12 s for its first request, and most shippers flush within 10 s."""
 
 
 def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
@@ -87,7 +84,9 @@ def count_log_lines(
         return asdict(account_for_lines(counted, LineArrivals(), running, acks=True, settled=False))
     follower = topics or _topic_follower(experiment, cluster)
     try:
-        return (count_arrived if topics else count_acknowledged)(follower, counted, running, cluster.clock)
+        if topics is None:
+            return count_acknowledged(follower, counted, running, cluster.clock)
+        return count_arrived(follower, counted, running, cluster.clock, experiment.steady_s)
     finally:
         follower.close()
 

@@ -1,14 +1,18 @@
 """Accounts for every log line. Each line has its pod's name and a sequence number, so a missing line is noticed.
 
-written = delivered + backlog + dropped + gone_with_pod + unaccounted
+written = delivered + backlog + dropped + gone_with_pod + unaccounted + filtered
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from lab.shippers.arrivals import LineArrivals
+from lab.shippers.filtering import Baseline
 from lab.shippers.tally import Tally
+
+FILTER_GAPS_MIN = 5
+"""A filter leaves gaps all the time. Fewer gaps than this are losses."""
 
 
 @dataclass(slots=True)
@@ -23,6 +27,7 @@ class LineCounts:
         gone_with_pod: counts the undelivered lines of deleted pods.
         unaccounted: counts the lines that are not in the topic although a tally says that Kafka acknowledged them, which is a defect.
         duplicates: counts the lines that were delivered again. They are not part of the sum.
+        filtered: counts the lines that the shipper also leaves out without a fault, as a sampler does. It is an estimate.
     """
 
     written: int = 0
@@ -32,6 +37,7 @@ class LineCounts:
     gone_with_pod: int = 0
     unaccounted: int = 0
     duplicates: int = 0
+    filtered: int = 0
 
 
 def account_for_lines(
@@ -63,6 +69,27 @@ def account_for_lines(
         else:
             total.gone_with_pod += missing
     return total
+
+
+def steady_baseline(arrivals: LineArrivals, written: Mapping[str, int]) -> Baseline:
+    """Return what the shipper left out of the lines that each pod had written in the steady phase, from the first one that arrived."""
+    spans = [seen[first : written.get(pod, 0) + 1] for pod, seen in arrivals.seen.items() if (first := seen.find(1, 1)) > 0]
+    if sum(span.count(b"\0\1") for span in spans) < FILTER_GAPS_MIN:
+        return Baseline()
+    return Baseline(sum(map(len, spans)), sum(span.count(0) for span in spans))
+
+
+def without_filtered(lines: LineCounts, baseline: Baseline) -> LineCounts:
+    """Move the missing lines that the baseline explains to `filtered`."""
+    missing = lines.dropped + lines.backlog + lines.gone_with_pod
+    if not (filtered := baseline.filtered(lines.written, missing)):
+        return lines
+    left = missing - filtered
+    filtered_share = baseline.missing / baseline.written
+    # Of the lines after the last one that arrived, the filter would have kept the usual share.
+    backlog = min(left, round(lines.backlog * (1 - filtered_share)))
+    gone_with_pod = min(left - backlog, round(lines.gone_with_pod * (1 - filtered_share)))
+    return replace(lines, filtered=filtered, backlog=backlog, gone_with_pod=gone_with_pod, dropped=left - backlog - gone_with_pod)
 
 
 def missing_periods(arrivals: LineArrivals, checkpoints: Sequence[tuple[float, Mapping[str, int]]], now_s: float) -> list[list[float]]:

@@ -24,8 +24,8 @@ from lab.images.table import image_of_part
 from lab.platform import components, evictions, reset
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
-from lab.platform.shipper_pods import block_egress
 from lab.runner.lock import run_lock
+from lab.shippers.egress import block_egress
 from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 

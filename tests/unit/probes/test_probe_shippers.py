@@ -31,6 +31,7 @@ def test_backlog_leaves_out_dropped_lines_and_deleted_pods(clock):
     cluster.agent.tallies = {"a": tally_file(10), "b": tally_file(5), "gone": tally_file(99)}
     reader.send("logs", [line("a", 1), line("a", 9), line("b", 5)])
     topics = TopicFollower(SHIPPERS, reader, clock)
+    topics.expect({"a": 10, "b": 5})
     topics.poll(1.0)
     probe = BacklogProbe(cluster.app_nodes, listed(PodWatch, pod("a", "one"), pod("b", "two")), cluster.nodes, topics)
     assert sampled(probe) == {
@@ -104,8 +105,9 @@ def test_shipper_without_a_readable_line_stops_the_steady_phase(clock, records, 
         reader.send("logs", records)
     kube = SimpleNamespace(pods=lambda _: [shipper_pod("a", "c")], text=lambda _: "cannot resolve kafka.prod")
     context = SimpleNamespace(kube=kube, topics=TopicFollower(SHIPPERS, reader, clock))
+    context.topics.expect({"a": 1})
     context.topics.poll(1.0)
-    assert not observation.logs_arrive(context, 5.0)
+    assert not observation.logs_arrive(context, 75.0)
     with pytest.raises(Aborted, match=message):
         observation.logs_arrive(context, observation.FIRST_LINE_TIMEOUT_S)
 

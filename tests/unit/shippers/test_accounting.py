@@ -63,25 +63,47 @@ def count(how, sends, written=4, **workload):
 
 
 @pytest.mark.parametrize(
-    ("sends", "dropped", "backlog", "took_s"),
+    ("sends", "dropped", "backlog", "stuck", "took_s"),
     [
-        ([(0, [1, 2, 3, 4])], 0, 0, 0),
-        ([(0, [1, 4]), (45, [2]), (90, [3])], 0, 0, 90),
-        ([(0, [1, 4])], 2, 0, 60),
-        ([(0, [1, 2])], 0, 2, 60),
-        ([(0, [1, 3])], 1, 1, 60),
+        ([(0, [1, 2, 3, 4])], 0, 0, False, 0),
+        ([(0, [1, 4]), (100, [2, 3])], 0, 0, False, 100),
+        ([(0, [1]), (140, [2]), (190, [3, 4])], 0, 0, False, 190),
+        ([(0, [1, 4])], 2, 0, False, 150),
+        ([(0, [1, 2])], 0, 2, True, 150),
+        ([(0, [1, 3])], 1, 1, True, 150),
     ],
-    ids=["complete", "late retries", "dropped", "stalled", "dropped and stalled"],
+    ids=["complete", "late", "still coming at the limit", "lossy", "stuck", "lossy and stuck"],
 )
-def test_count_waits_until_a_shipper_has_caught_up_or_stalled(sends, dropped, backlog, took_s):
+def test_count_waits_for_late_lines_and_tells_lost_from_stuck(sends, dropped, backlog, stuck, took_s):
     lines, waited_s = count(counter.count_arrived, [("logs", *send) for send in sends], shipper="syslog-ng")
-    assert (lines["dropped"], lines["backlog"], waited_s) == (dropped, backlog, took_s)
+    assert (lines["dropped"], lines["backlog"], lines["shippers"][0]["stuck"]) == (dropped, backlog, stuck)
+    assert waited_s == lines["waited_s"] == took_s
 
 
 def test_gaps_of_a_shipper_that_is_still_filling_them_at_the_time_limit_are_not_lost():
     sends = [("logs", 0, [100]), *(("logs", 10 * seq, [seq]) for seq in range(1, 99))]
     lines, waited_s = count(counter.count_arrived, sends, 100, shipper="syslog-ng")
-    assert (lines["dropped"], lines["backlog"], waited_s) == (0, 84, counter.CATCH_UP_TIMEOUT_S)
+    assert (lines["dropped"], lines["backlog"], lines["shippers"][0]["stuck"], waited_s) == (0, 69, False, 2 * counter.LATE_LINES_WAIT_S)
+
+
+@pytest.mark.parametrize(
+    ("keeps", "expected"),
+    [
+        (lambda seq: seq % 10 == 0, (9000, 0, 0, False)),
+        (lambda seq: seq % 10 == 0 and not 3000 < seq <= 8000, (9000, 500, 0, False)),
+        (lambda seq: seq % 10 == 0 and seq <= 3000, (9000, 0, 700, True)),
+        (lambda seq: not 100 < seq <= 600, (0, 500, 0, False)),
+    ],
+    ids=["sampler", "sampler that loses", "sampler that hangs", "one early loss"],
+)
+def test_lines_that_are_also_left_out_before_the_fault_are_not_lost(keeps, expected):
+    clock = FakeClock(0.0)
+    reader = FakeTopics(clock)
+    reader.send("logs", [line("a", seq) for seq in range(1, 10_001) if keeps(seq)])
+    follower = TopicFollower(Workload(shipper="syslog-ng").shippers, reader, clock)
+    follower.checkpoints += [(0.0, {"a": 0}), (20.0, {"a": 2009}), (100.0, {"a": 10_000})]
+    (row,) = counter.count_arrived(follower, {"a": parse(tally_file(10_000))}, ["a"], clock, steady_s=30)["shippers"]
+    assert (row["filtered"], row["dropped"], row["backlog"], row["stuck"]) == expected
 
 
 def test_logs_that_an_earlier_run_left_on_the_node_are_neither_written_nor_lost():

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from lab.adapters.kafka_topic import Cursor, Partition
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import project
 from lab.experiments.experiment import Workload
@@ -23,10 +24,12 @@ from tests.topics import FakeTopics, batch, line
 RECORDED = sorted((Path(__file__).parents[2] / "recorded" / "batches").glob("*.bin"))
 
 
-def counted(*fetches):
-    arrivals = LineArrivals()
+def counted(*fetches, sized=False):
+    arrivals = LineArrivals(sized=sized)
+    arrivals.expect({"a": 5, "app-7c9d8b6f5-x2vqz": 5}, 0.0)
+    cursor = arrivals.cursors[Partition("logs")] = Cursor()
     for raw in fetches:
-        arrivals.add(raw, 0.0)
+        arrivals.add(cursor.committed_batches(raw), 0.0)
     return arrivals
 
 
@@ -63,7 +66,7 @@ def test_same_line_in_two_adjacent_records_is_a_duplicate():
 @pytest.mark.parametrize("cut", [1, 40, 200])
 def test_truncated_batch_is_left_for_the_next_fetch(cut):
     arrivals = counted(batch([line("a", 1)]) + batch([line("a", 2)], base=1)[:-cut])
-    assert (arrivals.offset, arrivals.distinct) == (1, {"a": 1})
+    assert (arrivals.cursors[Partition("logs")].offset, arrivals.distinct) == (1, {"a": 1})
 
 
 def test_unreadable_records_are_sampled_but_transaction_markers_are_not():
@@ -84,6 +87,7 @@ def test_follower_reads_each_record_once_and_resumes_after_an_error(monkeypatch)
     clock = FakeClock()
     reader = FakeTopics(clock)
     follower = TopicFollower([SHIPPERS["rsyslog"]], reader, clock)
+    follower.expect({"a": 3})
     follower.poll(1.0)
     for seq in (1, 2, 3):
         reader.send("logs", [line("a", seq)])
@@ -100,6 +104,7 @@ def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_
     clock = FakeClock()
     reader = FakeTopics(clock)
     follower = TopicFollower(Workload(shipper="rsyslog", compared_shippers=["filebeat"]).shippers, reader, clock)
+    follower.expect({"a": 99})
     for seq in range(1, 100):
         reader.send("logs", [line("a", seq)])
     reader.send("logs-filebeat", [line("a", 1)], after_s=4)
@@ -110,10 +115,55 @@ def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_
     assert follower.arrivals["filebeat"].distinct == {"a": 1}
 
 
+def in_transaction(producer, *values, commit=None):
+    """Return a batch of this producer's transaction, or with `commit` the marker that ends it."""
+    raw = batch(values or [b""])
+    marker = b"\x20\0\0\0\x08" + struct.pack(">hh", 0, bool(commit)) + b"\x0c" + bytes(7)
+    raw = repacked(raw, raw[61:], 0x10) if commit is None else repacked(raw, marker, 0x30)
+    return raw[:43] + producer.to_bytes(8) + raw[51:]
+
+
+def test_only_committed_transactions_count_and_an_open_one_hides_no_other_line():
+    first = in_transaction(7, line("a", 1)) + in_transaction(8, line("a", 2)) + in_transaction(9, line("a", 3)) + batch([line("a", 4)])
+    assert counted(first).seen["a"] == b"\1\0\0\0\1"
+    ended = counted(first, in_transaction(7, commit=False) + in_transaction(8, commit=True), in_transaction(7, commit=True))
+    assert (ended.seen["a"], ended.duplicates) == (b"\1\0\1\0\1", 0)
+
+
+@pytest.mark.parametrize("stray", [b"pipeline:prod:2026:12", b"baseline:eu-1:20261227:a", b"line:a:999999999:"])
+def test_text_that_only_looks_like_an_id_counts_for_nothing(stray):
+    arrivals = counted(batch([line("a", seq) + stray for seq in (1, 2, 3)]))
+    assert (arrivals.seen, arrivals.duplicates) == ({"a": b"\1" * 4}, 0)
+
+
+def test_lines_that_arrive_before_their_pod_is_known_are_counted_later():
+    arrivals = counted(batch([line("new", 1), line("new", 1), line("new", 2)]))
+    arrivals.expect({"new": 2}, 0.0)
+    assert (arrivals.distinct, arrivals.duplicates) == ({"new": 2}, 1)
+
+
+def test_line_is_cut_until_a_copy_with_the_stated_length_arrives():
+    pieces = [b"line:a:1:6:ab cd.", b"line:a:2:6:ab c", b"line:a:3:6:abd.", b"line:a:4:", b"line:a:5:6:ab\nstdout F  cd."]
+    assert counted(batch(pieces), sized=True).cut["a"] == {2, 3, 4, 5}
+    assert counted(batch(pieces), batch([b"line:a:2:6:ab cd.", b"line:a:1:6:a"]), sized=True).cut["a"] == {3, 4, 5}
+
+
+def test_all_partitions_of_all_topics_of_a_shipper_are_read():
+    clock = FakeClock()
+    reader = FakeTopics(clock)
+    for seq, (topic, partition) in enumerate([("kube.lab", 0), ("kube.lab", 1), ("audit", 0), ("audit-old", 0)], 1):
+        reader.send(topic, [line("a", seq)], partition=partition)
+    follower = TopicFollower([SHIPPERS["rsyslog"]], reader, clock, {"rsyslog": [r"kube\..+", "audit"]})
+    follower.expect({"a": 4})
+    follower.poll(1.0)
+    assert follower.arrivals["rsyslog"].seen == {"a": b"\1" * 4}
+
+
 BENCHMARK = """
 import resource, time
+from lab.adapters.kafka_topic import split_batches
 from lab.shippers.arrivals import LineArrivals
-from lab.shippers.accounting import account
+from lab.shippers.accounting import account_for_lines
 from tests.topics import batch, line
 
 template = b"".join(batch([line("app-7c9d8b6f5-#####", seq) for seq in range(first, first + 100)]) for first in range(1, 8001, 100))
@@ -121,9 +171,11 @@ arrivals, took_s = LineArrivals(), 0.0
 for pod in range(1250):
     raw = template.replace(b"#####", b"%05d" % pod)
     begun_s = time.process_time()
-    arrivals.add(raw, 0.0)
+    arrivals.expect({"app-7c9d8b6f5-%05d" % pod: 8000}, 0.0)
+    arrivals.add(split_batches(raw), 0.0)
     took_s += time.process_time() - begun_s
-print(account({}, arrivals, (), acks=False, settled=True).delivered, took_s, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024)
+lines = account_for_lines({}, arrivals, (), acks=False, settled=True)
+print(lines.delivered, took_s, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024)
 """
 
 
