@@ -16,6 +16,7 @@ UNSUPPORTED_FIELDS = (
     *(f"workload.{name}" for name in ("shipper", "shipper_config", "shipper_image", "shipper_command", "deployment", "compared_shippers")),
     *(f"kubernetes.{name}" for name in Kubernetes.model_fields),
     *("shape.runtime", "consul.version", "consul.encryption", "vault.storage", "neighbour.pods", "remedies", "components"),
+    *("runbook", "hold"),
 )
 """These fields would change only the first cluster, so they must keep their defaults if there are several."""
 _NEEDS_KIND = "it creates its own clusters"

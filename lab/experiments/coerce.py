@@ -65,4 +65,4 @@ def _parse_finite_number(text: str) -> float | None:
 
 
 def _fault_kind(fault: Any) -> str:
-    return str(fault.get("fault")).strip().casefold() if isinstance(fault, Mapping) else ""
+    return str(fault.get("fault", fault.get("action"))).strip().casefold() if isinstance(fault, Mapping) else ""

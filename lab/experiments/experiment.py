@@ -16,6 +16,7 @@ from lab.experiments.consul import Consul
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.neighbour import ExpectedState, Neighbour
+from lab.experiments.runbook import RunbookStep, check_steps, is_possible
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, ShipperDeployment, changed_shipper, with_compared
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settings
@@ -28,6 +29,7 @@ from lab.shippers.objects import read_shipper_config
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
+_ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 
 
 def _require_existing_link(link: int, info: ValidationInfo) -> int:
@@ -209,7 +211,13 @@ class Experiment(Strict):
     flood_s: Annotated[Seconds, SIMULATED] = Field(0, description="length of the flood phase, which starts when the outage ends")
     recovery_s: Annotated[Seconds, SIMULATED] = Field(120, description="length of the recovery phase; at least metastable_after_s")
     recovery_ends_early: Annotated[bool, SIMULATED] = Field(
-        default=False, description="end the recovery phase once the steady state holds again; saves time, but hides a relapse"
+        default=False, description="end the run once the platform has recovered; saves time, but hides a later relapse; not simulated"
+    )
+    recovery_stable_s: Annotated[Duration, SIMULATED] = Field(
+        30, ge=1, le=3600, description="the platform has recovered once it has been steady at full load for this long"
+    )
+    hold: Annotated[bool, _ACTS_ON_KIND] = Field(
+        default=False, description="allow `lab act`, and stay in the recovery phase until `lab act end`, for at most an hour"
     )
     metastable_after_s: Annotated[Seconds, SIMULATED] = Field(
         60,
@@ -230,6 +238,9 @@ class Experiment(Strict):
     clusters: Clusters = Clusters()
     faults: Annotated[list[Annotated[AnyFault, Field(discriminator="fault")]], SIMULATED] = Field(default_factory=list)
     remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(default_factory=list, description="remedies to apply during the run")
+    runbook: Annotated[list[RunbookStep], _ACTS_ON_KIND] = Field(
+        default_factory=list, description="actions that an operator takes once the incident has begun, each with its trigger"
+    )
     components: Annotated[list[str], SIMULATED] = Field(
         default_factory=list,
         description="your own remedies: folders with a kustomize Component, applied in this order before the run starts",
@@ -272,6 +283,16 @@ class Experiment(Strict):
     def _check_cpu_requests(self) -> "Experiment":
         if self.kubernetes.cpu_requests == "honest" and not self.shape.capped:
             raise ValueError("kubernetes.cpu_requests (honest) needs shape.capped: the requests follow from the nodes' CPU caps")
+        return self
+
+    @model_validator(mode="after")
+    def _check_runbook(self, info: ValidationInfo) -> "Experiment":
+        check_steps(self.runbook, info.context["links"] if info.context else None)
+        for number, step in enumerate(self.runbook):
+            if not is_possible(step, self):
+                raise ValueError(f"runbook.{number}.action ({step.action}) needs {step.needs}")
+            if step.action == "scale-app" and any(spec.fault == "churn-pods" for spec in self.faults):
+                raise ValueError(f"runbook.{number}.action (scale-app) cannot be used with the fault churn-pods, which also scales the app")
         return self
 
     def _check_without_kafka(self) -> None:

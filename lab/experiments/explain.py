@@ -2,14 +2,14 @@
 
 import difflib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap
 
-from lab.experiments.fields import Location, all_fields, allowed_values_at, schema_at
-from lab.faults.table import FAULTS
+from lab.experiments.fields import KIND_FIELD_BY_LIST, Location, all_fields, allowed_values_at, schema_at
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 
 
 def explain_errors(error: ValidationError, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> list[str]:
@@ -85,13 +85,14 @@ def _line_number(tree: Any, location: Location) -> int:
 
 def _file_location(location: Location, wrong: str) -> tuple[Location, str]:
     """Return the location in the file, and the type of the fault there; pydantic reports the type as an extra level of the path."""
-    kind = str(location[2]) if len(location) > 2 and location[0] == "faults" else ""
+    kind = str(location[2]) if len(location) > 2 and location[0] in KIND_FIELD_BY_LIST else ""
     place = (*location[:2], *location[3:]) if kind else location
-    return ((*place, "fault") if wrong.startswith("union_tag") else place), kind
+    return ((*place, KIND_FIELD_BY_LIST[str(place[0])]) if wrong.startswith("union_tag") else place), kind
 
 
 def _allowed_values_hint(location: Location, fault: str = "") -> str:
-    words = ", ".join(FAULTS) if location[-1:] == ("fault",) else allowed_values_at(location, fault)
+    kinds: Mapping[Location, Iterable[str]] = {("fault",): FAULTS, ("action",): OPERATOR_ACTIONS}
+    words = ", ".join(kinds.get(location[-1:], ())) or allowed_values_at(location, fault)
     description = schema_at(location).get("description")
     explained = f" ({description})" if words.startswith("text that matches") and description else ""
     return f"; allowed: {words}{explained}" if words else ""

@@ -15,6 +15,8 @@ from lab.experiments.links import LINK_MODULES
 Location = tuple[int | str, ...]
 """A location is the path of a field, such as `("faults", 0, "heal_at_s")`."""
 Schema = Mapping[str, Any]
+KIND_FIELD_BY_LIST = {"faults": "fault", "runbook": "action"}
+"""In these lists, one field of each entry names its kind, which decides on its other fields."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +46,11 @@ def all_fields(faults: Sequence[str] = ()) -> list[FieldDoc]:
 def fault_fields(fault: str) -> list[FieldDoc]:
     """Return the fields of one kind of fault, under the number `N`."""
     return list(_fields_under(("faults", "N"), fault_schema(fault), ()))
+
+
+def action_fields(action: str) -> list[FieldDoc]:
+    """Return the fields of one kind of action in a runbook, under the number `N`."""
+    return [field for field in _fields_under(("runbook", "N"), fault_schema(action), ()) if field.path != "runbook.N.action"]
 
 
 def remedy_fields() -> list[FieldDoc]:
@@ -81,7 +88,8 @@ def describe_allowed(schema: Schema) -> str:
     if kind == "array":
         items = resolve_ref(schema["items"])
         if "oneOf" in items:
-            return "a list of faults, each after a dash: - fault: pause-broker"
+            key = items["discriminator"]["propertyName"]
+            return f"a list of {key}s, each after a dash: - {key}: {'pause-broker' if key == 'fault' else 'add-app-cpu'}"
         return f"a list{', each with' if 'properties' in items else ' of'} {describe_allowed(items)}"
     plain = {
         "integer": f"a whole number{_describe_bounds(schema)}",
@@ -137,8 +145,9 @@ def schema_text() -> str:
 
 
 def fault_schema(kind: str) -> Schema:
-    """Return the schema of this kind of fault; without fields if it is unknown."""
-    reference = experiment_schema()["properties"]["faults"]["items"]["discriminator"]["mapping"].get(kind)
+    """Return the schema of this kind of fault or action; without fields if it is unknown."""
+    mappings = (experiment_schema()["properties"][name]["items"]["discriminator"]["mapping"] for name in KIND_FIELD_BY_LIST)
+    reference = next((mapping[kind] for mapping in mappings if kind in mapping), None)
     return {"properties": {}} if reference is None else resolve_ref({"$ref": reference})
 
 
