@@ -1,6 +1,6 @@
 """Runs the flood profile: the steady page requests, and a synthetic log burst of `LOAD_LINES` lines a second."""
 
-from locust import constant_pacing, task
+from locust import task
 from shared import LINES_EACH, LINES_PER_S, Paced, PageUser, run, users_for
 
 BURSTS_PER_S = LINES_PER_S / LINES_EACH
@@ -11,7 +11,6 @@ class LogBurstUser(Paced):
 
     fixed_count = users_for(BURSTS_PER_S)
     period_s = fixed_count / BURSTS_PER_S if fixed_count else 1.0
-    wait_time = constant_pacing(period_s)
 
     @task
     def log(self) -> None:

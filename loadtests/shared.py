@@ -20,6 +20,7 @@ In pods, Locust runs as a master and workers:
 """
 
 import csv
+import math
 import os
 import sys
 import time
@@ -27,7 +28,7 @@ from pathlib import Path
 
 import gevent
 from gevent.os import tp_read
-from locust import FastHttpUser, constant_pacing, runners, task
+from locust import FastHttpUser, runners, task
 from locust.env import Environment
 
 FURTHER_HOSTS = os.environ.get("LOAD_FURTHER_HOSTS", "").split()
@@ -68,10 +69,19 @@ class Paced(FastHttpUser):
     started = 0
 
     def on_start(self) -> None:
-        """Spread the first requests evenly over one period. Locust paces later ones from the users' creation, so those coincide."""
-        number = type(self).started
+        """Take this user's own moment in each period, so that the requests of all users, on all workers, are evenly spaced."""
+        number = type(self).started * WORKERS + self.environment.runner.worker_index
         type(self).started += 1
-        gevent.sleep(number * WORKERS / self.fixed_count * self.period_s)
+        self._first_s = ZERO_S + number / self.fixed_count * self.period_s
+        self._sent_s = time.monotonic()
+        gevent.sleep(self.wait_time())
+
+    def wait_time(self) -> float:
+        """Return the time until this user's next moment. After a slow request that has missed it, the next one follows at once."""
+        now_s = time.monotonic()
+        periods = math.floor((self._sent_s - self._first_s) / self.period_s + 1e-6) + 1
+        self._sent_s = max(now_s, self._first_s + periods * self.period_s)
+        return self._sent_s - now_s
 
 
 class PageUser(Paced):
@@ -79,7 +89,6 @@ class PageUser(Paced):
 
     fixed_count = users_for(REQUESTS_PER_S)
     period_s = fixed_count / REQUESTS_PER_S
-    wait_time = constant_pacing(period_s)
 
     @task
     def page(self) -> None:

@@ -1,6 +1,7 @@
 """Provides small stateful fakes. Tests inspect their attributes."""
 
 import inspect
+import itertools
 import json
 import resource
 import signal
@@ -236,6 +237,9 @@ class FakeWorld:
     def reset(self, pods: int) -> None:
         self.pods = pods
 
+    def size_nodes(self, wait: Any, record: Any) -> None:
+        pass
+
     def verify_setup(self) -> None:
         if self.changed_setup:
             raise Aborted("keep the nodes' CPU limits", self.changed_setup)
@@ -268,3 +272,10 @@ class FakeWatchdog:
     def ensure_ready(self) -> None: ...
     def ledger_changed(self) -> None: ...
     def end(self) -> None: ...
+
+
+def assert_even(times_s, gap_s):
+    """Check the spacing of the last 20 requests. The median ignores the few that a busy machine delays; in bursts it is near 0."""
+    last = sorted(times_s)[-21:]
+    gaps_s = sorted(later - earlier for earlier, later in itertools.pairwise(last))
+    assert 0.7 * gap_s < gaps_s[len(gaps_s) // 2] < 1.3 * gap_s, gaps_s

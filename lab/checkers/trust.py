@@ -3,7 +3,7 @@ too busy.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from statistics import fmean
 from typing import Any
 
@@ -13,7 +13,7 @@ from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_node
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.saturation import describe_saturation
-from lab.checkers.series import by_target, present_values, read_series, steady_samples
+from lab.checkers.series import present_values, read_series
 from lab.checkers.shippers import accounting_problems, read_log_accounting
 from lab.core.nodes import KUBELET, PODS
 from lab.core.requests import LoadRequest
@@ -31,11 +31,8 @@ LAB_CPU_CORES_MAX = 0.05
 STEAL_TIME_SHARE_MAX = 0.1
 """The hypervisor may take this share of the machine's CPU during a run. Results do not change at 6 %, but do at 29 %."""
 
-CAP_FACTOR_MAX = 6 / 5
-"""An app node's cap may differ from the intended multiple of its steady use by this factor. A higher cap can prevent the cascade."""
-HEADROOM_SHARE_MIN = 1 / 3
-"""App nodes must have this share of their intended headroom, or they can fail without a fault. `CAP_FACTOR_MAX` does not catch that for
-a multiple near 1, because a node's use never exceeds its cap."""
+CAP_MULTIPLE_MIN = 1.08
+"""App nodes whose cap is a lower multiple of their use can fail without a fault."""
 
 SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.2, 1 / 3
 """Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
@@ -47,7 +44,7 @@ PODS_WEIGHT_SHARE_MIN = 0.5
 
 SATURATED_REASON = "the machine itself was saturated, so this run proves nothing about nodes"
 
-CORE_NODE_THROTTLED_RATIO_MAX = 0.4
+CORE_THROTTLED_SHARE_MAX = 0.2
 """The core node may be throttled in this share of the steady phase's periods. Above it, Vault and Consul can fail before any app node is
 starved.
 """
@@ -173,11 +170,7 @@ def _no_effect_reasons(history: History) -> list[str]:
 
 def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
     """Return the warnings, which do not affect the verdict."""
-    sentences = (
-        [*_wrong_cap_warnings(history, times), *_core_node_throttled_warnings(history, times), *_saturation_warnings(history, times)]
-        if times
-        else []
-    )
+    sentences = [*_sizing_warnings(history), *_saturation_warnings(history, times)] if times else []
     if LATE_SAMPLES_SHARE_MAX < cost.late_share <= BUSY_MACHINE_LATE_SAMPLES_SHARE:
         sentences.append(_describe_late_samples(cost))
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
@@ -197,44 +190,18 @@ def _describe_late_samples(cost: LabCost) -> str:
     return f"{100 * cost.late_share:.1f} % of the samples were late ({cost.samples_late} of {cost.samples})"
 
 
-def _wrong_cap_warnings(history: History, times: RunTimes) -> list[str]:
-    """Warn if the app nodes' cap is not the intended multiple of their use, which means that the machine changed after the calibration.
-
-    A cap that is too high can only save nodes, so it does not endanger a run that lost some.
-    """
-    prepared = _prepared_settings(history)
-    if "caps" not in prepared:
-        return []
-    cap, asked = prepared["caps"]["app_cap_cores"], history.header["experiment"]["shape"]["cap_multiple"]
-    nodes = history.targets("sidecar_cpu_cores")
-    used = present_values(point for point in steady_samples(read_series(history, "node_cpu_cores"), times) if point.target in nodes)
-    if not any(used):
-        return []
-    multiple = cap / fmean(used)
-    nodes_lost = first_loss_times_s(history, times).keys() - injected_nodes(history)
-    lowest = max(asked / CAP_FACTOR_MAX, 1 + HEADROOM_SHARE_MIN * (asked - 1))
-    if multiple >= lowest and (nodes_lost or multiple / asked <= CAP_FACTOR_MAX):
-        return []
-    return [
-        (
-            f"an app node used {fmean(used):.3f} cores in the steady phase; its cap of {cap:g} cores is {multiple:.2f} times that "
-            f"instead of {asked:g} times"
-        )
-    ]
+def _sizing_warnings(history: History) -> Iterator[str]:
+    """Warn of nodes that were short of CPU before the fault, which can happen under the caps of a run with a lighter load."""
+    sizing = _prepared_settings(history).get("sizing", {})
+    if (multiple := sizing.get("achieved_multiple", CAP_MULTIPLE_MIN)) < CAP_MULTIPLE_MIN:
+        yield f"the app nodes' cap was only {multiple:.2f} times their use before the fault, so they may have failed without it"
+    if (share := sizing.get("core_throttled_share", 0.0)) > CORE_THROTTLED_SHARE_MAX:
+        yield f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods, so Consul may have failed without it"
 
 
 def _prepared_settings(history: History) -> dict[str, Any]:
     """Return the settings of the prepared system, which are empty if it was never prepared."""
     return next((dict(event["settings"]) for event in reversed(list(history.events_of("phase"))) if event.get("settings")), {})
-
-
-def _core_node_throttled_warnings(history: History, times: RunTimes) -> list[str]:
-    """Warn if the core node is already throttled in the steady phase, because Consul or Vault may then fail for that reason."""
-    apps = history.targets("sidecar_cpu_cores")
-    throttled = by_target(steady_samples(read_series(history, "node_throttled_ratio"), times))
-    share = max((fmean(present_values(points) or [0.0]) for node, points in throttled.items() if node not in apps), default=0.0)
-    why = f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods; Consul or Vault may have failed because of it"
-    return [f"{why}: use fewer pods, or raise shape.core_cap_cores"] if share > CORE_NODE_THROTTLED_RATIO_MAX else []
 
 
 def read_end_status(history: History) -> tuple[str, str]:

@@ -1,5 +1,6 @@
 """`lab calibrate` measures the nodes, or with `--sim` fits the simulator to real runs; `lab compare-worlds` checks that fit."""
 
+import tempfile
 from functools import partial
 from importlib.metadata import version
 from importlib.util import find_spec
@@ -30,6 +31,8 @@ from lab.sim.fit.by_simulation import fit_dynamics, sum_run_measures
 from lab.sim.fit.equations import Estimate, fit_costs
 from lab.sim.fit.observed import read_observations
 from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun, current_calibration
+from lab.sizing import corrections
+from lab.sizing.record import stored_settings
 
 READ_TIMEOUT_S, SOLVE_TIMEOUT_S, SIMULATE_TIMEOUT_S = 300.0, 120.0, 3600.0
 """These time limits are several times the duration on two cores."""
@@ -54,8 +57,9 @@ def calibrate(
 ) -> None:
     """Measure the CPU use of an app node without faults.
 
-    Later runs set the nodes' CPU caps to a multiple of it (shape.cap_multiple). With --sim, fit the simulator's parameters to stored runs
-    instead, and store them with their uncertainty.
+    Every run sizes its own nodes. This command runs only the steady phase of cascade, and finds again what the lab has to correct for
+    this machine, such as the number of pods. With --sim, fit the simulator's parameters to stored runs instead, and store them with
+    their uncertainty.
     """
     if sim:
         _fit_simulator(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
@@ -66,15 +70,20 @@ def calibrate(
 
 
 def _measure_node_cpu(pods: int, requests_per_s: float) -> None:
-    """Measure the steady CPU use of the nodes with the workload of `cascade`, and store it."""
+    """Run the steady phase of `cascade` without its stored corrections, and print what it measured."""
     from lab.backends.kind import runner  # noqa: PLC0415
 
-    experiment = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"])
+    usual, wanted = load_experiment("baseline").workload, {"pods": pods, "requests_per_s": requests_per_s}
+    changes = [f"workload.{field}={value}" for field, value in wanted.items() if value != getattr(usual, field)]
+    experiment = load_experiment("baseline", [*changes, "outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0"])
     console = terminal()
-    measured = runner.measure_sizing(experiment, console).calibration
+    corrections.forget_corrections()
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
+        settings = stored_settings(runner.run(experiment, Path(folder), "lab calibrate", console).folder)
+    found, workload = settings["sizing"], settings["workload"]
     console.line(
-        f"An app node uses {measured.use_cores:.3f} cores without faults "
-        f"(maximum {measured.use_cores_max:.3f}, {measured.window_s:.0f} s, {pods} pods, {requests_per_s:g} requests/s)."
+        f"An app node uses {found['app_use_cores']:.3f} cores without faults, and the core node {found['core_use_cores']:.3f} "
+        f"({workload['pods']} pods, {workload['requests_per_s']:g} requests/s)."
     )
 
 

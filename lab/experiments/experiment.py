@@ -125,10 +125,15 @@ class Shape(Strict):
     """Configures the CPU caps that let a small machine behave like large hosts."""
 
     capped: Annotated[bool, NOT_SIMULATED] = Field(
-        default=True, description="calibrate and cap the nodes; without caps the run starts sooner, but a flood cannot starve a node"
+        default=True, description="cap the nodes' CPU; without caps the run starts sooner, but a flood cannot starve a node"
+    )
+    adapt: Annotated[bool, SIMULATED] = Field(
+        default=True,
+        description="on a machine that is too slow or too fast for pinned nodes, let the lab lower the pods, and change those values of "
+        "the shape that equal cascade's; values from --set always stay",
     )
     cap_multiple: Annotated[float, SIMULATED] = Field(
-        2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its measured steady use"
+        2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its steady use; the fault waits until that holds within 5 %"
     )
     cap_period_s: Annotated[Duration, SIMULATED] = Field(
         CAP_PERIOD_S,
@@ -203,7 +208,7 @@ class Experiment(Strict):
     )
     seed: Annotated[int, SIMULATED] = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
     steady_s: Annotated[Duration, SIMULATED] = Field(
-        45, ge=10, le=3600, description="seconds of steady state measured before the timeline starts"
+        45, ge=10, le=3600, description="seconds of steady state before the timeline starts, counted from the last change of the CPU caps"
     )
     outage_s: Annotated[Seconds, SIMULATED] = Field(
         0, description="length of the outage phase; a fault that ends with the phase follows when --set changes this"
@@ -411,10 +416,9 @@ class Experiment(Strict):
 
     @property
     def user_set(self) -> frozenset[str]:
-        """Return the paths of the values that the user chose, such as `shape.cap_multiple`. The lab may adapt the others to the machine.
+        """Return the paths of the overridden values, such as `shape.cap_multiple`. The lab never adapts these to the machine.
 
-        They are the overridden values and, in a user's own file, those that differ from `cascade`. They survive `model_copy`, but are not
-        stored with the run.
+        They survive `model_copy`, but are not stored with the run.
         """
         return self._origin.user_set
 

@@ -1,7 +1,6 @@
 """Loads an experiment by name, by path or from standard input. Errors name the line, the field and the allowed values."""
 
 import difflib
-import functools
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -71,19 +70,12 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
     experiment = validate_experiment(tree, changed, written.name)
     values = dict(_leaf_values(experiment.model_dump()))
     user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
-    if not is_builtin(written.name):
-        user_set |= {path for path, value in values.items() if (path, value) not in _builtin_cascade_values()}
     return experiment.with_user_set(".".join(map(str, path)) for path in user_set)
 
 
 def is_builtin(name: str) -> bool:
     """Return whether this is the name, or a former name, of an experiment that comes with the lab."""
     return ALIASES.get(name, name) in EXPERIMENTS
-
-
-@functools.cache
-def _builtin_cascade_values() -> list[tuple[Location, object]]:
-    return list(_leaf_values(load_experiment("cascade").model_dump()))
 
 
 def _leaf_values(value: object, path: Location = ()) -> Iterator[tuple[Location, object]]:

@@ -13,8 +13,8 @@ class Traits:
 
     Args:
         simulated: the simulator accepts any value. If False, it accepts only the default.
-        calibration: the steady CPU use of a node depends on the value, so each value has its own calibration. Fields whose values are
-            compared under the same CPU caps, such as Consul's version or Vault's storage, leave this False.
+        calibration: the steady CPU use of a node depends on the value, so each value has its own corrections for a machine
+            (`lab.sizing.corrections`).
         needs_kind: the reason why an existing cluster accepts only the default, or None if it accepts any value.
     """
 
@@ -55,6 +55,6 @@ def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
 
 
 def calibration_key(model: BaseModel) -> str:
-    """Return a text that is equal for experiments that can share a calibration."""
+    """Return a text that is equal for experiments that have the same steady load."""
     values = {setting.path: setting.value for setting in iter_settings(model) if setting.traits.calibration}
     return " ".join(f"{path}={value:.12g}" if isinstance(value, float) else f"{path}={value}" for path, value in values.items())

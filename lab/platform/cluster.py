@@ -22,8 +22,8 @@ from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
-from lab.platform.caps import CPU_WEIGHTS, CpuCaps, cpu_weights
 from lab.platform.redeploy import RollingRedeployment
+from lab.platform.weights import CPU_WEIGHTS, cpu_weights
 
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 
@@ -142,7 +142,7 @@ class PlatformCluster(Cluster):
         self.nodes.pin_to_core(node, number)
 
     def set_cpu_weights(self, pods_weight: float) -> None:
-        """Set the CPU weights of a large host in the app nodes (`caps.cpu_weights`). Idempotent. A restart of a node resets them."""
+        """Set the CPU weights of a large host in the app nodes (`weights.cpu_weights`). Idempotent. A restart of a node resets them."""
         weights = cpu_weights(pods_weight)
         commands = [f"systemctl set-property --runtime {group.split('/')[-1]} CPUWeight={weight}" for group, weight in weights.items()]
         in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, "\n".join(commands), timeout_s=SYSTEMD_TIMEOUT_S))
@@ -206,14 +206,6 @@ class ManagedCluster(PlatformCluster, ABC):
             roles: roles of the nodes.
             image: looks up its id.
         """
-
-    def apply_cpu_limits(self, plan: CpuCaps, shape: Shape) -> None:
-        """Set the weights, pinning and CPU caps of a run, until `remove_cpu_limits`."""
-        self.set_cpu_weights(shape.pods_weight)
-        if shape.pinned:
-            self.pin_app_nodes()
-        self.cap(dict.fromkeys(self.app_nodes, plan.app_cap_cores), shape.cap_period_s)
-        self.cap({self.core: plan.core_cap_cores})
 
     def set_housekeeping(self, interval_s: float) -> None:
         """Make the kubelets of the app nodes collect container statistics at this interval. A change restarts them, but not their pods."""

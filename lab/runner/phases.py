@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -17,6 +18,7 @@ from lab.runner.injector import FaultInjector
 from lab.runner.sampling import Sampling
 from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
+from lab.sizing.loop import SIZING_S_MAX
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
@@ -33,7 +35,7 @@ class World(Protocol):
         """Return the cluster into which the faults are injected."""
 
     def prepare_machine(self) -> Experiment | None:
-        """Prepare images and the calibration. Return the experiment if it was corrected for this machine. The lock is held and all
+        """Prepare the images. Return the experiment if it was corrected for this machine. The lock is held and all
         faults are healed.
 
         Raises:
@@ -42,10 +44,17 @@ class World(Protocol):
         """
 
     def reset(self, pods: int) -> None:
-        """Reset to a clean, steady system with this many workload pods: one pool, one leader, an empty topic and CPU caps.
+        """Reset to a clean, steady system with this many workload pods: one pool, one leader and an empty topic.
 
         Raises:
             Aborted: there was no steady state in time; the message has the last state.
+        """
+
+    def size_nodes(self, wait: Callable[[float], None], record: Callable[..., object]) -> None:
+        """Cap the nodes under the running load, if the lab may cap them. `record` writes the fields of a `sizing` event.
+
+        Raises:
+            LabError: the caps that the experiment asks for cannot be had.
         """
 
     def verify_setup(self) -> None:
@@ -154,10 +163,11 @@ class Phases:
         phase = self._begin_phase("steady")
         if self._sampling is not None:
             self._sampling.start()
-        self._start_load("steady", self.experiment.steady_s + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment), phase)
+        self._start_load("steady", 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment), phase)
         begun_s = self.recorder.now_s()
         while not self.world.logs_arrive(self.recorder.now_s() - begun_s):
             self._wait_until(self.recorder.now_s() + 0.5)
+        self.world.size_nodes(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing"))
         self._wait_until(begun_s + self.experiment.steady_s)
         deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S
         while violations := self.gate.violations(self.recorder.now_s()):
@@ -166,7 +176,7 @@ class Phases:
                 raise Aborted("reach a steady state before the fault", "; ".join(violations), f"lab status; or fewer pods: {fewer}")
             self._check_and_sleep(POLL_S)
         self.world.verify_setup()
-        self._end_phase()
+        self._end_phase(settings=self.world.facts().get("settings"))
 
     def _execute_step(self, step: TimelineStep, origin_s: float) -> None:
         if step.action == "begin-phase":

@@ -16,18 +16,15 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ExperimentSource, load_experiment, parse_location
+from lab.experiments.load import ExperimentSource, parse_location
 from lab.images import containers
 from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
-from lab.platform.sizing import Sizing
+from lab.sizing.record import Sizing
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import PlannedRun
-
-POOL_SIZE_FIELDS = ("pods", "agents_per_pod")
-"""These fields of the workload decide whether an idle cluster fits under its CPU caps at all."""
 
 
 class ContainerRunner:
@@ -48,7 +45,6 @@ class ContainerRunner:
         self._cleanup = ExitStack()
         self._experiments: Sequence[Experiment] = ()
         self._cluster: ExistingCluster | None = None
-        self._sizings: dict[int, Sizing] = {}
         settings = [*study.plan.varied, *(setting for variant in study.experiments for setting in variant.settings)]
         for field in (setting.partition("=")[0] for setting in settings):
             if target and parse_location(field)[0] == "shape":
@@ -82,7 +78,7 @@ class ContainerRunner:
             prepare.prebuild_images(self._console, experiments)
         self._experiments = experiments
 
-    def run(self, planned: PlannedRun, experiment: Experiment, group: int, group_folders: Iterable[Path]) -> Verdict:
+    def run(self, planned: PlannedRun, experiment: Experiment, group: int, group_folders: Iterable[Path]) -> Verdict:  # noqa: ARG002
         """Execute one run and return its verdict. An earlier attempt in its folder is renamed.
 
         Args:
@@ -94,7 +90,7 @@ class ContainerRunner:
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
-        sizing = None if self._target else self._sizing_for_group(group, group_folders)
+        sizing = None if self._target else self._sizing_for_group(group_folders)
         self._verify_inputs()  # each run reads the components and the images again
         plan, folder = self._study.plan, self._study.folder / planned.folder
         if folder.exists():
@@ -113,25 +109,9 @@ class ContainerRunner:
             self._console.line(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
         return verdict
 
-    def _sizing_for_group(self, group: int, folders: Iterable[Path]) -> Sizing:
-        if group not in self._sizings:
-            stored = (Sizing.of_run(folder) for folder in folders if has_conclusive_run(folder))
-            self._sizings[group] = next(filter(None, stored), None) or kind_runner.measure_sizing(self._base_experiment(), self._console)
-        return self._sizings[group]
-
-    def _base_experiment(self) -> Experiment:
-        """Return the experiment without arms and varied values, but with the largest pool that a run sets, so that every run fits."""
-        largest = [
-            f"workload.{field}={max(getattr(experiment.workload, field) for experiment in self._experiments)}"
-            for field in POOL_SIZE_FIELDS
-            if any(f"workload.{field}" in experiment.user_set for experiment in self._experiments)
-        ]
-        if largest:
-            self._console.line(f"The nodes are sized for {' and '.join(largest)}, the most that any run has.")
-        try:
-            return load_experiment(self._source, [*self._study.plan.changes, *largest])
-        except Refused:  # the common settings may be valid only together with those of a variant
-            return max(self._experiments, key=lambda experiment: experiment.workload.pods * experiment.workload.agents_per_pod)
+    def _sizing_for_group(self, folders: Iterable[Path]) -> Sizing | None:
+        stored = (Sizing.of_run(folder) for folder in folders if has_conclusive_run(folder))
+        return next(filter(None, stored), None)
 
     def _verify_inputs(self) -> None:
         tags = {image.tag for image in IMAGES if image.on != "build"} | ({image_of_part("locust").tag} if self._target else set())

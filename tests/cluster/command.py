@@ -10,14 +10,14 @@ from pathlib import Path
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.core.paths import cache, project
-from lab.platform.sizing import CACHE_FILE
+from lab.sizing.corrections import CACHE_FILE
 
 CALIBRATION = cache() / CACHE_FILE
 """This file is deleted before a run whose verdict counts, because it may come from another engine or cgroup version."""
 LAB = [sys.executable, "-m", "lab.cli"]
 SMALL = ["--set", "workload.pods=2", "--set", "workload.lines_per_request=20", "--set", "steady_s=10", "--set", "outage_s=8"]
 SMALL += ["--set", "faults.0.heal_at_s=8", "--set", "flood_s=5", "--set", "recovery_s=15", "--set", "metastable_after_s=10"]
-SMALL += ["--set", "shape.cap_multiple=4"]  # The mean use of five nodes is too little for the two that have a pod.
+SMALL += ["--set", "shape.capped=false"]
 """These settings make a cascade that is cheap to kill. It only has to reach each of its phases."""
 
 

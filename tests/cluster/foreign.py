@@ -17,7 +17,7 @@ from lab.clusters.kind import cluster, engine, host, network
 from lab.core.paths import cache
 from lab.images import golang
 from lab.images.table import image_of_part
-from lab.platform.caps import cpu_weights
+from lab.platform.weights import cpu_weights
 from tests.cluster.command import docker, wait_for
 from tests.fakes import FakeProgress
 from tests.official.stand_ins import install_registry

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from lab.platform.caps import CPU_WEIGHTS
+from lab.platform.weights import CPU_WEIGHTS
 from tests.cluster import cgroup2
 from tests.cluster.command import CALIBRATION, lab, verdict
 

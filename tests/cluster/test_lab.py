@@ -208,7 +208,7 @@ def test_a_stopped_broker_is_started_again_when_its_runner_is_killed(tmp_path: P
 
 def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Callable[[], None]) -> None:
     up()
-    run = _small_cascade(tmp_path)
+    run = _small_cascade(tmp_path, "--set", "shape.capped=true", "--set", "shape.cap_multiple=4")
     try:
         _await_phase(tmp_path, "steady", run)
         cluster = open_main()

@@ -2,7 +2,7 @@
 
 import contextlib
 import platform
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import astuple, replace
 from functools import partial
 from importlib.metadata import version
@@ -25,12 +25,13 @@ from lab.experiments.experiment import Experiment, Shape
 from lab.images import versions
 from lab.live.console import LabConsole
 from lab.live.view import live_view
-from lab.platform import calibrate, fidelity, reset
+from lab.platform import fidelity, reset
 from lab.platform.overlays import Overlay
 from lab.platform.wait import wait_until
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
+from lab.sizing import measure
 from lab.workload import in_pods
 from lab.workload.locust import LoadSettings
 
@@ -85,8 +86,11 @@ class ExistingWorld:
             lambda: None if len(self._ready_locust_pods()) == workers else "starting",
             reset.SETTLE_TIMEOUT_S,
         )
-        calibrate.await_idle(cluster, self._progress)
+        measure.await_idle(cluster, self._progress)
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
+
+    def size_nodes(self, wait: Callable[[float], None], record: Callable[..., object]) -> None:
+        """Do nothing, because the lab does not cap these nodes."""
 
     def verify_setup(self) -> None:
         """Do nothing, because the lab sets no limits on these nodes."""

@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NoReturn
 
-from lab.adapters import capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
 from lab.backends import observation
@@ -18,7 +17,7 @@ from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.faults.fault import Fault
-from lab.platform import caps, components, overlays, sizing
+from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import group_probes, group_watches
@@ -31,11 +30,7 @@ EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
 
 
 def plan_lines(experiment: Experiment) -> Iterator[str]:
-    """Yield the plan of a run on containers. This changes nothing and needs no cluster.
-
-    Raises:
-        Refused: this machine has not enough cores for the nodes' CPU caps.
-    """
+    """Yield the plan of a run on containers. This changes nothing and needs no cluster."""
     layout = experiment.clusters
     configs = config.group_configs(layout) if layout.count > 1 else [config.main_config()]
     roles = {node: role for each in configs for node, role in each.roles.items()}
@@ -83,20 +78,8 @@ def _platform_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterato
     if overlay.cpu_request_share:
         yield f"also let each pod request {overlay.cpu_request_share * len(cluster.app_nodes):.1%} of a node's allocatable CPU"
     flags = " ".join(f"--{name}={value:g}" for name, value in experiment.kubernetes.eviction_flags.items())
-    yield f"restart kube-controller-manager unless it has {flags}"
-    if not experiment.shape.capped:
-        return
-    if experiment.shape.pinned:
-        yield "run each app node on one core"
-    known = sizing.load_cached(experiment, cluster.clock.utc())
-    if known is None:
-        yield "measure the CPU use of the nodes with this workload, and cap their CPU by it"
-        return
-    yield from (f"adapt to this machine: {reason}" for reason in known.reasons)
-    planned = caps.plan_cpu_caps(
-        known.calibration.use, experiment.shape, len(cluster.app_nodes), capabilities.usable_cores(), neighbour, clusters=layout.count
-    )
-    yield f"cap the CPU of each app node at {planned.app_cap_cores:g} cores, and of {cluster.core} at {planned.core_cap_cores:g}"
+    yield f"kube-controller-manager gets {flags}"
+    yield from (f"step {number}: {step.title}" for number, step in enumerate(prepare.steps_for(experiment), 1))
 
 
 def _image_lines(overlay: Overlay) -> Iterator[str]:
@@ -122,6 +105,11 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
     """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
     yield f"    {_load_command(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
+    if experiment.shape.capped:
+        yield (
+            f"    adjust the CPU caps until they are {experiment.shape.cap_multiple:g} times the app nodes' use for "
+            f"{experiment.steady_s:g} s; this delays all later times by about a minute"
+        )
     for step in timeline(experiment):
         at = f"{experiment.steady_s + step.at_s:g} s:"
         if step.action == "begin-phase":

@@ -20,6 +20,7 @@ from lab.images import state as images
 from lab.images.auto import REGISTRY_VARIABLE
 from lab.images.needs import BUILD_REQUIREMENTS, needed_disk_bytes
 from lab.live.console import LabConsole
+from lab.platform.overlays import Overlay
 from lab.runner.lock import run_lock
 
 
@@ -47,10 +48,10 @@ def bring_lab_up(
     mode: auto.ImageMode = "auto",
     registry: str = "",
     runtime: NodeRuntime | None = None,
-    first: bring_up.FirstWorkload | None = None,
+    first: Overlay | None = None,
 ) -> bool:
     """Start engine, images, cluster and platform, and return whether anything had to be created. Without `runtime`, the app nodes keep
-    their container runtime. A new cluster starts with the workload `first`.
+    their container runtime. A new cluster gets the overlay `first` and no pods, as in `bring_up.up`.
 
     Raises:
         Refused: this machine does not meet the requirements.
@@ -96,7 +97,7 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
         console.line(f"{startup_notice()}. To remove it later: lab down")
     elif not images.missing_image_share() and not bring_up.why_unusable(open_all()[0]):
         return
-    bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=prepare.first_workload(experiment))
+    bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=Overlay.from_experiment(experiment))
 
 
 def ensure_can_build(console: LabConsole) -> None:

@@ -1,12 +1,14 @@
 """Prepares the kind cluster for an experiment: builds and loads its images, and starts its pods."""
 
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from functools import partial
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
+from lab.adapters.consul import Consul
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster, open_all
 from lab.clusters.kind.group import ClusterGroup, remove_group
@@ -22,6 +24,7 @@ from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
 from lab.images.table import image_of_part
 from lab.platform import components, evictions, reset
+from lab.platform import neighbour as neighbour_platform
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.runner.lock import run_lock
@@ -32,13 +35,6 @@ from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 def runtime_of(experiment: Experiment) -> NodeRuntime:
     """Return the container runtime that the experiment needs on the app nodes."""
     return runtime_for(experiment.shape.runtime, experiment.workload.shipper)
-
-
-def first_workload(experiment: Experiment) -> bring_up.FirstWorkload:
-    """Return what a new cluster should start with, so that the experiment needs no restart."""
-    workload = experiment.workload
-    overlay = Overlay(lines_per_request=workload.lines_per_request)
-    return bring_up.FirstWorkload(overlay, workload.pods if overlay == Overlay.from_experiment(experiment) else 1)
 
 
 def cluster_for(experiment: Experiment, clusters: Sequence[KindCluster]) -> KindCluster:
@@ -75,41 +71,134 @@ def build_images(progress: Progress, cluster: KindCluster, experiment: Experimen
     shippers.ensure_shipper_images(progress, overlay.shipper_pods)
 
 
+@dataclass(frozen=True, slots=True)
+class Preparation:
+    """Holds what the steps of `STEPS` work with."""
+
+    progress: Progress
+    cluster: KindCluster
+    experiment: Experiment
+    overlay: Overlay
+    neighbours: Sequence[KindCluster] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class PreparationStep:
+    """Describes one step before a run. `applies` tells whether an experiment needs it."""
+
+    title: str
+    act: Callable[[Preparation], None]
+    applies: Callable[[Experiment], object] = lambda _: True
+
+
+def steps_for(experiment: Experiment) -> list[PreparationStep]:
+    """Return the steps that prepare the cluster for this experiment, in their order."""
+    return [step for step in STEPS if step.applies(experiment)]
+
+
 @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
 def reset_cluster(
     progress: Progress, cluster: KindCluster, experiment: Experiment, overlay: Overlay, neighbours: Sequence[KindCluster] = ()
 ) -> None:
-    """Start the experiment's pods with this overlay, on restarted services and without CPU caps.
+    """Take the experiment's steps, so that its pods run with this overlay, on unused services and without CPU caps.
 
-    A damaged cluster is recreated, also in a second attempt if its services do not restart. Neighbours are created before the pods start,
-    because that needs CPU.
+    If the services do not become ready, all steps are taken once more.
     """
-    if isinstance(cluster, ClusterGroup):
-        cluster.start(progress, experiment.workload.pods, overlay, experiment.shape.kubelet_housekeeping_s)
-        return
-    runtime = runtime_of(experiment)
-    with contextlib.closing(cluster.kube()) as kube:
-        why = bring_up.runtime_mismatch(cluster, runtime) or needs_recreate(cluster, kube, progress, keep=False)
+    for step in steps_for(experiment):
+        step.act(Preparation(progress, cluster, experiment, overlay, neighbours))
+
+
+def _create_group(run: Preparation) -> None:
+    assert isinstance(run.cluster, ClusterGroup)
+    run.cluster.create_members(run.progress, run.overlay)
+
+
+def _recreate_if_damaged(run: Preparation) -> None:
+    runtime = runtime_of(run.experiment)
+    with contextlib.closing(run.cluster.kube()) as kube:
+        why = bring_up.runtime_mismatch(run.cluster, runtime) or needs_recreate(run.cluster, kube, run.progress, keep=False)
     if why:
-        bring_up.recreate(progress, cluster, why, runtime, first_workload(experiment))
-    for number, neighbour in enumerate(neighbours):
+        bring_up.recreate(run.progress, run.cluster, why, runtime, run.overlay)
+
+
+def _create_neighbours(run: Preparation) -> None:
+    for number, neighbour in enumerate(run.neighbours):
         if not neighbour.exists():
-            neighbour.create(progress)
-            with progress.step(f"Setting up the network of {neighbour.name}"):
-                neighbour.connect([cluster, *neighbours[:number]])
+            neighbour.create(run.progress)
+            with run.progress.step(f"Setting up the network of {neighbour.name}"):
+                neighbour.connect([run.cluster, *run.neighbours[:number]])
+
+
+def _load_images(run: Preparation) -> None:
+    cluster, images = run.cluster, images_to_load(run.overlay)
+    if cluster.pristine_pods() != 0 and not all(cluster.has_image(tag, roles, _image_id(tag)) for tag, roles in images.items()):
+        with contextlib.closing(cluster.kube()) as kube:
+            reset.remove_workload(cluster, kube, run.progress)  # A busy gossip pool leaves the nodes no CPU to load images.
+    for tag, roles in images.items():
+        for target in (cluster, *run.neighbours):
+            target.load_image(run.progress, tag, roles, partial(_image_id, tag))
+
+
+def _start_pods(run: Preparation) -> None:
+    cluster, pods = run.cluster, run.experiment.workload.pods
+    if isinstance(cluster, ClusterGroup):
+        cluster.start_pods(run.progress, pods, run.overlay)
+        return
     with contextlib.closing(cluster.kube()) as kube:
-        images = images_to_load(overlay)
-        if not all(cluster.has_image(tag, roles, _image_id(tag)) for tag, roles in images.items()):
-            reset.remove_workload(cluster, kube, progress)  # A busy gossip pool leaves the nodes no CPU to load images.
-        for tag, roles in images.items():
-            for target in (cluster, *neighbours):
-                target.load_image(progress, tag, roles, partial(_image_id, tag))
-        if overlay.shippers[0].name == OWN_SHIPPER:
-            block_egress(cluster.nodes, cluster.app_nodes)
-        cluster.set_housekeeping(experiment.shape.kubelet_housekeeping_s)
-        evictions.set_eviction_flags(progress, cluster, experiment.kubernetes)
-        overlay = evictions.with_cpu_request(overlay, kube, cluster.app_nodes, experiment.workload.pods)
-        reset.reset_platform(cluster, kube, progress, experiment.workload.pods, overlay)
+        overlay = evictions.with_cpu_request(run.overlay, kube, cluster.app_nodes, pods)
+    bring_up.start_pods(run.progress, cluster, pods, overlay)
+
+
+def _start_neighbours(run: Preparation) -> None:
+    wanted = run.experiment.neighbour
+    for other in run.neighbours:
+        with run.progress.step(f"Starting the pods of {other.name}"):
+            neighbour_platform.apply_neighbour_manifests(
+                other, wanted, run.experiment.consul.version, other.config.networking["serviceSubnet"]
+            )
+    for other in run.neighbours:
+        neighbour_platform.await_members(run.progress, other.clock, wanted, Consul(other.agents_port, keep=False), run.cluster.consul())
+        other.set_cpu_weights(run.experiment.shape.pods_weight)
+        if run.experiment.shape.capped:
+            other.cap(dict.fromkeys(other.app_nodes, wanted.cap_cores))
+
+
+def _is_single(experiment: Experiment) -> bool:
+    return experiment.clusters.count == 1
+
+
+STEPS = (
+    PreparationStep("create the clusters in place of the lab's", _create_group, lambda experiment: not _is_single(experiment)),
+    PreparationStep("recreate the cluster if it is damaged or has another container runtime", _recreate_if_damaged, _is_single),
+    PreparationStep("create the neighbour clusters", _create_neighbours, lambda experiment: experiment.neighbour.pods),
+    PreparationStep("load the images that the nodes lack", _load_images, _is_single),
+    PreparationStep(
+        "block the pods' connections to addresses outside the lab",
+        lambda run: block_egress(run.cluster.nodes, run.cluster.app_nodes),
+        lambda experiment: experiment.workload.shippers[0].name == OWN_SHIPPER,
+    ),
+    PreparationStep(
+        "set the kubelets' housekeeping interval", lambda run: run.cluster.set_housekeeping(run.experiment.shape.kubelet_housekeeping_s)
+    ),
+    PreparationStep(
+        "restart kube-controller-manager if it has other eviction flags",
+        lambda run: evictions.set_eviction_flags(run.progress, run.cluster, run.experiment.kubernetes),
+        _is_single,
+    ),
+    PreparationStep("restart the services unless they are new, and start the pods", _start_pods),
+    PreparationStep("start the neighbours' pods", _start_neighbours, lambda experiment: experiment.neighbour.pods),
+    PreparationStep(
+        "set the CPU weights of the app nodes",
+        lambda run: run.cluster.set_cpu_weights(run.experiment.shape.pods_weight),
+        lambda experiment: experiment.shape.capped,
+    ),
+    PreparationStep(
+        "run each app node on one core",
+        lambda run: run.cluster.pin_app_nodes(),
+        lambda experiment: experiment.shape.capped and experiment.shape.pinned,
+    ),
+)
+"""A run takes these steps in this order, and `--dry-run` prints their titles."""
 
 
 def remove_temporary_clusters(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:

@@ -1,26 +1,28 @@
 """Runs an experiment on the lab's kind cluster."""
 
 import contextlib
+import shutil
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import judging, provenance
-from lab.backends.kind import adapt, local_lab, prepare
+from lab.backends.kind import local_lab, prepare
 from lab.backends.kind.world import KindWorld
-from lab.clusters.kind.cluster import open_all
+from lab.checkers.links import nodes_not_ready
+from lab.clusters.kind import bring_up
 from lab.core import paths
 from lab.core.errors import LabError, Refused
 from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.live.view import live_view
-from lab.platform.sizing import Sizing, save_to_cache
 from lab.runner.folder import choose_folder
-from lab.runner.heal import claim_and_heal
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
+from lab.sizing.caps import DoesNotFit
+from lab.sizing.record import Sizing
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)
 NICENESS = -15
@@ -35,7 +37,7 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
         out: the run's folder, or None for `runs/UTC-name`.
         command: the command that repeats the run, for the history.
         console: shows the run.
-        sizing: the sizing that compared runs share, from `measure_sizing`. Without it, the run uses the cached one or measures.
+        sizing: the caps of a run with another load or shipper, from `Sizing.of_run`. Without it, the run sizes its nodes.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -53,24 +55,15 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     finally:
         if experiment.neighbour.pods or experiment.clusters.count > 1:
             _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
-    return judge_outcome(outcome, console)
-
-
-def measure_sizing(experiment: Experiment, console: LabConsole) -> Sizing:
-    """Start the lab if necessary, and measure the sizing for this experiment. Later single runs use it too.
-
-    Raises:
-        LabError: the lab does not start, or a run is active.
-    """
-    local_lab.ensure_up(console, experiment)
-    with run_lock(paths.LOCK, SystemClock()):
-        clusters = open_all()
-        claim_and_heal(Ledger(paths.FAULT_LEDGER_FILE), clusters[0])
-        prepare.build_images(console, clusters[0], experiment)
-        prepare.remove_temporary_clusters(console, clusters)
-        measured = adapt.calibrate_and_correct(console, prepare.cluster_for(experiment, clusters), experiment)
-    save_to_cache(experiment, measured)
-    return measured
+    if isinstance(outcome.error, DoesNotFit) and world.lower_pods(outcome.error):
+        console.line(f"The run starts again with fewer pods, because it {outcome.error.failure}: {outcome.error.cause}.")
+        shutil.rmtree(outcome.folder)
+        return run(experiment, out, command, console)
+    judged = judge_outcome(outcome, console)
+    if any(link.link == nodes_not_ready.LINK.number and link.status == "fired" for link in judged.verdict.links):
+        with contextlib.suppress(Refused), run_lock(paths.LOCK, clock):  # Another run may have the cluster by now.
+            bring_up.mark_collapsed()
+    return judged
 
 
 def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.JudgedRun:

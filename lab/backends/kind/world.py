@@ -1,40 +1,38 @@
 """Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
-from statistics import fmean
 from typing import Any
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.consul import Consul
 from lab.adapters.niceness import at_niceness
 from lab.backends import observation
-from lab.backends.kind import adapt, prepare, program_versions
+from lab.backends.kind import prepare, program_versions
 from lab.checkers import trust
 from lab.checkers.links import nodes_not_ready
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_all
 from lab.clusters.kind.group import ClusterGroup
-from lab.core.errors import Aborted, Refused
+from lab.core.errors import Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.images import shippers
 from lab.live.console import LabConsole
-from lab.platform import calibrate, caps, evictions, fidelity, neighbour, node_check, sizing
+from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
-from lab.platform.sizing import Sizing
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
+from lab.sizing import check, corrections
+from lab.sizing.caps import CpuCaps, DoesNotFit
+from lab.sizing.corrections import Corrections
+from lab.sizing.loop import SizingLoop
+from lab.sizing.measure import Wait
+from lab.sizing.record import Sizing
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
-
-CALIBRATION_DRIFT_FACTOR_MAX = 1.5
-"""A cached calibration is dropped if the steady phase differs from it by more than this factor, because other work has disturbed it.
-With a smaller difference it is kept, so that the control gets the same caps.
-"""
 
 
 class KindWorld:
@@ -44,7 +42,7 @@ class KindWorld:
         console: shows the steps.
         experiment: the experiment to run.
         clusters: the main cluster and its possible neighbours, or None for those of this machine.
-        given: the sizing that a study shares between its runs, or None to use the cached one or to measure.
+        given: the caps and corrections of a run to compare with, or None to size the nodes in this run.
     """
 
     def __init__(
@@ -59,12 +57,11 @@ class KindWorld:
         self._neighbours = self._clusters[1 : 1 + experiment.neighbour.clusters] if experiment.neighbour.pods else []
         if not self._group and not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
-        self._measured_now = False
+        self._corrections = Corrections()
         self._checked: dict[str, Any] = {}
-        self._cpu_at_start: Mapping[str, calibrate.CpuReading] = {}
 
     def prepare_machine(self) -> Experiment:
-        """Build missing images, size the nodes, and return the experiment as it was corrected for this machine."""
+        """Build missing images, and return the experiment with the corrections that are known for this machine."""
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
@@ -76,61 +73,55 @@ class KindWorld:
             prepare.build_images(self._console, self.cluster, self._requested)
             if not self._group:  # A group removes all other clusters when it starts.
                 prepare.remove_temporary_clusters(self._console, self._clusters)
-            if not self._requested.shape.capped:
-                return self._requested
-            known = self._given or sizing.load_cached(self._requested, self.cluster.clock.utc())
-            self._sizing = known or adapt.calibrate_and_correct(self._console, self.cluster, self._requested)
-        self._measured_now = known is None
-        self._experiment = experiment = self._sizing.apply(self._requested)
-        for reason in self._sizing.reasons:
-            self._console.line(f"Adapted to this machine: {reason}.")
-        if kept := sorted(self._sizing.corrections.keys() & self._requested.user_set):
+        if self._requested.shape.capped:
+            self._corrections = self._given.corrections if self._given else corrections.load_corrections(self._machine, self._requested)
+            self._experiment = self._corrections.apply(self._requested)
+        if self._experiment != self._requested:
+            self._console.line(
+                *(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in self._corrections.reasons)
+            )
+        if kept := sorted(path for path in self._corrections.values if not corrections.may_correct(self._requested, path)):
             self._console.line(f"Not adapted, because you set it: {', '.join(kept)}.")
-        use = self._sizing.calibration.use
-        self._plan = caps.plan_cpu_caps(
-            use, experiment.shape, len(self.cluster.app_nodes), self.cluster.cores, experiment.neighbour, clusters=experiment.clusters.count
-        )
-        if self._measured_now:  # A calibration that does not fit is not cached, because the host may have been busy.
-            sizing.save_to_cache(self._requested, self._sizing)
-        return experiment
+        return self._experiment
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
-        """Start the pods, limit the nodes, and check the limits."""
-        cluster, experiment, overlay = self.cluster, self._experiment, Overlay.from_experiment(self._experiment)
-        prepare.reset_cluster(self._console, cluster, experiment, overlay, self._neighbours)
-        self._start_neighbours()
-        self._checked = evictions.read_kubernetes_settings(cluster, experiment.kubernetes)
-        if not experiment.shape.capped:
-            return
-        if not self._measured_now or self._neighbours or overlay != Overlay.from_workload(experiment.workload):
-            calibrate.await_idle(cluster, self._console, self._plan)
-        cluster.apply_cpu_limits(self._plan, experiment.shape)
-        for other in self._neighbours:
-            other.cap(dict.fromkeys(other.app_nodes, self._plan.neighbour_cap_cores))
-        check: dict[str, Any] = {"nodes": self._checked_settings()}
-        if experiment.shape.pinned and self._sizing.calibration.system_cores:
-            share = node_check.measure_system_cpu_share(self._console, cluster, self._sizing.calibration.system_cores)
-            check["system_cpu_share"] = share
-            if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in experiment.expected.links:
-                self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
-        self._checked |= {"cpu_weights": cluster.cpu_weights(), "machine_check": check}
-        self._cpu_at_start = calibrate.read_cpu(cluster, cluster.app_nodes)
+        """Take the steps of the preparation."""
+        experiment = self._experiment
+        prepare.reset_cluster(self._console, self.cluster, experiment, Overlay.from_experiment(experiment), self._neighbours)
+        self._checked = evictions.read_kubernetes_settings(self.cluster, experiment.kubernetes)
 
-    def verify_setup(self) -> None:
-        """Check the nodes' limits again before the first fault. Docker or systemd may have changed them in the meantime."""
+    def size_nodes(self, wait: Wait, record: Callable[..., object]) -> None:
+        """Cap the nodes under the running load, until they have the multiple that the experiment asks for."""
         if not self._experiment.shape.capped:
             return
-        self._checked_settings()
-        uses = calibrate.cpu_use_between(self._cpu_at_start, calibrate.read_cpu(self.cluster, self.cluster.app_nodes))
-        drift = fmean(uses.values()) / self._sizing.calibration.use_cores
-        comparable = self._given is None and Overlay.from_experiment(self._experiment) == Overlay.from_workload(self._experiment.workload)
-        if comparable and not 1 / CALIBRATION_DRIFT_FACTOR_MAX <= drift <= CALIBRATION_DRIFT_FACTOR_MAX:
-            sizing.save_to_cache(self._requested, None)
+        loop = SizingLoop(self.cluster, self._requested, self._corrections, self.cluster.cores, wait, record)
+        self._checked |= {**loop.run(self._console, self._given.caps if self._given else None), "cpu_weights": self.cluster.cpu_weights()}
+        if loop.corrections != self._corrections:
+            corrections.save_corrections(self._machine, self._requested, loop.corrections)
+            self._console.line(
+                *(f"Adapted to this machine: {reason}." for reason in loop.corrections.reasons[len(self._corrections.reasons) :])
+            )
+            self._experiment = loop.corrections.apply(self._requested)
+        share = self._checked["machine_check"].get("system_cpu_share", 0.0)
+        if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in self._experiment.expected.links:
+            self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
+
+    def lower_pods(self, error: DoesNotFit) -> bool:
+        """Store fewer pods for later runs of this workload, and return whether the experiment allows that."""
+        fewer = corrections.with_fewer_pods(self._corrections, self._requested, len(self.cluster.app_nodes), error.fitting_share)
+        if fewer is not None:
+            corrections.save_corrections(self._machine, self._requested, fewer)
+        return fewer is not None
+
+    def verify_setup(self) -> None:
+        """Check the nodes' limits again before the first fault."""
+        if self._experiment.shape.capped:
+            check.read_back(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes, that of the machine's idle CPU, and those of the neighbours."""
-        nodes = self._checked.get("machine_check", {}).get("nodes", {}).values()
-        idle = idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {node["cpus"][0] for node in nodes if len(node["cpus"]) == 1})
+        cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
+        idle = idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})
         if self._group:
             return [*group_probes([self._context, *self._further_contexts]), idle]
         return [*standard_probes(self._context), idle, *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other))]
@@ -148,10 +139,9 @@ class KindWorld:
         )
 
     def facts(self) -> dict[str, Any]:
-        """Return the host, versions, settings and fidelity statement. After `reset` the settings include what was read back."""
+        """Return the host, versions, settings and fidelity statement. The settings include what `reset` and `size_nodes` found."""
         experiment, runtime = self._experiment, prepare.runtime_of(self._experiment)
         settings = {
-            **({"caps": asdict(self._plan), **self._sizing.as_facts()} if experiment.shape.capped else {}),
             **self._checked,
             **({"app_nodes_by_cluster": [member.app_nodes for member in self._group.members]} if self._group else {}),
             "timers": fidelity.timers_of(experiment),
@@ -189,33 +179,11 @@ class KindWorld:
             NeighbourContext(number, other, other.kube(), other.agents_port, running) for number, other in enumerate(self._neighbours, 1)
         ]
 
-    def _checked_settings(self) -> Any:
-        """Read the nodes' CPU settings back and return them.
-
-        Raises:
-            Aborted: they are not as planned.
-        """
-        found = node_check.read_cpu_settings(self.cluster)
-        if wrong := list(node_check.describe_mismatches(found, self._plan, self._experiment.shape, self.cluster.core)):
-            raise Aborted(
-                "keep the nodes' CPU limits until the fault",
-                "; ".join(wrong),
-                "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile",
-            )
-        return node_check.settings_for_history(found)
-
-    def _start_neighbours(self) -> None:
-        """Start the neighbours' pods, and wait until their agents are in the intended gossip pool."""
-        wanted = self._experiment.neighbour
-        for cluster in self._neighbours:
-            with self._console.step(f"Starting the pods of {cluster.name}"):
-                neighbour.apply_neighbour_manifests(
-                    cluster, wanted, self._experiment.consul.version, cluster.config.networking["serviceSubnet"]
-                )
-        for cluster in self._neighbours:
-            own = Consul(cluster.agents_port, keep=False)
-            neighbour.await_members(self._console, cluster.clock, wanted, own, self.cluster.consul())
-            cluster.set_cpu_weights(self._experiment.shape.pods_weight)
+    @cached_property
+    def _machine(self) -> str:
+        """Return a text that differs between machines that may need other corrections."""
+        engine_info = self.cluster.docker.info()
+        return " ".join(map(str, (engine_info.get("Name"), *_host_facts(engine_info).values())))
 
 
 def _host_facts(engine_info: Mapping[str, Any]) -> dict[str, Any]:

@@ -6,13 +6,11 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import kube as api
 from lab.adapters import shell
 from lab.adapters.docker import DEFAULT_CPU_SHARES, Docker
-from lab.adapters.kube import Kube, label_selector
 from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -24,15 +22,15 @@ from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
 from lab.platform.recreate import needs_recreate
-from lab.platform.reset import await_steady, unready_nodes
-from lab.platform.wait import wait_until
+from lab.platform.reset import reset_platform
 
 READY_TIMEOUT_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
 API_POLL_S = 1.0
 """The API server answers about 20 s after kind starts, and is polled at this interval until then."""
 HIGH_CPU_SHARES = 8 * DEFAULT_CPU_SHARES
-"""The nodes whose pods `lab up` waits for get this CPU weight."""
+"""The control plane and the core node get this CPU weight while the pods start."""
+COLLAPSED_STAMP = "collapsed"
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 ENDPOINTS = {
     "Consul (API and UI)": f"http://{HOST}:{KindCluster.endpoints.consul_servers}/ui/",
@@ -45,19 +43,11 @@ ENDPOINTS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class FirstWorkload:
-    """Describes the workload of a new cluster. Its overlay must need no further image and no Secret. One pod shows that the lab works."""
-
-    overlay: overlays.Overlay
-    pods: int = 1
-
-
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, first: FirstWorkload | None = None) -> bool:
+def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, first: overlays.Overlay | None = None) -> bool:
     """Start the lab, and return whether anything had to be created.
 
-    The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new one starts with `first`,
-    or else with one pod of `cascade`, so that this experiment needs no restart of the services.
+    The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new cluster gets the overlay `first`, and
+    the caller starts its pods. Without one, it gets the overlay of `cascade` and one pod, which shows that the lab works.
 
     A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
     it.
@@ -73,22 +63,30 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
             applied = "" if why else overlays.read_applied_annotation(kube)
-        if why or applied == overlays.UNFINISHED_ANNOTATION_VALUE:
-            return recreate(progress, cluster, why or "a change of its manifests was interrupted")  # There is no Vault to unseal.
-        cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
+        if why or applied == overlays.UNFINISHED_ANNOTATION_VALUE:  # There is no Vault to unseal.
+            return recreate(progress, cluster, why or "a change of its manifests was interrupted", None, first)
+        if json.loads(applied or "{}").get("consul_and_vault", True):
+            cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
         return False
     cluster.delete_tallies()  # They belong to an earlier cluster.
-    first = first or FirstWorkload(overlays.Overlay.from_experiment(load_experiment("cascade")))
-    create_with_manifests(progress, cluster, runtime or CONTAINERD, first)
-    with contextlib.closing(cluster.kube()) as kube, with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
-        wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_TIMEOUT_S)
-        kube.scale("app", first.pods)  # Pods that are scheduled earlier would crowd the nodes that are Ready first.
-        with with_higher_cpu_weight(cluster.docker, _first_pod_node(progress, cluster, kube)):
-            await_steady(cluster, kube, progress, first.pods, first.overlay)
-        overlays.record_applied(kube, first.overlay.annotation)
+    overlay = first or overlays.Overlay.from_experiment(load_experiment("cascade"))
+    create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay)
+    if first is None:
+        start_pods(progress, cluster, 1, overlay)
+        cluster.mark_pristine(1)
     write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
-    cluster.mark_pristine(first.pods)
     return True
+
+
+def start_pods(progress: Progress, cluster: KindCluster, pods: int, overlay: overlays.Overlay) -> None:
+    """Start the workload on unused services. These get the CPU first, because each logger wastes CPU on retries until Kafka is up."""
+    with contextlib.closing(cluster.kube()) as kube, _with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
+        reset_platform(cluster, kube, progress, pods, overlay)
+
+
+def mark_collapsed() -> None:
+    """Make the next command recreate the cluster. After a cascade, that is faster than ending the pods that its nodes have kept."""
+    write_atomically(paths.CLUSTER_STAMP, COLLAPSED_STAMP)
 
 
 def is_up() -> bool:
@@ -107,8 +105,14 @@ def why_unusable(cluster: KindCluster) -> str | None:
         return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}, as in kind-config.yaml"
     if not cluster.kubeconfig.exists():
         return f"{cluster.kubeconfig} is gone"
-    complete = paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text(encoding="ascii") == _cluster_stamp(cluster)
-    return None if complete else "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
+    stamp = paths.CLUSTER_STAMP.read_text(encoding="ascii") if paths.CLUSTER_STAMP.exists() else ""
+    if stamp == COLLAPSED_STAMP:
+        return "it lost nodes in the last run"
+    return (
+        None
+        if stamp == _cluster_stamp(cluster)
+        else "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
+    )
 
 
 def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | None:
@@ -119,7 +123,7 @@ def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | 
 
 
 def recreate(
-    progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, first: FirstWorkload | None = None
+    progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, first: overlays.Overlay | None = None
 ) -> bool:
     """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""
     runtime = runtime or cluster.runtime
@@ -150,10 +154,10 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: FirstWorkload) -> None:
+def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: overlays.Overlay) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
-    This way pods are already scheduled when the nodes become ready.
+    This way the services' pods are already scheduled when the nodes become ready. No workload pod is started.
     """
     connected = applied = False
     with ThreadPoolExecutor(1) as pool:
@@ -174,10 +178,13 @@ def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: Nod
             raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
         if not applied:
             _apply_manifests(cluster.kubeconfig, first)
+        with contextlib.closing(cluster.kube()) as kube:  # The early manifests lack the Secret, and nothing has recorded their objects.
+            overlays.apply_overlay(first, kube, cluster.apply if first.components else lambda _: None)
+    cluster.mark_pristine(0)
 
 
 @contextlib.contextmanager
-def with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
+def _with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
     """Give these nodes a higher CPU weight, and restore it on exit."""
     for node in nodes:
         docker.set_cpu_weight(node, HIGH_CPU_SHARES)
@@ -188,7 +195,7 @@ def with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
             docker.set_cpu_weight(node, DEFAULT_CPU_SHARES)
 
 
-def _apply_manifests_early(cluster: KindCluster, first: FirstWorkload) -> bool:
+def _apply_manifests_early(cluster: KindCluster, first: overlays.Overlay) -> bool:
     """Apply the manifests with the control plane's credentials, before kind provides others; return False if the API is not up yet."""
     place = cluster.config.api
     if not api.api_server_answers(place):
@@ -200,24 +207,10 @@ def _apply_manifests_early(cluster: KindCluster, first: FirstWorkload) -> bool:
     return True
 
 
-def _apply_manifests(kubeconfig: Path, first: FirstWorkload) -> None:
+def _apply_manifests(kubeconfig: Path, first: overlays.Overlay) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
     kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
     shell.run([*kubectl, *patch], timeout_s=READY_TIMEOUT_S)
-    shell.run(
-        [*kubectl, "apply", "--server-side", "-k", str(overlays.write_kustomization(first.overlay, pods=1))], timeout_s=READY_TIMEOUT_S
-    )
-
-
-def _first_pod_node(progress: Progress, cluster: KindCluster, kube: Kube) -> str:
-    """Wait until the first workload pod is scheduled, and return its node."""
-    nodes: set[str] = set()
-
-    def check() -> str | None:
-        nodes.update(pod["spec"]["nodeName"] for pod in kube.pods(label_selector("app")) if "nodeName" in pod["spec"])
-        return None if nodes else "none yet"
-
-    wait_until(progress, cluster.clock, "a node for the first workload pod", check, READY_TIMEOUT_S)
-    return nodes.pop()
+    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write_kustomization(first, pods=0))], timeout_s=READY_TIMEOUT_S)

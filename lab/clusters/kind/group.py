@@ -5,7 +5,6 @@ nodes, and repairing those takes longer than creating them.
 """
 
 import contextlib
-import os
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -27,7 +26,7 @@ from lab.platform.wait import wait_until
 
 
 class ClusterGroup(KindCluster):
-    """Presents the nodes of several clusters as one cluster, so that caps, calibration and faults treat all app nodes alike.
+    """Presents the nodes of several clusters as one cluster, so that sizing and faults treat all app nodes alike.
 
     Its Kubernetes API, Consul servers and Kafka are those of the first cluster.
 
@@ -50,28 +49,19 @@ class ClusterGroup(KindCluster):
         further_apps = tuple(member.config.ports[APP_NODE_PORT] for member in self.members_with_pods[1:])
         self.endpoints = replace(self.endpoints, further_apps=further_apps)
 
-    def start(self, progress: Progress, pods: int, overlay: Overlay, housekeeping_s: float) -> None:
-        """Create the clusters in place of the lab's, and start `pods` pods in all. Clusters that this process has only calibrated are kept.
+    def create_members(self, progress: Progress, overlay: Overlay) -> None:
+        """Create the clusters in place of the lab's.
 
         Raises:
             Refused: a port is in use.
-            Aborted: something did not become ready; the message has the last state.
         """
-        marker, description = paths.CLUSTER_GROUP_MARKER, f"process {os.getpid()}: {list(self.roles)} {overlay.annotation}"
-        is_unused = self.pristine_pods() == pods and marker.exists() and marker.read_text(encoding="utf-8") == description
-        self.mark_dirty()
-        if not is_unused:
-            paths.CLUSTER_STAMP.unlink(missing_ok=True)  # Without the stamp, no other experiment reuses the first cluster.
-            write_atomically(marker, description)
-            _remove_in_parallel(progress, self._replaced)
-            self._create_members(progress, overlay)
-        self.set_housekeeping(housekeeping_s)
-        if not is_unused:
-            with bring_up.with_higher_cpu_weight(self.docker, self.core):  # Until Kafka is up, each logger wastes CPU on retries.
-                self._apply_further_manifests(progress, overlay)
-                self._start_pods(progress, pods // len(self.members_with_pods), overlay)
+        paths.CLUSTER_STAMP.unlink(missing_ok=True)  # Without the stamp, no other experiment reuses the first cluster.
+        write_atomically(paths.CLUSTER_GROUP_MARKER, "")
+        _remove_in_parallel(progress, self._replaced)
+        self._create_in_parallel(progress, overlay)
+        self._apply_further_manifests(progress, overlay)
 
-    def _create_members(self, progress: Progress, overlay: Overlay) -> None:
+    def _create_in_parallel(self, progress: Progress, overlay: Overlay) -> None:
         first, *further = self.members
         doctor.require_free_ports([port for member in self.members for port in member.config.host_ports], "create the clusters")
         host.apply_host_settings(self.nodes.transport)
@@ -80,7 +70,7 @@ class ClusterGroup(KindCluster):
         with ThreadPoolExecutor(len(further)) as pool:
             creating = [pool.submit(_create_further_cluster, progress, member) for member in further]
             try:
-                bring_up.create_with_manifests(progress, first, CONTAINERD, bring_up.FirstWorkload(overlay))
+                bring_up.create_with_manifests(progress, first, CONTAINERD, overlay)
                 for future in creating:
                     future.result()
             except BaseException:  # Ctrl-C does not reach kind, which has its own session.
@@ -101,7 +91,13 @@ class ClusterGroup(KindCluster):
                     folder = further_clusters.write_workload_manifests(member.name, overlay.lines_per_request, server, kafka)
                     further_clusters.apply_manifests(member, folder)
 
-    def _start_pods(self, progress: Progress, pods_each: int, overlay: Overlay) -> None:
+    def start_pods(self, progress: Progress, pods: int, overlay: Overlay) -> None:
+        """Start `pods` pods in all.
+
+        Raises:
+            Aborted: something did not become ready; the message has the last state.
+        """
+        pods_each = pods // len(self.members_with_pods)
         with contextlib.ExitStack() as stack:
             kubes = [stack.enter_context(contextlib.closing(member.kube())) for member in self.members_with_pods]
             wait_until(
@@ -111,9 +107,9 @@ class ClusterGroup(KindCluster):
                 lambda: ", ".join(filter(None, map(reset.unready_nodes, kubes))) or None,
                 bring_up.READY_TIMEOUT_S,
             )
-            for index, kube in enumerate(kubes):
-                kube.scale(further_clusters.DEPLOYMENT if index else "app", pods_each)
-            reset.await_steady(self.members[0], kubes[0], progress, pods_each, overlay)
+            for kube in kubes[1:]:
+                kube.scale(further_clusters.DEPLOYMENT, pods_each)
+            bring_up.start_pods(progress, self.members[0], pods_each, overlay)
             title = "the pods and gossip pools of the further clusters"
             wait_until(progress, self.clock, title, lambda: self._describe_unready(kubes, pods_each), reset.SETTLE_TIMEOUT_S)
 

@@ -1,10 +1,13 @@
 """Describes the machine of a run, and what the check before the fault found there."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from lab.history.history import History
 
 
 def describe_machine(history: History) -> list[str]:
-    """Return the kernel, the nodes' real limits, the kubelet's CPU share and the corrections. Runs without a check have none."""
+    """Return the kernel, the nodes' real limits and use, the kubelet's CPU share and the corrections, if the run checked them."""
     settings = next((event["settings"] for event in history.events_of("phase") if "machine_check" in (event.get("settings") or {})), None)
     if settings is None:
         return []
@@ -15,10 +18,18 @@ def describe_machine(history: History) -> list[str]:
         groups.setdefault(f"{limits['cap_cores']:g} cores per {limits['period_s']:g} s, {cores}", []).append(
             node.removeprefix("cascade-lab-")
         )
-    share = check.get("system_cpu_share")
+    share, sizing = check.get("system_cpu_share"), settings.get("sizing")
     return [
         f"The machine has {host['cores']} cores, Linux {host['kernel']} and cgroup {host['cgroup']}.",
         *(f"The cap read back from {', '.join(nodes)} was {limits}." for limits, nodes in groups.items()),
+        *(_describe_sizing(sizing) if sizing else []),
         *([] if share is None else [f"On a full node, kubelet and runtime kept {share:.0%} of their normal CPU."]),
         *(f"The lab adapted the run to this machine: {reason}." for reason in settings["correction_reasons"]),
     ]
+
+
+def _describe_sizing(sizing: Mapping[str, Any]) -> list[str]:
+    origin = "the caps were those of the run that it is compared with" if sizing["fixed"] else f"{sizing['asked_multiple']:g} was asked"
+    app = f"an app node used {sizing['app_use_cores']:.3f} cores, so its cap was {sizing['achieved_multiple']:.2f} times its use"
+    core = f"{sizing['core_use_cores']:.3f} cores, and was throttled in {sizing['core_throttled_share']:.0%} of its periods"
+    return [f"Before the fault, {app}; {origin}.", f"The core node used {core}."]

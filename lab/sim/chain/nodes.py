@@ -129,7 +129,7 @@ class AppNodes:
 
         The system asks for s = `system_cores` + work, and gets min(s, max(k c, c - p - e)). Small containers, each below a fair share, get
         min(p, rest). Greedy ones divide what is left evenly, but none gets more than it asked for. The kubelet's loops do not wait for the
-        runtime's work, which has its own slice (lab/platform/caps.py). They get min(1, max(k c, c - p - e) / system_cores) of what they
+        runtime's work, which has its own slice (lab/platform/weights.py). They get min(1, max(k c, c - p - e) / system_cores) of what they
         need.
 
         Args:

@@ -17,7 +17,6 @@ from tests.histories import (
     APP_NODES,
     END,
     FLOOD,
-    NODES,
     OUTAGE,
     RECOVERY,
     STEADY,
@@ -35,23 +34,20 @@ from tests.histories import (
 SCHEMA = (Path(__file__).parents[3] / "lab/checkers/verdict.schema.json").read_text()
 
 
-def prepared(cap_multiple=2.5, pods_weight=96.0):
+def prepared(cap_multiple=2.5, pods_weight=96.0, core_throttled_share=0.19):
     settings = {"caps": {"app_cap_cores": 0.09 * cap_multiple}, "cpu_weights": {PODS: 100 * pods_weight, KUBELET: 100}}
+    settings["sizing"] = {"achieved_multiple": cap_multiple, "core_throttled_share": core_throttled_share}
     return baseline().add(0.1, "phase", phase="prepare", state="end", settings=settings)
 
 
-@pytest.mark.parametrize(("cap_multiple", "warned"), [(4, False), (1.5, True)])
-def test_a_run_that_lost_nodes_is_warned_only_of_a_cap_that_was_too_low(cap_multiple, warned):
-    story = cascade().add(0.1, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": 0.09 * cap_multiple}})
-    assert any("times that instead of" in warning for warning in story.verdict().warnings) == warned
-
-
 @pytest.mark.parametrize(("cap_multiple", "warned"), [(1.15, False), (1.06, True)])
-def test_a_cap_that_leaves_little_of_the_intended_headroom_gets_a_warning(cap_multiple, warned):
-    story = prepared(cap_multiple).asking(shape={"pods_weight": 96.0, "cap_multiple": 1.25})
-    for node in NODES:
-        story = story.series("node_cpu_cores", node, constant(0.09), 2)
-    assert any("times that instead of 1.25" in warning for warning in story.verdict().warnings) == warned
+def test_a_cap_that_leaves_almost_no_headroom_gets_a_warning(cap_multiple, warned):
+    assert any("only 1.06 times their use" in warning for warning in prepared(cap_multiple).verdict().warnings) == warned
+
+
+def test_the_steady_range_begins_at_the_last_change_of_the_caps():
+    usual = RunTimes.from_history(baseline().history())
+    assert RunTimes.from_history(baseline().add(usual.settled_s + 3, "sizing").history()).settled_s == usual.settled_s + 3
 
 
 def early_churn():
@@ -124,9 +120,7 @@ def test_the_verdict_says_why_no_node_was_lost(share: float, explained: bool) ->
     [
         (lambda: baseline().add(295, "lab", samples=1000, samples_late=30), "3.0 % of the samples were late"),
         (lambda: baseline().series("host_stolen_ratio", "host", constant(0.29)), "29% of this machine's CPU"),
-        (lambda: prepared(cap_multiple=4), "times that instead of 2.5 times"),
-        (lambda: prepared(cap_multiple=1.5), "times that instead of 2.5 times"),
-        (lambda: baseline().series("node_throttled_ratio", NODES[1], constant(0.54)), "CPU-throttled before the fault, in 54%"),
+        (lambda: prepared(core_throttled_share=0.24), "CPU-throttled before the fault, in 24%"),
     ],
 )
 def test_a_warning_does_not_change_the_verdict(story, warning: str) -> None:

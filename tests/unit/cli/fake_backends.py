@@ -40,8 +40,7 @@ class FakeBackends:
         self.fails_at = 0
         self.error: LabError = Aborted("finish the run", "a node is gone", "run it again")
         replacements = {
-            "lab.backends.kind.runner.run": self._run,
-            "lab.backends.kind.runner.measure_sizing": self._size,
+            "lab.backends.kind.runner.run": lambda *arguments, sizing: self._run(*arguments, sizing=sizing or self._size(arguments[0])),
             "lab.backends.kind.local_lab.ensure_can_build": lambda _: self.events.append("engine"),
             "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
@@ -53,12 +52,12 @@ class FakeBackends:
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,
             "lab.clusters.kind.engine.find_running_engine": lambda: True,
             "lab.images.containers.image_ids": lambda: self.images,
-            "lab.platform.sizing.Sizing.of_run": lambda folder: json.loads((folder / "sizing").read_text()),
+            "lab.sizing.record.Sizing.of_run": lambda folder: json.loads((folder / "sizing").read_text()),
         }
         for name, replacement in replacements.items():
             monkeypatch.setattr(name, replacement)
 
-    def _size(self, experiment: Experiment, _: object) -> int:
+    def _size(self, experiment: Experiment) -> int:
         self.sized.append(experiment)
         return len(self.sized)
 

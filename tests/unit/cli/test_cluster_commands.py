@@ -9,8 +9,6 @@ import pytest
 from lab.backends.kind import local_lab
 from lab.core import paths
 from lab.experiments.load import load_experiment
-from lab.platform.calibrate import Calibration
-from lab.platform.sizing import Sizing
 from tests.command_line import Lab
 
 
@@ -54,7 +52,11 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
 
 
 def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    sizing = Sizing(calibration=Calibration(0.1, 0.1, 20, "2026-01-15T09:30:00+00:00"))
-    monkeypatch.setattr("lab.backends.kind.runner.measure_sizing", size := Mock(return_value=sizing))
+    settings = {"sizing": {"app_use_cores": 0.1, "core_use_cores": 0.2}, "workload": {"pods": 20, "requests_per_s": 8}}
+    monkeypatch.setattr("lab.backends.kind.runner.run", run := Mock())
+    monkeypatch.setattr("lab.cli.calibrate_commands.stored_settings", lambda _: settings)
+    monkeypatch.setattr("lab.sizing.corrections.forget_corrections", forget := Mock())
     assert "uses 0.100 cores" in lab("calibrate").text
-    assert size.call_args.args[0] == load_experiment("cascade")
+    measured, cascade = run.call_args.args[0], load_experiment("cascade")
+    assert (measured.workload, measured.shape, measured.faults, forget.called) == (cascade.workload, cascade.shape, [], True)
+    assert "workload.pods" not in measured.user_set

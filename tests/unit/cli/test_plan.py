@@ -5,22 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.adapters.clock import SystemClock
 from lab.backends.kind import dry_run
-from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.faults.table import FAULTS
-from lab.platform import gossip_key, sizing
-from lab.platform.calibrate import Calibration
+from lab.platform import gossip_key
 from tests.command_line import Lab
-
-
-@pytest.fixture(autouse=True)
-def _measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Fake a machine that has a calibration for the workload of `log-burst`."""
-    monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
-    calibration = Calibration(0.124, 0.13, 20.0, SystemClock().utc().isoformat())
-    sizing.save_to_cache(load_experiment("log-burst"), sizing.Sizing(calibration=calibration))
 
 
 def planned(name: str, *changes: str) -> list[str]:
@@ -65,7 +54,8 @@ def test_a_dry_run_writes_nothing_and_needs_no_cluster(lab: Lab, tmp_path: Path,
     assert {path: path.stat().st_mtime_ns for path in tmp_path.rglob("*")} == before
 
 
-def test_caps_that_do_not_fit_are_refused() -> None:
-    with pytest.raises(Refused, match="cap 5 app nodes"):
-        planned("log-burst", "shape.cap_multiple=20", "shape.core_cap_cores=16")
-    assert [line for line in planned("log-burst", "workload.pods=36") if line.startswith("measure the CPU use")]
+def test_the_steps_that_the_experiment_needs_are_printed_in_order() -> None:
+    steps = {name: [line for line in planned(name) if line.startswith("step ")] for name in ("cascade", "log-loss", "small-clusters")}
+    assert steps["cascade"][-1].endswith(": run each app node on one core")
+    assert steps["log-loss"][-1].endswith("and start the pods")
+    assert steps["small-clusters"][0] == "step 1: create the clusters in place of the lab's"

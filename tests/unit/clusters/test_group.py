@@ -15,7 +15,6 @@ from lab.core.errors import Aborted, Refused
 from lab.experiments.clusters import UNSUPPORTED_FIELDS
 from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key, iter_settings
-from lab.platform import caps
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import AnswerWatch
 from lab.workload.locust import LoadSettings
@@ -37,9 +36,10 @@ def docker(monkeypatch):
         docker.created += 1
 
     monkeypatch.setattr(KindCluster, "remove", lambda cluster: docker.clusters.pop(cluster.name))
-    monkeypatch.setattr(ClusterGroup, "_create_members", create)
+    monkeypatch.setattr(ClusterGroup, "_create_in_parallel", create)
     monkeypatch.setattr(ClusterGroup, "_apply_further_manifests", lambda *_: None)
-    monkeypatch.setattr(ClusterGroup, "_start_pods", lambda *_: None)
+    monkeypatch.setattr(ClusterGroup, "start_pods", lambda *_: None)
+    monkeypatch.setattr(ClusterGroup, "pin_app_nodes", lambda *_: None)
     return docker
 
 
@@ -69,21 +69,12 @@ def test_caps_and_load_reach_all_clusters_with_pods(docker, experiment, further_
     assert len(LoadSettings.for_workload(experiment.workload, tmp_path, 0, group.endpoints).further_hosts) == further_hosts
 
 
-def test_only_calibrated_clusters_of_the_same_layout_are_reused(docker):
-    start(docker, SPLIT).mark_pristine(30)
-    start(docker, SPLIT)
-    assert docker.created == 1
-    start(docker, SPLIT).mark_pristine(30)
-    start(docker, LARGE)
-    assert docker.created == 3
-
-
 def test_cleanup_removes_the_first_cluster_too_even_after_a_failed_start(docker, monkeypatch):
     def fail(*_):
         raise Aborted("start the pods", "timed out")
 
     paths.CLUSTER_STAMP.touch()
-    monkeypatch.setattr(ClusterGroup, "_start_pods", fail)
+    monkeypatch.setattr(ClusterGroup, "start_pods", fail)
     with pytest.raises(Aborted):
         start(docker, SPLIT)
     assert not paths.CLUSTER_STAMP.exists()
@@ -94,11 +85,7 @@ def test_cleanup_removes_the_first_cluster_too_even_after_a_failed_start(docker,
     assert docker.clusters
 
 
-def test_further_control_planes_count_for_cpu_and_memory():
-    use = caps.SteadyCpuUse(0.16)
-    assert caps.plan_cpu_caps(use, SPLIT.shape, 6, 2).app_cap_cores == 0.2
-    with pytest.raises(Refused, match=r"needs 2\.10 cores"):
-        caps.plan_cpu_caps(use, SPLIT.shape, 6, 2, clusters=3)
+def test_further_control_planes_count_for_memory():
     assert memory.needed_bytes_for(LARGE) > memory.needed_bytes(30) + memory.GIB
 
 

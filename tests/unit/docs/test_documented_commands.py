@@ -91,7 +91,6 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "manifests").symlink_to(project() / "manifests")
     shutil.copytree(RECORDED_RUN_FOLDER, tmp_path / "runs" / "example")
     histories.store(histories.baseline().history(), tmp_path / "runs" / BASELINE)
-    monkeypatch.setattr("lab.platform.sizing.CACHE_FILE", "of-no-machine.json")  # This machine's calibration could refuse an example.
     monkeypatch.chdir(tmp_path)
     return tmp_path
 

@@ -261,7 +261,7 @@ def test_images_that_the_released_version_pushed_are_pulled_by_their_digest(api,
 
 
 def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_started(api, console, monkeypatch):
-    monkeypatch.setattr(runner.calibrate, "await_idle", lambda *_: None)
+    monkeypatch.setattr(runner.measure, "await_idle", lambda *_: None)
     monkeypatch.setattr(remote.reset, "reset_platform", lambda cluster, kube, progress, pods, overlay: kube.scale("app", pods))
     monkeypatch.setattr(remote.ExistingCluster, "canary", lambda _: ("10.0.0.2", 80))
     experiment = load_experiment("cascade", ["workload.requests_per_s=500"])

@@ -51,12 +51,12 @@ def test_an_invalid_value_is_one_error(override: str) -> None:
     assert len(caught.value.cause.splitlines()) == 1
 
 
-def test_a_new_file_has_the_moved_values_and_only_its_differences_count_as_set(tmp_path: Path) -> None:
+def test_a_new_file_has_the_moved_values_and_only_overrides_count_as_set(tmp_path: Path) -> None:
     mine = tmp_path / "mine.yaml"
     write_new_file(mine, copy_with_overrides(mine, "cascade", ["outage_s=150"]))
     experiment = load_experiment(str(mine), ["shape.pinned=true"])
     assert experiment.faults[0].heal_at_s == 150
-    assert experiment.user_set == {"name", "outage_s", "faults.0.heal_at_s", "shape.pinned"}
+    assert experiment.user_set == {"shape.pinned"}
 
 
 def test_only_overrides_of_a_builtin_count_as_set() -> None:

@@ -16,7 +16,7 @@ from lab.adapters.child_process import ChildProcess
 from lab.core.errors import Unavailable
 from lab.workload import locust
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
-from tests.fakes import eventually, has_ended
+from tests.fakes import assert_even, eventually, has_ended
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -80,6 +80,13 @@ def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, s
     row = rows(tmp_path)[0]
     assert (row["profile"], row["status"], row["error"]) == ("flood", "200", "")
     assert 0 < float(row["at_s"]) < time.monotonic()
+
+
+def test_requests_are_evenly_spaced_beyond_the_first_period(tmp_path, start):
+    start()
+    eventually(lambda: len(rows(tmp_path)) >= 15)
+    eventually(lambda: len(rows(tmp_path)) >= 41)
+    assert_even([float(row["at_s"]) for row in rows(tmp_path)], 0.1)
 
 
 def test_a_host_that_hangs_does_not_take_the_requests_of_a_further_host(tmp_path, server, request):

@@ -14,6 +14,7 @@ from lab.adapters.child_process import ChildProcess
 from lab.core.paths import project
 from lab.workload.in_pods import LoadInPods
 from lab.workload.locust import LoadSettings
+from tests.fakes import assert_even
 
 
 @pytest.fixture
@@ -64,6 +65,7 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
         times = sorted(float(row["at_s"]) for row in csv.DictReader(file) if row["status"] == "200")
     assert 100 < times[0] < 160
     assert times[44] - times[0] > 3  # with each worker at the whole rate it would be 2 s
+    assert_even(times, 0.1)
 
 
 def test_load_program_exits_without_heartbeats():

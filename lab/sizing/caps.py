@@ -1,0 +1,67 @@
+"""Computes the nodes' CPU caps from their use, within the cores of the machine."""
+
+import math
+from dataclasses import dataclass
+
+from lab.core.errors import Refused
+from lab.experiments.experiment import Experiment
+from lab.sizing.measure import CpuUse
+
+RESERVED_CORES = 0.4
+"""The control plane uses 0.2 cores during evictions. The lab and Locust get as much, because probes must not wait for the nodes."""
+FURTHER_CONTROL_PLANE_CORES = 0.1
+"""A further cluster's control plane needs less, because it has only two nodes."""
+CORE_MULTIPLE, CORE_MULTIPLE_MIN = 2.5, 2.0
+"""The core node's cap is the first multiple of its use, or at least the second. With less, Consul is slow without any fault."""
+FEWER_PODS_MARGIN = 0.9
+"""Fewer pods are planned to fill this share of the cores, because a part of a node's use does not depend on its pods."""
+
+
+@dataclass(frozen=True, slots=True)
+class CpuCaps:
+    """Holds the CPU caps of an app node and of the core node, in cores."""
+
+    app_cap_cores: float
+    core_cap_cores: float
+
+
+class DoesNotFit(Refused):
+    """The machine has too few cores for the caps. `fitting_share` is the share of the workload that is expected to fit."""
+
+    fitting_share = 0.0
+
+
+def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
+    """Return the cores that are left for the caps of the app nodes and the core node."""
+    neighbour = experiment.neighbour
+    neighbour_cores = neighbour.cap_cores + FURTHER_CONTROL_PLANE_CORES if neighbour.pods else 0.0
+    return host_cores - RESERVED_CORES - neighbour_cores - (experiment.clusters.count - 1) * FURTHER_CONTROL_PLANE_CORES
+
+
+def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float) -> CpuCaps:
+    """Return the caps for this use.
+
+    Args:
+        use: the nodes' steady use.
+        multiple: the cap of an app node, as a multiple of its use.
+        app_nodes: the number of app nodes.
+        room_cores: the result of `cores_for_caps`.
+        core_cores_min: the lowest cap of the core node.
+
+    Raises:
+        DoesNotFit: the caps need more than `room_cores`.
+    """
+    app_cap_cores = round(multiple * use.app_cores, 4)
+    left_cores = room_cores - app_nodes * app_cap_cores
+    needed_cores = max(core_cores_min, CORE_MULTIPLE_MIN * use.core_cores)
+    if round(left_cores - needed_cores, 6) >= 0:
+        return CpuCaps(app_cap_cores, round(min(left_cores, max(needed_cores, CORE_MULTIPLE * use.core_cores)), 3))
+    smaller = math.floor(round(10 * (room_cores - needed_cores) / (app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
+    total_cores = app_nodes * app_cap_cores + needed_cores
+    error = DoesNotFit(
+        f"cap {app_nodes} app nodes at {app_cap_cores:.3f} cores and the core node at {needed_cores:.3f}",
+        f"this needs {total_cores:.2f} cores, but the control plane and the lab leave only {room_cores:.2f}",
+        "use fewer pods, --set workload.pods=N" + (f", or a smaller multiple, --set shape.cap_multiple={smaller:g}" if smaller > 1 else ""),
+    )
+    error.fitting_share = FEWER_PODS_MARGIN * room_cores / total_cores
+    raise error

@@ -1,0 +1,101 @@
+"""Changes an experiment for a machine that is too slow or too fast for it.
+
+A correction is found once for a machine and workload, and then stored, so that all later runs there have the same conditions.
+"""
+
+import json
+import math
+from collections.abc import Mapping
+
+from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
+
+from lab.core import paths
+from lab.core.files import write_atomically
+from lab.experiments.experiment import Experiment, Shape
+from lab.experiments.load import load_experiment
+from lab.experiments.traits import calibration_key
+
+CACHE_FILE = "corrections.json"
+PODS, REQUESTS = "workload.pods", "workload.requests_per_s"
+CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
+STARVATION_STEPS = ((CAP_PERIOD, 0.75), (HOUSEKEEPING, 2.0), (CAP_PERIOD, 1.0), (HOUSEKEEPING, 1.0))
+"""These are tried in order while kubelet and runtime keep too much CPU on a full node. The kernel favours the kubelet once in each period,
+and allows periods of at most 1 s. More frequent housekeeping gives the kubelet the periodic work of a node with more pods."""
+
+
+class Corrections(BaseModel):
+    """Holds the new values by field, such as `shape.cap_period_s`, and a sentence for each change.
+
+    `starvation_checked` says that no further `STARVATION_STEPS` are to be tried.
+    """
+
+    model_config = ConfigDict(frozen=True)
+
+    values: dict[str, int | float] = {}
+    reasons: tuple[str, ...] = ()
+    starvation_checked: bool = False
+
+    def apply(self, experiment: Experiment) -> Experiment:
+        """Return the experiment with those values that the lab may change in it."""
+        for path, value in self.values.items():
+            if may_correct(experiment, path):
+                group, field = path.split(".")
+                experiment = experiment.model_copy(update={group: getattr(experiment, group).model_copy(update={field: value})})
+        return experiment
+
+    def extended(self, values: Mapping[str, float], reason: str) -> "Corrections":
+        """Return a copy with one more change."""
+        return self.model_copy(update={"values": {**self.values, **values}, "reasons": (*self.reasons, reason)})
+
+
+def reference_shape() -> Shape:
+    """Return the shape of `cascade`, for which the corrections are made."""
+    return load_experiment("cascade").shape
+
+
+def may_correct(experiment: Experiment, path: str) -> bool:
+    """Return whether the lab may change this field.
+
+    Only pinned nodes starve their kubelets by weight. A value from `--set`, or a shape that differs from `cascade`, is what the user tests.
+    """
+    group, field = path.split(".")
+    if not (experiment.shape.adapt and experiment.shape.pinned) or path in experiment.user_set:
+        return False
+    if group == "shape":
+        return bool(getattr(experiment.shape, field) == getattr(reference_shape(), field))
+    return PODS not in experiment.user_set and all(fault.name != "churn-pods" for fault in experiment.faults)
+
+
+def with_fewer_pods(known: Corrections, experiment: Experiment, app_nodes: int, fitting_share: float) -> Corrections | None:
+    """Add fewer pods with the same load each, or return None if the experiment has to keep its pods or has only one for each node."""
+    workload = known.apply(experiment).workload
+    pods = app_nodes * math.floor(min(fitting_share * workload.pods / app_nodes + 0.5, workload.pods / app_nodes - 1))
+    if pods < app_nodes or not may_correct(experiment, PODS):
+        return None
+    fewer = {PODS: pods, REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}
+    return Corrections().extended(fewer, f"{pods} pods run instead of {experiment.workload.pods}, because more need too many cores")
+
+
+def load_corrections(machine: str, experiment: Experiment) -> Corrections:
+    """Return what was stored for this machine and the experiment's workload."""
+    return _read_cache().get(f"{machine} {calibration_key(experiment)}", Corrections())
+
+
+def save_corrections(machine: str, experiment: Experiment, corrections: Corrections) -> None:
+    """Store the corrections for later runs of the experiment's workload on this machine."""
+    stored = {**_read_cache(), f"{machine} {calibration_key(experiment)}": corrections}
+    paths.cache().mkdir(parents=True, exist_ok=True)
+    write_atomically(paths.cache() / CACHE_FILE, json.dumps({key: value.model_dump() for key, value in stored.items()}, indent=1))
+
+
+def forget_corrections() -> None:
+    """Make the next runs find their corrections again."""
+    (paths.cache() / CACHE_FILE).unlink(missing_ok=True)
+
+
+def _read_cache() -> dict[str, Corrections]:
+    """Treat a missing or damaged cache as empty, because everything in it can be measured again."""
+    try:
+        return TypeAdapter(dict[str, Corrections]).validate_json((paths.cache() / CACHE_FILE).read_bytes())
+    except (OSError, ValidationError):
+        return {}

@@ -1,0 +1,182 @@
+"""Adjusts the nodes' caps under the run's own load until they are the multiple of their use that the experiment asks for."""
+
+import math
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, replace
+from typing import Any
+
+from lab.checkers.trust import CORE_THROTTLED_SHARE_MAX, SYSTEM_CPU_SHARE_MAX
+from lab.core.errors import Aborted
+from lab.core.progress import Progress, Step
+from lab.experiments.experiment import Experiment, Shape
+from lab.platform.cluster import ManagedCluster
+from lab.sizing import check, corrections
+from lab.sizing.caps import CpuCaps, cores_for_caps, plan_caps
+from lab.sizing.corrections import Corrections
+from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
+
+MULTIPLE_TOLERANCE = 0.05
+"""The achieved multiple may differ from the one asked for by this share of it."""
+CORE_CAP_STEP = 1.25
+"""A core node that is throttled too often gets this much more."""
+WARM_UP_WINDOWS_MIN, WARM_UP_WINDOWS_MAX = 2, 6
+ADJUST_TIMEOUT_S = 180.0
+"""After the warm-up, the caps are adjusted for at most this long. A slowly falling use needs three adjustments of 20 s."""
+SIZING_S_MAX = 420.0
+"""Warm-up, corrections and adjustments together lengthen the steady phase by at most this time."""
+
+
+class SizingMissed(Aborted):
+    """The nodes' use did not stay steady enough for the multiple that was asked for. No fault was injected."""
+
+
+@dataclass(slots=True)
+class SizingLoop:
+    """Sizes the nodes of one run. The caller keeps the pods and the load running.
+
+    Args:
+        cluster: the nodes, with their weights and pinning, and without caps.
+        requested: the experiment before any correction.
+        corrections: what is known about this machine. `run` adds what it finds.
+        host_cores: the cores of the machine.
+        wait: waits, and raises if the run must stop.
+        record: writes the fields of a `sizing` event.
+    """
+
+    cluster: ManagedCluster
+    requested: Experiment
+    corrections: Corrections
+    host_cores: int
+    wait: Wait
+    record: Callable[..., object]
+    _core_cores_min: float = 0.0
+
+    @property
+    def shape(self) -> Shape:
+        """Return the corrected shape."""
+        return self.corrections.apply(self.requested).shape
+
+    def run(self, progress: Progress, fixed: CpuCaps | None = None) -> dict[str, Any]:
+        """Return the settings for the history, once the nodes have been steady for `steady_s` under unchanged caps.
+
+        With `fixed` caps, the multiple is only measured.
+
+        Raises:
+            DoesNotFit: the machine has too few cores.
+            SizingMissed: the multiple or a healthy core node could not be had within `ADJUST_TIMEOUT_S`.
+            Aborted: a node does not have the limits that were set.
+        """
+        if not corrections.may_correct(self.requested, corrections.CORE_CAP):  # On a fast CPU a minimum makes blocking queries too cheap.
+            self._core_cores_min = self.shape.core_cap_cores
+        with progress.step("Measuring the nodes' CPU use after their warm-up", WARM_UP_WINDOWS_MAX * WINDOW_S) as step:
+            use = self._warm_up()
+            step.set_detail(f"{use.app_cores:.3f} cores on an app node, {use.core_cores:.3f} on the core node")
+        caps = fixed or self._plan(use)
+        machine_check: dict[str, Any] = {}
+        if self.shape.pinned:
+            with progress.step("Measuring the CPU that kubelet and runtime keep on a full node") as step:
+                machine_check["system_cpu_share"] = share = self._check_starvation(use, caps, may_correct=fixed is None)
+                step.set_detail(f"{share:.0%} of their normal use")
+        with progress.step("Sizing the nodes", ADJUST_TIMEOUT_S + self.requested.steady_s) as step:
+            caps, use = self._converge(step, caps, use, adjust=fixed is None)
+        return {
+            "caps": asdict(caps),
+            "sizing": {**self._figures(caps, use), "fixed": fixed is not None},
+            "machine_check": {**machine_check, "nodes": check.read_back(self.cluster, caps, self.shape)},
+            "corrections": self.corrections.values,
+            "correction_reasons": list(self.corrections.reasons),
+        }
+
+    def _warm_up(self) -> CpuUse:
+        windows: list[CpuUse] = []
+        while len(windows) < WARM_UP_WINDOWS_MAX and not (len(windows) >= WARM_UP_WINDOWS_MIN and is_level(*windows[-2:])):
+            windows.append(measure_window(self.cluster, self.wait))
+        return windows[-1]
+
+    def _check_starvation(self, use: CpuUse, caps: CpuCaps, *, may_correct: bool) -> float:
+        """Return the share of their normal CPU that kubelet and runtime keep on a full node, after correcting a share that is too high.
+
+        Only a run with the shape of `cascade` finds corrections. In any other, they would undo the change that the user is testing.
+        """
+        reference = corrections.reference_shape()
+        is_reference = (self.shape.cap_multiple, self.shape.pods_weight) == (reference.cap_multiple, reference.pods_weight)
+        may_correct &= is_reference and all(corrections.may_correct(self.requested, path) for path, _ in corrections.STARVATION_STEPS)
+        known, changes = self.corrections, dict[str, float]()
+        check.apply_caps(self.cluster, caps, self.shape)
+        first = share = check.measure_system_cpu_share(self.cluster, self.wait, use.system_cores)
+        if not may_correct or known.starvation_checked:
+            return share
+        for path, value in corrections.STARVATION_STEPS:
+            if share <= SYSTEM_CPU_SHARE_MAX:
+                break
+            changes[path] = value
+            self.corrections = known.extended(changes, "")
+            if path == corrections.HOUSEKEEPING:
+                self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, 0.0))
+                self.cluster.set_housekeeping(value)
+                use = self._warm_up()
+            check.apply_caps(self.cluster, self._plan(use), self.shape)
+            share = check.measure_system_cpu_share(self.cluster, self.wait, use.system_cores)
+        settings = " and ".join(f"{path}={value:g}" for path, value in changes.items())
+        reason = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU; with {settings} they keep {share:.0%}"
+        self.corrections = (known.extended(changes, reason) if changes else known).model_copy(update={"starvation_checked": True})
+        return share
+
+    def _converge(self, step: Step, caps: CpuCaps, use: CpuUse, *, adjust: bool) -> tuple[CpuCaps, CpuUse]:
+        """Return the final caps, and the use during the last `steady_s` under them."""
+        steady_windows = math.ceil(self.requested.steady_s / WINDOW_S)
+        deadline_s, seen = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S, list[float]()
+        windows = list[CpuUse]()
+        self._set_caps(caps, use)
+        while True:
+            windows = [*windows, measure_window(self.cluster, self.wait)][-max(2, steady_windows) :]
+            seen.append(windows[-1].app_cores)
+            use = mean_use(windows)
+            step.set_detail(
+                f"the cap of {caps.app_cap_cores:.3f} cores is {caps.app_cap_cores / use.app_cores:.2f} times the use; "
+                f"the core node is throttled in {use.core_throttled_share:.0%} of its periods"
+            )
+            problem = self._describe_miss(caps, use) if adjust else None
+            is_steady = not adjust or is_level(windows[0], windows[-1])
+            if not problem and is_steady and len(windows) >= steady_windows:
+                return caps, use
+            if (problem or not is_steady) and self.cluster.clock.now_s() > deadline_s + (0 if problem else self.requested.steady_s):
+                raise SizingMissed(
+                    f"size the nodes within {ADJUST_TIMEOUT_S:g} s",
+                    f"{problem or 'the use keeps changing'}; in windows of {WINDOW_S:g} s, an app node used "
+                    f"{', '.join(f'{cores:.3f}' for cores in seen)} cores",
+                    "stop other work on this machine, and run it again",
+                )
+            if problem and len(windows) >= 2:
+                if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX:
+                    self._core_cores_min = CORE_CAP_STEP * caps.core_cap_cores
+                caps = self._plan(replace(use, app_cores=mean_use(windows[-2:]).app_cores))
+                self._set_caps(caps, use)
+                windows.clear()
+
+    def _describe_miss(self, caps: CpuCaps, use: CpuUse) -> str | None:
+        multiple, asked = caps.app_cap_cores / use.app_cores, self.shape.cap_multiple
+        if abs(multiple / asked - 1) > MULTIPLE_TOLERANCE:
+            return f"the app nodes' cap is {multiple:.2f} times their use instead of {asked:g} times"
+        if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX:
+            return f"the core node is throttled in {use.core_throttled_share:.0%} of its periods"
+        return None
+
+    def _plan(self, use: CpuUse) -> CpuCaps:
+        room_cores = cores_for_caps(self.requested, self.host_cores)
+        return plan_caps(use, self.shape.cap_multiple, len(self.cluster.app_nodes), room_cores, self._core_cores_min)
+
+    def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:
+        """Set the caps, and record them with the use that led to them."""
+        check.apply_caps(self.cluster, caps, self.shape)
+        self.record(**self._figures(caps, use))
+
+    def _figures(self, caps: CpuCaps, use: CpuUse) -> dict[str, float]:
+        return {
+            **asdict(caps),
+            "app_use_cores": round(use.app_cores, 4),
+            "core_use_cores": round(use.core_cores, 4),
+            "asked_multiple": self.shape.cap_multiple,
+            "achieved_multiple": round(caps.app_cap_cores / use.app_cores, 3),
+            "core_throttled_share": round(use.core_throttled_share, 3),
+        }

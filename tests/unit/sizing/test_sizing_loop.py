@@ -1,0 +1,251 @@
+"""Tests how a run on kind sizes, limits and checks its nodes, against a model of their cgroups."""
+
+import math
+from collections import defaultdict
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from lab.backends.kind import prepare
+from lab.backends.kind.world import KindWorld
+from lab.core.errors import Aborted
+from lab.experiments.load import EXPERIMENTS, load_experiment
+from lab.platform.weights import CPU_WEIGHTS
+from lab.sizing import corrections, measure
+from lab.sizing.caps import DoesNotFit
+from lab.sizing.loop import SIZING_S_MAX, SizingMissed
+from lab.sizing.record import Sizing
+from tests.fake_engine import FakeAgent, FakeDocker, clusters
+from tests.fakes import FakeClock, FakeProgress
+
+APP, CORE = "cascade-lab-worker2", "cascade-lab-worker"
+RELEASED_RUN = Path(__file__).parents[3] / "lab" / "example"
+
+
+class Machine(FakeDocker):
+    """Models an engine with systemd's driver: an update rounds the cap up to 0.01 core, and undoes a pinning that it does not know of.
+
+    The pods' use is multiplied by `load(seconds since the start)`. On a full node the system services get their weight's share and
+    `BONUS_S` in each period, however fast the CPU is. The core node is throttled unless its cap is `core_bursts` times its use.
+    """
+
+    BONUS_S = 0.001
+
+    def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2):
+        super().__init__("cascade-lab")
+        self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 25, 10
+        self.limits, self.pinned, self.full, self.lines = {}, {}, set(), []
+        self.clock = FakeClock()
+        self.started_s = self.clock.now_s()
+        self.counters = defaultdict(lambda: np.zeros(4))
+        self.node_agent = FakeAgent(
+            cpu=self._cpu,
+            cpu_settings=self._settings,
+            cpu_weights=dict.fromkeys(CPU_WEIGHTS, 100),
+            write_cap=lambda node, cap_cores, period_s: self.limits.update({node[3:]: (cap_cores, period_s)}),
+            pin=lambda node, number: self.pinned.update({node[3:]: number is not None}),
+            start_loop=lambda nodes, **_: self.full.update(node[3:] for node in nodes),
+            end_loop=lambda **_: self.full.clear(),
+            run=self._run,
+        )
+
+    @property
+    def elapsed_s(self):
+        return self.clock.now_s() - self.started_s
+
+    def cap(self, name, cores, period_s=0.1):
+        self.limits[name] = (math.ceil(cores * 100) / 100, period_s)
+        self.pinned[name] = self.cpus.get(name) == "0"
+
+    def demand(self):
+        """Return the cores that the system services and the pods of an app node want now."""
+        return (0.03 + 0.06 / self.housekeeping_s) / self.speed, 0.084 * self.pods / 25 / self.speed * self.load(self.elapsed_s)
+
+    def wait(self, seconds):
+        for _ in range(round(seconds)):
+            system, pods = self.demand()
+            cap_cores, period_s = self.limits.get(APP, (0, 0.1))
+            if self.full:
+                system, pods = min(system, cap_cores / 48 + self.BONUS_S / period_s), cap_cores
+            self.counters["app"] += [min(system + pods, cap_cores or 2), min(pods, (cap_cores or 2) - system), 2, 0]
+            core = 0.2 / self.speed * self.pods / 25
+            self.counters["core"] += [core, core, 10, 5 * (0 < self.limits.get(CORE, (0,))[0] < self.core_bursts * core)]
+            self.clock.sleep(1)
+
+    def _run(self, argv, **_):
+        if "--housekeeping-interval=" in (script := argv[-1].split("KUBELET_EXTRA_ARGS")[-1]):
+            self.housekeeping_s = float(script.split("interval=")[1].split("s")[0])
+        flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]
+        return [0, "\0".join(["kube-controller-manager", *flags]) if "cmdline" in script else ""]
+
+    def _settings(self, node):
+        cap_cores, period_s = self.limits.get(node[3:], (0, 0.1))
+        return {"cap_cores": cap_cores, "period_s": period_s, "cpus": [0] if self.pinned.get(node[3:]) else [0, 1], "machine_cpus": [0, 1]}
+
+    def _cpu(self, node):
+        used_s, pods_s, periods, throttled = map(float, self.counters["core" if node[3:] == CORE else "app"])
+        return {"used_s": used_s, "periods": int(periods), "throttled_periods": int(throttled), "pods_used_s": pods_s}
+
+
+@pytest.fixture
+def start(monkeypatch, tmp_path):
+    """Return a function that takes a run on a machine to the end of its sizing, with fewer pods if the first attempt asks for that."""
+    monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
+    monkeypatch.setattr(prepare, "build_images", lambda *_: None)
+    monkeypatch.setattr(prepare, "STEPS", [step for step in prepare.STEPS if "CPU weights" in step.title or "one core" in step.title])
+
+    def start(machine, *settings, name="cascade", given=None):
+        console = FakeProgress()
+        console.line = lambda *lines: machine.lines.extend(lines)
+        world = KindWorld(console, load_experiment(name, settings), clusters(machine, machine.node_agent, machine.clock), given)
+        world.experiment, world.events = world.prepare_machine(), []
+        machine.pods, machine.housekeeping_s = world.experiment.workload.pods, world.experiment.shape.kubelet_housekeeping_s
+        machine.limits.clear()
+        world.reset(machine.pods)
+        try:
+            world.size_nodes(machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
+        except DoesNotFit as error:
+            if not world.lower_pods(error):
+                raise
+            return start(machine, *settings, name=name)
+        world.settings = world.facts()["settings"]
+        return world
+
+    return start
+
+
+def test_a_steady_machine_is_not_corrected_and_gets_exact_caps_at_once(start):
+    world = start(machine := Machine())
+    assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
+    check = world.settings["machine_check"]
+    assert check["nodes"][APP] == {"cap_cores": 0.15, "period_s": 0.5, "cpus": (0,)}
+    assert check["system_cpu_share"] == pytest.approx(0.142, abs=0.001)
+    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (1.25, 0.5)
+    assert (machine.full, machine.elapsed_s) == (set(), 61)
+
+
+@pytest.mark.parametrize("excess", [0.5, -0.3])
+@pytest.mark.parametrize("decay_s", [20, 40, 60])
+@pytest.mark.parametrize("seed", range(3))
+def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, excess, decay_s, seed):
+    noise = 1 + 0.05 * np.random.default_rng(seed).standard_normal(100)
+    machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
+    world = start(machine)
+    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.25, rel=0.05)
+    assert machine.elapsed_s - world.events[-1][0] >= 30, "the caps were unchanged for steady_s"
+    machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
+    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.25, rel=0.1)
+
+
+def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
+    machine = Machine(load=lambda at_s: 0.6 if at_s // 30 % 2 else 1.3)
+    with pytest.raises(SizingMissed, match=r"an app node used 0\.\d+, 0\.\d+"):
+        start(machine)
+    assert machine.elapsed_s < SIZING_S_MAX
+
+
+def test_a_throttled_core_node_gets_more_cpu(start):
+    sizing = start(Machine(core_bursts=3)).settings["sizing"]
+    assert (sizing["core_cap_cores"], sizing["core_throttled_share"]) == (0.625, 0)
+
+
+def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
+    world = start(machine := Machine(speed=5))
+    assert world.settings["corrections"] == {"shape.cap_period_s": 0.75, "shape.kubelet_housekeeping_s": 2}
+    assert world.settings["machine_check"]["system_cpu_share"] <= 0.2
+    assert (machine.limits[APP], machine.limits[CORE]) == ((0.036, 0.75), (0.1, 0.1)), "the engine rounds 0.036 up to 0.04"
+    assert "kept 36% of their normal CPU; with shape.cap_period_s=0.75 and shape.kubelet_housekeeping_s=2" in machine.lines[0]
+
+
+@pytest.mark.parametrize(("first", "later"), [(1, 5), (5, 1)])
+def test_later_runs_keep_the_corrections_whatever_they_measure(start, first, later):
+    machine = Machine(speed=first)
+    found = start(machine).settings["corrections"]
+    machine.speed = later
+    assert start(machine, name="baseline").settings["corrections"] == found
+    corrections.forget_corrections()
+    assert start(machine).settings["corrections"] != found
+
+
+@pytest.mark.parametrize("setting", ["shape.cap_period_s=0.1", "shape.adapt=false", "shape.pods_weight=50"])
+def test_a_users_shape_causes_no_correction(start, setting):
+    world = start(machine := Machine(speed=5), setting)
+    assert world.settings["corrections"] == {}
+    assert machine.lines[0].startswith("warning: this run will probably lose no node, because kubelet and runtime keep")
+
+
+def test_a_value_of_the_user_is_kept_on_a_fast_machine(start):
+    start(machine := Machine(speed=5))
+    assert start(machine, "shape.cap_period_s=0.5").experiment.shape.cap_period_s == 0.5
+    assert "Not adapted, because you set it: shape.cap_period_s." in machine.lines
+
+
+@pytest.mark.parametrize("name", EXPERIMENTS)
+def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
+    (copy := tmp_path / "mine.yaml").write_text(EXPERIMENTS[name].read_text())
+    known = corrections.Corrections(values={corrections.PODS: 15, corrections.CAP_PERIOD: 0.75, corrections.HOUSEKEEPING: 2})
+    assert known.apply(load_experiment(str(copy))) == known.apply(load_experiment(name))
+
+
+def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_that(start):
+    workload = start(machine := Machine(speed=0.55)).experiment.workload
+    assert (workload.pods, workload.requests_per_s) == (15, 6)
+    before_s = machine.elapsed_s
+    assert start(machine, name="baseline").experiment.workload == workload
+    assert machine.elapsed_s - before_s == 61
+
+
+def test_a_slow_machine_refuses_the_pods_that_the_user_asked_for(start):
+    with pytest.raises(DoesNotFit, match=r"leave only 1\.60"):
+        start(Machine(speed=0.55), "workload.pods=25")
+
+
+def test_given_caps_stay_and_their_multiple_is_measured(start):
+    given = Sizing.of_run(RELEASED_RUN)
+    sizing = start(Machine(speed=2), given=given).settings["sizing"]
+    assert (sizing["app_cap_cores"], sizing["core_cap_cores"], sizing["fixed"]) == (
+        given.caps.app_cap_cores,
+        given.caps.core_cap_cores,
+        True,
+    )
+    assert sizing["achieved_multiple"] == pytest.approx(given.caps.app_cap_cores / 0.06, abs=0.001)
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda machine: machine.pinned.pop(APP), "is not pinned: it may use 2 cores"),
+        (lambda machine: machine.cap(APP, 0.151, 0.5), "a CPU cap of 0.160 cores instead of 0.15"),
+        (lambda machine: machine.cap(APP, 0.15, 0.1), "a cap period of 0.1 s instead of 0.5 s"),
+        (lambda machine: machine.cap(CORE, 0), "has no CPU cap"),
+    ],
+)
+def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, said):
+    world = start(machine := Machine())
+    world.verify_setup()
+    change(machine)
+    with pytest.raises(Aborted, match=said):
+        world.verify_setup()
+
+
+def test_the_undo_of_the_fill_is_registered_before_it_starts(start):
+    start(machine := Machine())
+    sent = [command for command, _ in machine.node_agent.asked if command.endswith(("_undo", "_loop"))]
+    assert sent[:4] == ["register_undo", "start_loop", "end_loop", "clear_undo"]
+
+
+def test_the_eviction_flags_are_stored_with_the_run(start):
+    assert start(Machine(), name="domino").settings["controller_manager"]["node-eviction-rate"] == 5
+
+
+def test_a_damaged_cache_is_measured_again(start, tmp_path):
+    (tmp_path / corrections.CACHE_FILE).write_text('{"pods=25": {"val')
+    assert start(Machine(speed=5)).settings["corrections"]
+
+
+def test_await_idle_waits_until_the_use_no_longer_falls(monkeypatch):
+    uses = iter([1.0, 0.5, 0.3, 0.29, 0.29])
+    monkeypatch.setattr(measure, "measure_window", lambda *_: measure.CpuUse(next(uses)))
+    measure.await_idle(clusters(FakeDocker(), clock=FakeClock())[0], FakeProgress())
+    assert list(uses) == [0.29]
