@@ -252,7 +252,7 @@ def _delete_objects(cluster: Target, kube: Kube, names: Sequence[ObjectName]) ->
         if _LISTENERS_SECRET in names:
             kube.delete_pods(_KAFKA_PODS)
 
-    for check in (lambda: delete(namespaces=False), delete_pods, restart_kafka, lambda: delete(namespaces=True)):
+    for check in (lambda: delete(namespaces=False), delete_pods, lambda: delete(namespaces=True), restart_kafka):
         if problem := _poll(cluster, check, REMOVAL_TIMEOUT_S):
             raise TimedOut(f"after {REMOVAL_TIMEOUT_S:.0f} s", problem)
 

@@ -37,7 +37,7 @@ def nothing_delivered_error(kube: Kube, deployment: Deployment, arrivals: LineAr
         f"none arrived in {', '.join(deployment.topics)} within {waited_s:.0f} s{filters}; "
         f"its log ends with:\n{log_tail(kube, deployment)}",
         "check that it reads and keeps the logs of the pods app-* in the namespace lab, and that its client supports Kafka 4 "
-        "(Filebeat before 9 needs `version: 2.1.0`)",
+        "(Filebeat before 9 needs `version: 2.1.0`; SCRAM needs librdkafka 2.6.1 or later)",
     )
 
 
