@@ -39,6 +39,7 @@ class PlannedShipper(_Stored):
     filters: tuple[str, ...] = ()
     substitutions: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
     classic_syntax: bool = False
     applied_fixes: tuple[str, ...] = ()
 

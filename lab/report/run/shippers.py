@@ -15,6 +15,7 @@ DEPLOYMENT_NOTE_HEADINGS = {
     "substitutions": "The lab supplied or changed",
     "left_out": "The lab left out",
     "filters": "The config drops lines on purpose",
+    "warnings": "Warnings",
 }
 
 

@@ -230,8 +230,8 @@ var lab = (() => {
       series: [{}, ...panel.lines.map(seriesOf(panel, scale))],
       bands: areas(panel),
       hooks: {
-        drawClear: [shade, (plot) => drawMarks(plot, panel.marks ?? [])],
-        draw: panel.bound ? [(plot) => drawBound(plot, panel.bound)] : [],
+        drawClear: [shade],
+        draw: [(plot) => drawMarks(plot, panel.marks ?? []), (plot) => panel.bound && drawBound(plot, panel.bound)],
         setSelect: [selected],
         setCursor: [(plot) => { if (plot.over.matches(":hover")) showAt(plot.cursor.left >= 0 ? plot.posToVal(plot.cursor.left, "x") : null); }],
       },

@@ -17,7 +17,8 @@ _SETTING = re.compile(r"""^[ -]*([\w.-]+)(?:: +|\()([^\s{(][^\n()]*?)\)?$""", re
 """This matches a line with a key and a plain value, as `key: value` or `key(value)`."""
 _CHART_VOLUME = """\
 extraVolumes:
-  - {{name: state, hostPath: {{path: {folder}, type: DirectoryOrCreate}}}}
+  - name: state
+    hostPath: {{path: {folder}, type: DirectoryOrCreate}}
 extraVolumeMounts:
   - {{name: state, mountPath: {folder}}}
 """

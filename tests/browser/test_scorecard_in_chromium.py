@@ -1,0 +1,92 @@
+"""Opens the report and the live page of a shipper test, and the live page of an experiment with shippers, in Chromium."""
+
+import threading
+from contextlib import closing, contextmanager
+
+import pytest
+
+from lab.adapters.site import LocalSite, listen
+from lab.backends.scorecard import judge_folder, write_files
+from lab.report.serve.routes import ReportSite
+from lab.report.serve.run_index import RunIndex
+from tests import histories
+from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page
+from tests.browser.test_live_page_in_chromium import MAIN_TEXT, SteppedClock
+from tests.shipper_tests import FLUENT_BIT, outcome, store
+
+pytestmark = NEEDS_CHROMIUM
+SHIPPERS = (FLUENT_BIT, FLUENT_BIT.model_copy(update={"name": "<img src=x onerror=alert(1)>", "program": "otel-collector"}))
+OUTCOMES = {
+    "outage": [outcome(lost=200), outcome(duplicates=40)],
+    "backlog": [outcome(lost=3), outcome(happened=False)],
+    "topic-recreated": [outcome(), outcome(never_arrived=700, stuck=True)],
+}
+FAULT_IS_SHADED = """() => {
+  const { plot } = lab.charts[0];
+  const row = plot.ctx.getImageData(0, plot.valToPos(110, "y", true), plot.ctx.canvas.width, 1).data;
+  const alpha = (at) => row[4 * Math.round(plot.valToPos(at, "x", true)) + 3];
+  return alpha(35) > alpha(17);
+}"""
+
+
+@pytest.fixture
+def folder(tmp_path):
+    stored = store(tmp_path / "run", OUTCOMES, shippers=SHIPPERS, accepted=["backlog"])
+    write_files(judge_folder(stored))
+    return stored
+
+
+@contextmanager
+def replay(browser, folder):
+    clock = SteppedClock()
+    with closing(LocalSite(ReportSite(RunIndex(folder.parent, clock)).answer, listen(0))) as site:
+        threading.Thread(target=site.serve).start()
+        with open_page(browser, f"{site.address}runs/{folder.name}/replay?speed=1") as page:
+            yield page, clock
+
+
+@pytest.mark.parametrize("view", VIEWS)
+def test_report_shows_the_scorecard_the_advice_and_a_chart_for_each_scenario(browser, folder, view):
+    with open_page(browser, (folder / "report.html").as_uri(), view) as page:
+        states = page.locator("#scorecard td").evaluate_all("cells => cells.map((cell) => cell.className)")
+        assert states == ["failed", "passed", "accepted", "unknown", "passed", "failed"]
+        assert "rdkafka.message.timeout.ms 0" in page.locator(".fix pre").first.inner_text()
+        assert page.locator(".chart canvas").count() == 3
+        assert page.evaluate("lab.charts[0].panel.lines.map((line) => line.y.at(-1))") == [800, 1000, 1000]
+        assert page.evaluate(FAULT_IS_SHADED)
+        page.get_by_role("button", name="round 2").click()
+        assert page.evaluate("lab.view()") == [100, 200]
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+        assert (page.console_messages, page.locator("img").count(), accessibility_violations(page)) == ([], 0, [])
+
+
+def test_live_page_follows_the_test_and_ends_as_the_report(browser, folder):
+    with replay(browser, folder) as (page, clock):
+        clock.advance(41)
+        page.locator("#scorecard .running", has_text="250 of 500 arrived").first.wait_for()
+        assert "Kafka away" in page.locator("#progress").inner_text()
+        assert page.locator("#scorecard .waiting").count() == 4
+        assert page.evaluate(FAULT_IS_SHADED)
+        clock.advance(40)
+        page.wait_for_function("() => lab.charts[0].panel.lines[2].x.at(-1) === 80")
+        assert "Kafka away" not in page.locator("#progress").inner_text()
+        clock.advance(40)
+        page.locator("#scorecard .failed").wait_for()
+        assert accessibility_violations(page) == []
+        clock.advance(200)
+        page.locator(".advice").first.wait_for()
+        assert page.console_messages == []
+        with open_page(browser, (folder / "report.html").as_uri()) as stored:
+            page.wait_for_function("() => document.querySelectorAll('.chart canvas').length === 3")
+            assert page.evaluate(MAIN_TEXT) == stored.evaluate(MAIN_TEXT)
+
+
+def test_live_page_of_an_experiment_shows_its_shippers(browser, tmp_path):
+    story = histories.cascade()
+    story.series("shipper_undelivered_lines", "filebeat", lambda at_s: 7 if at_s < histories.OUTAGE else 4500)
+    with replay(browser, histories.store(story.history(), tmp_path / "run")) as (page, clock):
+        clock.advance(20)
+        page.locator("#live-shippers li", has_text="7 lines").wait_for()
+        clock.advance(55)
+        page.locator("#live-shippers li", has_text="4,500 lines").wait_for()
+        assert (page.locator("#live-shippers b").inner_text(), page.console_messages) == ("filebeat", [])
