@@ -68,6 +68,7 @@ nav:
       - Which Docker: reference/engines.md
       - Longest outage: reference/edge.md
       - reference/verdict.md
+      - reference/sizing.md
       - reference/queries.md
       - reference/existing-cluster.md
       - reference/files.md
