@@ -5,7 +5,6 @@ exit code of the command line in `exit_code`.
 """
 
 import json
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
@@ -15,16 +14,14 @@ from typing import TYPE_CHECKING, Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.backends import dispatch, judging
-from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends import judging
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command
-from lab.experiments.experiment import Experiment
-from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
 from lab.live.console import terminal
+from lab.studies.single_run import RunRequest
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -135,6 +132,7 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
     world: Literal["kind", "sim"] = "kind",
     settings: Mapping[str, Any] | None = None,
     components: Sequence[str | Path] = (),
+    fixes: Sequence[str | Path] = (),
     out: str | Path | None = None,
     context: str | None = None,
     kubeconfig: str | Path | None = None,
@@ -148,6 +146,7 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
         world: kind runs it on containers, and starts the lab if needed; sim simulates it.
         settings: fields and their values, such as `{"workload.pods": 20}`.
         components: folders of your own kustomize components, applied to the lab's manifests.
+        fixes: names of built-in fixes or folders of components, as for `--fix`. The platform is then expected to hold.
         out: folder of the run; default: runs/UTC-NAME.
         context: runs it on the existing cluster of this kubeconfig context. The plan is printed, and no confirmation is asked for.
         kubeconfig: the kubeconfig file with that context; default: as for kubectl.
@@ -159,18 +158,9 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
         KeyboardInterrupt: Ctrl-C; all faults are healed first.
     """
     return execute_run_request(
-        validate_run_request(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret)), out
+        validate_run_request(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret), fixes),
+        out,
     )
-
-
-@dataclass(frozen=True, slots=True)
-class RunRequest:
-    """Holds the validated arguments of a run, and the command that repeats it."""
-
-    experiment: Experiment
-    world: str
-    command: str
-    target: "RemoteTarget | None"
 
 
 def remote_target(
@@ -193,7 +183,12 @@ def remote_target(
 
 
 def validate_run_request(
-    experiment: str | Path, world: str, settings: Mapping[str, Any] | None, components: Sequence[str | Path], target: "RemoteTarget | None"
+    experiment: str | Path,
+    world: str,
+    settings: Mapping[str, Any] | None,
+    components: Sequence[str | Path],
+    target: "RemoteTarget | None",
+    fixes: Sequence[str | Path] = (),
 ) -> RunRequest:
     """Check the arguments of `run` as strictly as the command line checks its own, without starting anything.
 
@@ -204,13 +199,13 @@ def validate_run_request(
         raise Refused(f"run {experiment}", f"settings is {settings!r:.60}; allowed: fields with values", 'settings={"workload.pods": 20}')
     wanted = dict(settings or {})
     if components:
-        wanted["components"] = [str(folder) for folder in ([components] if isinstance(components, str | Path) else components)]
+        wanted["components"] = _as_names(components)
     changes = [f"{field}={value if isinstance(value, str) else json.dumps(value, default=str)}" for field, value in wanted.items()]
-    source = read_source(str(experiment))
-    chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
-    dispatch.refuse_unsupported(chosen, world, existing_cluster=target is not None)
-    command = shlex.join(["lab", "run", str(experiment), *(word for change in changes for word in ("--set", change))])
-    return RunRequest(chosen, world, f"{command} {target.context.options}" if target else command, target)
+    return RunRequest.load(str(experiment), changes, _as_names(fixes), world, target)
+
+
+def _as_names(names: Sequence[str | Path]) -> list[str]:
+    return [str(name) for name in ([names] if isinstance(names, str | Path) else names)]
 
 
 def execute_run_request(request: RunRequest, out: str | Path | None = None) -> Run:
@@ -218,12 +213,11 @@ def execute_run_request(request: RunRequest, out: str | Path | None = None) -> R
     folder = None if out is None else expand_user(out)
     console = terminal(on_stderr=True)
     try:
-        judged = dispatch.run_experiment(request.experiment, request.world, folder, request.command, console, request.target)
+        judged = request.execute(folder, console)
     except LabError as error:
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error
         raise
-    judging.print_summary(judged, console)
     return Run(*judged)
 
 

@@ -14,6 +14,7 @@ from lab.adapters.child_process import ChildProcess
 from lab.backends import judging
 from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
+from lab.studies.single_run import RunRequest
 
 
 class CascadeLabFixture:
@@ -76,7 +77,7 @@ class CascadeLabFixture:
                 warnings.warn("the cluster of this session could not be removed; try: lab down", stacklevel=2)
             self._reaper = None
 
-    def _run_experiment(self, request: api.RunRequest) -> api.Run:
+    def _run_experiment(self, request: RunRequest) -> api.Run:
         if request.world != "sim" and "PYTEST_XDIST_WORKER" in os.environ:
             raise Refused(
                 "run an experiment on containers", "pytest-xdist runs tests in parallel, but a machine can only have one lab", "pytest -n 0"

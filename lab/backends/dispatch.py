@@ -1,5 +1,7 @@
 """Passes an experiment to its back end (kind, an existing cluster or the simulator), and checks what each back end supports."""
 
+import shlex
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,7 +13,7 @@ from lab.core.series import NOT_SIMULATED, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.traits import iter_settings
 from lab.live.console import LabConsole
-from lab.runner.folder import choose_folder
+from lab.runner.folder import EXPERIMENT_FILE, choose_folder
 from lab.sim.chain.plan import Scenario
 
 if TYPE_CHECKING:
@@ -21,8 +23,23 @@ PODS_MAX = 110
 """One node must hold all pods when the others are lost, and this is the kubelet's default for maxPods."""
 
 
+def run_command(experiment: str, changes: Sequence[str], fixes: Sequence[str] = ()) -> str:
+    """Return the `lab run` command for an experiment's name or path. For standard input it names the copy in the run's folder."""
+    if experiment == "-":
+        return f"lab run {EXPERIMENT_FILE}"
+    options = [*(("--set", change) for change in changes), *(("--fix", name) for name in fixes)]
+    return shlex.join(["lab", "run", experiment, *(word for option in options for word in option)])
+
+
 def run_experiment(
-    experiment: Experiment, world: str, out: Path | None, command: str, console: LabConsole, target: "RemoteTarget | None" = None
+    experiment: Experiment,
+    world: str,
+    out: Path | None,
+    command: str,
+    console: LabConsole,
+    target: "RemoteTarget | None" = None,
+    *,
+    caps_of: Path | None = None,
 ) -> JudgedRun:
     """Run the experiment in a world that supports it, judge it and write the report.
 
@@ -30,9 +47,10 @@ def run_experiment(
         experiment: checked with `refuse_unsupported`.
         world: kind or sim.
         out: folder of the run; None for `runs/UTC-name`.
-        command: the command that repeats it, for the history.
+        command: the command that repeats it, for the history. For the simulator it is from `run_command`.
         console: shows the progress.
         target: an existing cluster to use instead of kind.
+        caps_of: the folder of a run whose caps the nodes of kind keep.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -41,13 +59,13 @@ def run_experiment(
     if world == "sim":
         from lab.backends import simulator  # noqa: PLC0415
 
-        return simulator.simulate_and_report(experiment, out, console)
+        return simulator.simulate_and_report(experiment, out, command, console)
     from lab.backends.existing import runner as existing_runner  # noqa: PLC0415
     from lab.backends.existing.remote import deployed, without_unavailable_shippers  # noqa: PLC0415
     from lab.backends.kind import runner  # noqa: PLC0415
 
     if target is None:
-        return runner.run(experiment, out, command, console)
+        return runner.run(experiment, out, command, console, sizing=runner.Sizing.of_run(caps_of) if caps_of else None)
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A bad folder fails before the installation.
     experiment = without_unavailable_shippers(experiment, console)
     with deployed(target, [experiment], console) as cluster:

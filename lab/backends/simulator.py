@@ -6,7 +6,7 @@ one, or a Dask cluster, which need not send the history back.
 
 import fcntl
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -21,6 +21,7 @@ from lab.backends.gc_control import gc_disabled
 from lab.backends.judging import JudgedRun, judge, judge_and_report
 from lab.backends.parallel import Key, run_on_all_cores
 from lab.backends.sidecar_limit import sidecar_limit_cores
+from lab.checkers.order import simulated_order_warnings
 from lab.checkers.verdict import Verdict
 from lab.core import paths
 from lab.core.clock import Clock
@@ -33,11 +34,13 @@ from lab.experiments.experiment import Experiment
 from lab.history.causes import CauseTracker
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.live.console import LabConsole
+from lab.report.sweep.link_table import shift_link_times
 from lab.report.sweep.repeats import summarize_repeats
 from lab.report.sweep.tables import SimulatedRun
 from lab.runner.folder import make_folder, run_folder, write_experiment
 from lab.sim import COMPILE_TIME_TEXT, compiled
 from lab.sim.chain.parameters import Costs
+from lab.sim.chain.plan import STEADY_START_S
 from lab.sim.chain.world import ProgressCallback, simulate
 from lab.sim.constants import Rules
 from lab.sim.fit.store import current_calibration
@@ -67,8 +70,8 @@ class SimulationJob:
     code: str
 
 
-def simulate_and_report(experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
-    """Simulate the experiment, judge it and write the report.
+def simulate_and_report(experiment: Experiment, out: Path | None, command: str, console: LabConsole) -> JudgedRun:
+    """Simulate the experiment, judge it and write the report. `command` is from `run_command`.
 
     Raises:
         Refused: the folder is not empty, or the simulator does not support a fault.
@@ -77,14 +80,14 @@ def simulate_and_report(experiment: Experiment, out: Path | None, console: LabCo
     clock = SystemClock()
     with run_folder(f"{experiment.name}-sim", out, Path("runs"), clock) as folder:
         ensure_compiled(console)
-        job = create_jobs({experiment.seed: experiment})[experiment.seed]
+        job = create_jobs({experiment.seed: experiment}, lambda _: command)[experiment.seed]
         with console.step(f"Simulating {experiment.name}", RUN_TIMEOUT_S) as step:
             judged = execute_job(job, folder, _progress_callback(step, clock))
         console.line(SIMULATED_NOTICE)
         return judged
 
 
-def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, repeat: int) -> dict[Path, Verdict]:
+def run_seeds(experiment: Experiment, out: Path | None, command: str, console: LabConsole, repeat: int) -> dict[Path, Verdict]:
     """Simulate consecutive seeds on all cores, and return the verdict of each run by its folder.
 
     Raises:
@@ -94,11 +97,34 @@ def run_seeds(experiment: Experiment, out: Path | None, console: LabConsole, rep
         ensure_compiled(console)
         seeds = range(experiment.seed, experiment.seed + repeat)
         runs = {folder / f"seed-{seed}": experiment.model_copy(update={"seed": seed}) for seed in seeds}
-        calls = {place: partial(_verdict_of_job, job, place) for place, job in create_jobs(runs).items()}
+        calls = {place: partial(_verdict_of_job, job, place) for place, job in create_jobs(runs, lambda _: command).items()}
         verdicts = run_on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_TIMEOUT_S, FEWER_AGENTS_HINT)
-        for line in (SIMULATED_NOTICE, *summarize_repeats(list(verdicts.values())), f"runs: {folder}/seed-*/report.html"):
-            console.line(line)
+        shifted = [shift_link_times(verdict, STEADY_START_S) for verdict in verdicts.values()]
+        warnings = [f"  warning: {warning}" for verdict in shifted for warning in simulated_order_warnings(verdict.links)]
+        console.line(SIMULATED_NOTICE, *summarize_repeats(shifted), *warnings[:1], f"runs: {folder}/seed-*/report.html")
         return verdicts
+
+
+def verdicts_of_seeds(experiment: Experiment, command: str, console: LabConsole, repeat: int) -> list[Verdict]:
+    """Simulate consecutive seeds for a comparison, and keep only their verdicts.
+
+    Raises:
+        LabError: a run cannot be simulated.
+    """
+    runs = {seed: experiment.model_copy(update={"seed": seed}) for seed in range(experiment.seed, experiment.seed + repeat)}
+    calls = {seed: partial(simulate_for_sweep, job, ()) for seed, job in create_jobs(runs, lambda _: command).items()}
+    title = f"Simulating {experiment.name} for comparison"
+    if repeat > 1:
+        results = run_on_all_cores(calls, console, title, RUN_TIMEOUT_S, FEWER_AGENTS_HINT)
+    else:
+        with console.step(title, RUN_TIMEOUT_S):
+            results = {experiment.seed: calls[experiment.seed]()}
+    verdicts = []
+    for result in results.values():
+        if isinstance(result, LabError):
+            raise result
+        verdicts.append(result.verdict)
+    return verdicts
 
 
 def _verdict_of_job(job: SimulationJob, folder: Path) -> Verdict:
@@ -127,12 +153,15 @@ def _progress_callback(step: Step, clock: Clock) -> ProgressCallback:
     return on_progress
 
 
-def create_jobs(experiments: Mapping[Key, Experiment]) -> dict[Key, SimulationJob]:
-    """Create a job for each experiment, with the user's own calibration if there is one, otherwise the lab's."""
+def create_jobs(experiments: Mapping[Key, Experiment], command_of: Callable[[Key], str]) -> dict[Key, SimulationJob]:
+    """Create a job for each experiment, with the user's own calibration if there is one, otherwise the lab's.
+
+    `command_of` returns the `run_command` of an experiment, to which the job adds the world and the seed.
+    """
     calibration, place = current_calibration(paths.cache())
     fitted = {"file": place.name, "runs": [run.name for run in calibration.runs], **calibration.made_with}
     header = {"git": provenance.git_state(), "calibration": fitted}
-    return {key: _create_job(experiment, calibration.costs(), header) for key, experiment in experiments.items()}
+    return {key: _create_job(experiment, command_of(key), calibration.costs(), header) for key, experiment in experiments.items()}
 
 
 @gc_disabled()
@@ -182,9 +211,9 @@ def history_sha256(folder: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _create_job(experiment: Experiment, costs: Costs, header: Mapping[str, object]) -> SimulationJob:
+def _create_job(experiment: Experiment, command: str, costs: Costs, header: Mapping[str, object]) -> SimulationJob:
     """Create a job with the command that repeats the run, and with the CPU limit that its components set on the logging sidecars."""
-    command = f"lab run {experiment.name} --world sim --seed {experiment.seed}"
+    command += f" --world sim --seed {experiment.seed}"
     limits = [cores for component in experiment.components if (cores := sidecar_limit_cores(component)) is not None]
     costs = replace(costs, logger_cores=limits[-1]) if limits else costs
     return SimulationJob(experiment, costs, {"command": command, **header}, provenance.code_digest())

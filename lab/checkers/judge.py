@@ -8,7 +8,7 @@ from lab.checkers.claims import compute_claims
 from lab.checkers.links import metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
-from lab.checkers.order import fired_in_number_order, out_of_order_reasons, with_causes_and_lags
+from lab.checkers.order import fired_in_number_order, out_of_order_reasons, simulated_order_warnings, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
 from lab.checkers.requests import summarize_requests
 from lab.checkers.result import LinkResult
@@ -61,7 +61,10 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
             "reasons": [*doubts, *broken, *findings],
-            "warnings": trust.collect_warnings(history, times, cost),
+            "warnings": [
+                *trust.collect_warnings(history, times, cost),
+                *(simulated_order_warnings(links) if header.get("world") == "simulated" else ()),
+            ],
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(links),

@@ -9,9 +9,12 @@ from collections.abc import Sequence
 
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
+from lab.core.formatting import join_with_and
 
 ORDER_TOLERANCE_S = 5.0
 """An effect may be measured this many seconds before its cause, which allows for two sampling intervals of each."""
+LINKS_AFTER_EVICTIONS = range(5, 10)
+"""In the recorded run of `cascade`, these links follow the evictions of link 4."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
@@ -45,6 +48,19 @@ def fired_in_number_order(results: Sequence[LinkResult]) -> bool:
     """Return whether the links also fired in the order of their numbers, which is stricter than the order of cause."""
     times = [result.fired_at_s for result in sorted(results, key=lambda result: result.link) if result.fired_at_s is not None]
     return all(later >= earlier - ORDER_TOLERANCE_S for earlier, later in itertools.pairwise(times))
+
+
+def simulated_order_warnings(results: Sequence[LinkResult]) -> list[str]:
+    """Return a warning if a simulated outage of Kafka fired its links in another order than the containers do."""
+    fired = {result.link: result.fired_at_s for result in results if result.fired_at_s is not None}
+    early = [str(link) for link in LINKS_AFTER_EVICTIONS if {0, 4, link} <= fired.keys() and fired[link] < fired[4]]
+    if not early:
+        return []
+    warning = (
+        f"the simulator fires {'links' if len(early) > 1 else 'link'} {join_with_and(early)} before the first eviction, unlike the "
+        "recorded run of cascade on containers (lab example); rely on which links fire, not on their order or their causes"
+    )
+    return [warning]
 
 
 def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dict[int, float]) -> LinkResult:

@@ -8,6 +8,7 @@ from lab.core.errors import LabError
 from lab.core.stored import subfolders_with_file
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldDoc, all_fields
+from lab.experiments.fixes import FIXES
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.history.history import HISTORY_FILE
 
@@ -19,6 +20,11 @@ DEFAULT_RUNS_FOLDER = Path("runs")
 def complete_experiment(incomplete: str) -> list[Completion]:
     """Complete the name of a built-in experiment. The shell completes paths."""
     return [(name, load_experiment(name).title) for name in EXPERIMENTS if name.startswith(incomplete)]
+
+
+def complete_fix(incomplete: str) -> list[Completion]:
+    """Complete the name of a built-in fix."""
+    return [(name, fix.description) for name, fix in FIXES.items() if name.startswith(incomplete)]
 
 
 def complete_setting(context: typer.Context, incomplete: str) -> list[Completion]:

@@ -13,7 +13,7 @@ from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE, ArmOption, WorldOption
+from lab.cli.run_commands import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
 from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_atomically
 from lab.experiments.load import read_source
@@ -23,6 +23,7 @@ from lab.studies.edge.estimate import RUNS_MAX
 from lab.studies.edge.page import render_edge_page
 from lab.studies.edge.result import SearchResult
 from lab.studies.edge.spec import SearchSpec
+from lab.studies.fix import arms_with_fixes
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan
 
@@ -32,7 +33,7 @@ DEFAULT_SEARCH_RANGE = "outage_s=5..300"
 @register_command(
     "lab edge cascade",
     "lab edge cascade --world sim",
-    "lab edge cascade --arm 'as it is' --arm 'limit: components=[manifests/mitigations/sidecar-limit]' --out remedies",
+    "lab edge cascade --fix sidecar-limit --out remedies",
     "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 100 --out lines",
     "lab edge cascade --vary outage_s=1m..15m --context staging --dry-run",
     exits="0 done, 1 nodes were lost up to --at-least, 2 usage or refused, 3 no clear result, 4 failed or interrupted, 5 not healed",
@@ -49,6 +50,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
         ),
     ] = None,
     arms: ArmOption = None,
+    fixes: FixArmOption = None,
     changes: SetOption = None,
     world: WorldOption = "kind",
     out: Annotated[Path | None, path_option("folder of the search; default: runs/edge-NAME, in the simulator runs/edge-NAME-sim")] = None,
@@ -66,8 +68,10 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     search, unless the experiment, a component or an image has changed.
     """
     where = target.context.server if target else world
-    plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, tuple(arms or ()))
-    spec = SearchSpec.parse(plan, read_source(experiment), at_least)
+    source = read_source(experiment)
+    all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
+    plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, all_arms)
+    spec = SearchSpec.parse(plan, source, at_least)
     for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
         refuse_unsupported(at_end, world, existing_cluster=target is not None)
     experiments = {arm: spec.experiment(arm) for arm in spec.arms}

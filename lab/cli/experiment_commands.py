@@ -14,6 +14,7 @@ from lab.cli import completion
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.output import JsonOption
 from lab.core.errors import Refused
+from lab.core.formatting import pluralize
 from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldDoc, all_fields, fault_fields, limit_fields, remedy_fields, schema_text
@@ -72,20 +73,29 @@ def list_if_no_subcommand(context: typer.Context) -> None:
 def list_command(as_json: JsonOption = False) -> None:
     """List the experiments that come with the lab.
 
-    Shows the expected result of each, and its duration after the pods are ready.
+    Shows the expected result of each, its duration after the pods are ready, and whether `--world sim` can run it.
     """
     builtins = {name: load_experiment(name) for name in EXPERIMENTS}
     console = terminal()
     if as_json:
         rows = [
-            {"name": name, "title": entry.title, "expected": entry.expected.model_dump(), "lasts_s": _duration_s(entry)}
+            {
+                "name": name,
+                "title": entry.title,
+                "expected": entry.expected.model_dump(),
+                "lasts_s": _duration_s(entry),
+                "simulated": _can_be_simulated(entry),
+            }
             for name, entry in builtins.items()
         ]
         console.rich.print_json(data=rows)
         return
     width = max(map(len, builtins))
     for name, entry in builtins.items():
-        console.line(f"{name:<{width}}  {entry.title}; links that fire: {_format_expected_links(entry)}; {_duration_s(entry):.0f} s")
+        worlds = "kind or sim" if _can_be_simulated(entry) else "kind only"
+        console.line(
+            f"{name:<{width}}  {worlds:<11}  {entry.title}; links that fire: {_format_expected_links(entry)}; {_duration_s(entry):.0f} s"
+        )
 
 
 @register_subcommand(
@@ -157,7 +167,8 @@ def validate_command(
             console.error(error)
             continue
         links = _format_expected_links(chosen)
-        console.line(f"{name}: valid ({chosen.name}, {len(chosen.faults)} faults, {_duration_s(chosen):.0f} s, links that fire: {links})")
+        faults = pluralize(len(chosen.faults), "fault")
+        console.line(f"{name}: valid ({chosen.name}, {faults}, {_duration_s(chosen):.0f} s, links that fire: {links})")
     if wrong:
         raise typer.Exit(Refused.exit_code)
 
@@ -206,6 +217,16 @@ def schema_command() -> None:
     For editors on other machines, or your own checks.
     """
     terminal().line(schema_text().rstrip("\n"))
+
+
+def _can_be_simulated(experiment: Experiment) -> bool:
+    from lab.backends.dispatch import refuse_unsupported  # noqa: PLC0415  # The other subcommands start faster without it.
+
+    try:
+        refuse_unsupported(experiment, "sim")
+    except Refused:
+        return False
+    return True
 
 
 def _duration_s(experiment: Experiment) -> float:

@@ -5,14 +5,13 @@ import shlex
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
 
-from lab.backends import dispatch, judging
-from lab.backends.dispatch import refuse_unsupported
-from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends import judging
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
@@ -20,10 +19,11 @@ from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import VERDICT_EXIT_CODES, register_command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
-from lab.experiments.load import load_experiment, read_source
+from lab.experiments.fixes import FIXES
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
 from lab.sim import COMPILE_TIME_TEXT
+from lab.studies.single_run import RunRequest
 
 RunFolderArgument = Annotated[
     Path,
@@ -39,6 +39,16 @@ ArmOption = Annotated[
     list[str] | None,
     typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),
 ]
+FIX_NAMES_HELP = f"{', '.join(FIXES)}, or the folder of your kustomize component"
+FixArmOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--fix",
+        metavar="NAME",
+        help=f"a variant with this fix, compared with the unchanged experiment or the first --arm: {FIX_NAMES_HELP}; can be repeated",
+        autocompletion=completion.complete_fix,
+    ),
+]
 OpenBrowserOption = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
 WorldOption = Annotated[
     Literal["kind", "sim"],
@@ -51,6 +61,7 @@ WorldOption = Annotated[
 @register_command(
     "lab run cascade",
     "lab run cascade --open",
+    "lab run cascade --fix sidecar-limit",
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
     "lab run ./mine.yaml",
@@ -81,6 +92,15 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     ] = False,
     open_page: OpenBrowserOption = False,
     *,
+    fixes: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--fix",
+            metavar="NAME",
+            help=f"apply a fix, expect the platform to hold, and compare with a run without it: {FIX_NAMES_HELP}; can be repeated",
+            autocompletion=completion.complete_fix,
+        ),
+    ] = None,
     target: OptionalRemoteTarget,
 ) -> None:
     """Run an experiment, judge it, and write its report.
@@ -92,22 +112,19 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     leaves again, unless `lab up` has put it there.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
-    source = read_source(experiment)
-    chosen = load_experiment(source, changes_for_existing_cluster(source, changes) if target else changes)
     _refuse_conflicting_options(world, repeat, dry_run=dry_run)
-    refuse_unsupported(chosen, world, existing_cluster=target is not None)
+    request = RunRequest.load(experiment, changes, fixes or (), world, target)
     console = terminal(on_stderr=as_json)
     if dry_run:
-        dispatch.print_plan(chosen, console, target)
+        request.print_plan(out, console)
         return
+    if world == "kind":
+        request = replace(request, command=shlex.join(["lab", *sys.argv[1:]]))
     if repeat > 1:
-        from lab.backends.simulator import run_seeds  # noqa: PLC0415  # The import takes seconds.
-
-        verdicts = run_seeds(chosen, out, console, repeat)
+        verdicts = request.simulate_seeds(out, console, repeat)
     else:
         with _serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
-            done = dispatch.run_experiment(chosen, world, out, shlex.join(["lab", *sys.argv[1:]]), console, target)
-            judging.print_summary(done, console)
+            done = request.execute(out, console)
         verdicts = {done.folder: done.verdict}
     if open_page and world == "sim":
         typer.launch((next(iter(verdicts)) / "report.html").absolute().as_uri())

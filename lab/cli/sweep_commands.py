@@ -12,11 +12,12 @@ from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, ArmOption, WorldOption
+from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.experiments.load import ExperimentSource, load_experiment, parse_location, read_source
 from lab.live.console import LabConsole, terminal
+from lab.studies.fix import arms_with_fixes
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 
 @register_command(
+    "lab sweep cascade --fix sidecar-limit --fix rsyslog --repeat 10 --stop-early --out fixes",
     "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on --out versions",
     "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' --arm 'new key' --out cure",
     "lab sweep cascade --world sim --vary workload.pods=30,50 --repeat 100 --out seeds",
@@ -41,9 +43,16 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     ] = None,
     *,
     arms: ArmOption = None,
+    fixes: FixArmOption = None,
     changes: SetOption = None,
     world: WorldOption = "kind",
     repeat: Annotated[int, typer.Option(min=1, max=1000, help="runs of each combination; use at least five for a reliable result")] = 5,
+    stop_early: Annotated[
+        bool,
+        typer.Option(
+            "--stop-early", help="stop before --repeat once one variant wins, or all differ from the first in how often they hold"
+        ),
+    ] = False,
     seed: Annotated[
         int,
         typer.Option(
@@ -62,14 +71,15 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
 ) -> None:
     """Run an experiment with several settings and compare them.
 
-    Writes sweep.html, table.md and runs.csv. On containers the runs follow each other in random order, and the files are updated after each
-    run. A run whose verdict is unknown does not count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C
-    heals all faults, then stops. `--world sim` uses all cores, or a Dask cluster.
+    Writes sweep.html, table.md and runs.csv, and names a winner only if the runs support it. On containers the runs follow each other in
+    random order, and the files are updated after each run. A run whose verdict is unknown, or whose nodes could not be sized, does not
+    count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all faults, then stops.
+    `--world sim` uses all cores, or a Dask cluster.
     """
-    plan = StudyPlan(
-        experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, tuple(arms or ())
-    )
-    source, variants = read_source(experiment), parse_variants(plan.varied, plan.arms)
+    source = read_source(experiment)
+    all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
+    plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, all_arms)
+    variants = parse_variants(plan.varied, plan.arms)
     common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
     study = Study("sweep", out, plan, {variant: load_experiment(source, [*common, *variant.settings]) for variant in variants})
     if world == "kind" and scheduler is not None:
@@ -95,11 +105,11 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         from lab.studies.sweep import on_containers  # noqa: PLC0415
 
         with runner:
-            unknown = on_containers.run_sweep(study, runner, repeat, console)
+            unknown = on_containers.run_sweep(study, runner, repeat, console, stop_early=stop_early)
     else:
         from lab.studies.sweep import in_simulator  # noqa: PLC0415
 
-        unknown = in_simulator.run_sweep(study, repeat, console, scheduler)
+        unknown = in_simulator.run_sweep(study, repeat, console, scheduler, stop_early=stop_early)
     if unknown:
         console.line(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {RUN_ATTEMPTS_MAX} attempts.")
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,11 +12,13 @@ from lab.core.clock import Clock
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
+from lab.experiments.inputs import user_file_digests
 
 FREE_MB_MIN = 200
 """A run writes 10 to 40 MB, and a full disk would abort it."""
 
 EXPERIMENT_FILE = "experiment.json"
+INPUTS_FILE = "inputs.json"
 
 
 @contextmanager
@@ -105,7 +108,7 @@ def make_folder(folder: Path, *, new: bool = False) -> None:
 
 
 def write_experiment(folder: Path, experiment: Experiment) -> None:
-    """Write `experiment.json` as the first file of a run.
+    """Write `experiment.json` as the first file of a run, and `inputs.json` with the digests of the user's files, if it names any.
 
     Raises:
         Refused: another run has started there.
@@ -117,3 +120,5 @@ def write_experiment(folder: Path, experiment: Experiment) -> None:
     except FileExistsError as error:
         raise Refused(f"store the run in {folder}", "another run has started there", "choose a new folder with --out") from error
     write_atomically(place, experiment.model_dump_json(indent=2) + "\n")
+    if digests := user_file_digests([experiment]):
+        write_atomically(folder / INPUTS_FILE, json.dumps(digests, indent=2) + "\n")

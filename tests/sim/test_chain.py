@@ -1,5 +1,7 @@
 """Tests the chain's models against their equations, and judges simulated runs with the same checkers as real ones."""
 
+import functools
+
 import numpy as np
 import pytest
 
@@ -20,6 +22,7 @@ from lab.sim.fit.store import BUILTIN_CALIBRATION, load_calibration
 COSTS = Costs()
 
 
+@functools.cache
 def judged(name: str, seed: int = 20190115) -> Verdict:
     outcome = simulate(load_experiment(name, [f"seed={seed}"]), load_calibration(BUILTIN_CALIBRATION).costs())
     return judge(History(outcome.events), parse_requests(outcome.requests))
@@ -163,6 +166,11 @@ def test_simulated_cascades_fire_the_labs_links_in_order_and_mostly_all_of_them(
         assert {0, 1, 2, 5, 6} <= {link.link for link in verdict.links if link.status == "fired"}
         assert verdict.evidence.out_of_order == []
     assert sum(verdict.as_expected for verdict in verdicts) >= 2
+
+
+def test_a_simulated_cascade_says_that_its_order_is_not_that_of_containers() -> None:
+    assert any("before the first eviction" in warning for warning in judged("cascade", 1).warnings)
+    assert not any("before the first eviction" in warning for warning in judged("baseline").warnings)
 
 
 @pytest.mark.parametrize("evict", [True, False])

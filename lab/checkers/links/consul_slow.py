@@ -23,7 +23,7 @@ from lab.checkers.series import (
     steady_values,
     with_timeouts_as_values,
 )
-from lab.core.formatting import number
+from lab.core.formatting import number, pluralize
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
@@ -53,7 +53,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
     reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
     steady_ms = steady_values(reads, times)
     if len(steady_ms) < WINDOW_READS_MIN:
-        return LINK.result("unknown", f"only {len(steady_ms)} answered reads in the steady phase, {WINDOW_READS_MIN} are needed")
+        return LINK.result(
+            "unknown", f"only {pluralize(len(steady_ms), 'answered read')} in the steady phase, {WINDOW_READS_MIN} are needed"
+        )
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
     p99 = samples_after_steady(sliding_p99(reads), times)
     failing = samples_after_steady(failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN), times)

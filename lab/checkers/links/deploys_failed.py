@@ -16,6 +16,7 @@ from lab.checkers.series import (
     series_percentile,
     steady_samples,
 )
+from lab.core.formatting import pluralize
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History
 
@@ -34,7 +35,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     ]
     before, later = steady_samples(started, times), samples_after_steady(started, times)
     if len(before) < STEADY_DEPLOYS_MIN or not later or not present_values(before):
-        return LINK.result("unknown", f"only {len(before)} deploys in the steady phase and {len(later)} after it")
+        return LINK.result("unknown", f"only {pluralize(len(before), 'deploy')} in the steady phase and {len(later)} after it")
     usual = SteadyRange(low=0, high=max(present_values(consecutive_failures(before))), n=len(before))
     failed, steps = consecutive_failures(later), _failures_by_step(later)
     common = {"steady": usual, "peak": peak_value(failed), "evidence": _collect_evidence(before, later)}

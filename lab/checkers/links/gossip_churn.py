@@ -20,6 +20,7 @@ from lab.checkers.series import (
     steady_range,
     steady_values,
 )
+from lab.core.formatting import pluralize
 from lab.faults.table import ACTIONS
 from lab.history.history import History, Sample
 
@@ -57,7 +58,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         distinct = len(gone_members(history, times))
         if faults := _agent_loss_faults_before(history, min(onsets)):
             evidence["faults"] = faults
-        reason = f"{distinct:,} members failed or left, in a pool of {pool:,}; "
+        reason = f"{pluralize(distinct, 'member')} failed or left, in a pool of {pool:,}; "
         reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {CHURN_WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):

@@ -148,7 +148,7 @@ def _blocked_runtime_result(history: History, blocked: dict[str, float], times: 
     seen = f"; a kubelet last listed its containers {oldest_s:.0f} s ago" if oldest_s and oldest_s > STALE_LIST_AGE_S else ""
     return LINK.result(
         "fired",
-        f"the runtime of {len(blocked)} nodes was blocked although CPU was available, {node} first: "
+        f"the runtime of {pluralize(len(blocked), 'node')} was blocked although CPU was available, {node} first: "
         f"it did not report the state of a stopping container{seen}",
         fired_at_s=fired_at_s,
         recovered_at_s=recovery_time_s([point for point in ages if point.target in blocked], STALE_LIST_AGE_S, fired_at_s),

@@ -13,6 +13,7 @@ from lab.checkers.series import (
     steady_samples,
     trailing_samples,
 )
+from lab.core.formatting import pluralize
 from lab.history.history import History
 
 EVICTION_REASONS = ("DeletionByTaintManager", "TaintManagerEviction", "Evicted", "NodeLost", "NodeControllerEviction")
@@ -38,7 +39,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("quiet", "no pod was evicted", **common)
     before = peak_value(steady_samples(counted, times)) or 0
     fired_at_s = min([*names.values(), *(point.at_s for point in samples_after_steady(counted, times) if (point.value or 0) > before)])
-    reason = f"{total:,} pods were evicted, replacements included; {pods:,} ran in the steady state"
+    reason = f"{pluralize(total, 'pod')} {'was' if total == 1 else 'were'} evicted, replacements included; {pods:,} ran in the steady state"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(history, times, fired_at_s), **common)
 
 

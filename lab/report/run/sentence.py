@@ -50,7 +50,7 @@ def _describe_events(history: History, verdict: Verdict) -> str:
     first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in LINKS_THAT_MUST_RECOVER), default=times.end_s)
     opening, outcome = _describe_fault(history, verdict, times, first_s), _describe_recovery(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
-    room = SUMMARY_WORDS_MAX - len(f"{opening} and{outcome}".split()) - (1 if is_simulated(history) else 0)
+    room = SUMMARY_WORDS_MAX - len(f"{opening} and{outcome}".split())
     return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or 'nothing else left its steady state'}{outcome}."
 
 

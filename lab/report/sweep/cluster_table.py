@@ -5,9 +5,8 @@ from collections.abc import Sequence
 from functools import partial
 
 from lab.checkers.verdict import Verdict
-from lab.report.chain_figures import Figure, field_at_path, format_median
-from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, markdown_lines
-from lab.report.sweep.order_statistics import median_with_interval
+from lab.report.chain_figures import Figure, field_at_path
+from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, format_figure_median, markdown_lines
 
 CLUSTERS_MAX = 4
 """This is the upper limit of `clusters.count`."""
@@ -46,14 +45,10 @@ def markdown_section(fields: Sequence[str], runs: VerdictsByVariant) -> list[str
     if not figures:
         return []
     titles = [*fields, "runs", *(figure.title for figure in figures)]
-    rows = [[*values, str(len(arm)), *(_format_cell(figure, arm) for figure in figures)] for values, arm in counted.items()]
+    rows = [[*values, str(len(arm)), *(format_figure_median(figure, arm) for figure in figures)] for values, arm in counted.items()]
     return ["**The blast radius**", "", *markdown_lines(titles, rows), "", CAPTION, ""]
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:
     """Return the CSV columns of a run. A figure that it lacks is empty, so that every sweep has the same columns."""
     return {figure.name: "" if (value := figure.of(verdict)) is None else f"{value:g}" for figure in BLAST_RADIUS_FIGURES}
-
-
-def _format_cell(figure: Figure, runs: Sequence[Verdict]) -> str:
-    return format_median(median_with_interval([value for run in runs if (value := figure.of(run)) is not None]), figure.unit)

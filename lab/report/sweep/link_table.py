@@ -4,13 +4,15 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
-from lab.report.chain_figures import FIGURES, format_median
+from lab.report.chain_figures import FIGURES, Figure, format_median
 from lab.report.sweep.order_statistics import median_with_interval
+from lab.report.sweep.proportions import format_count
 
 VerdictsByVariant = Mapping[tuple[str, ...], Sequence[Verdict]]
 CAPTION = (
     "Runs whose verdict is unknown count in no column but their own. Held: runs in which the hypothesis held. As expected: runs with the "
-    "result that the experiment expects; a remedy that works changes it. Each link: runs in which it fired, of those that can tell, and "
+    "result that the experiment expects; a variant made by `--fix` expects to hold. The range after a count contains the true share with a "
+    "probability of at least 95 % (Clopper-Pearson). Each link: runs in which it fired, of those that can tell, and "
     "when, in seconds after the steady phase began. "
     "Times and figures are medians over the runs that have them. The interval in brackets contains the "
     "true median with a probability of at least 90 % (order statistics, no assumed distribution); with fewer than five values it goes from "
@@ -22,6 +24,15 @@ CAPTION = (
 def conclusive_verdicts(verdicts: Iterable[Verdict]) -> list[Verdict]:
     """Return the verdicts that count. A run whose verdict is unknown proves nothing, whatever its links say."""
     return [verdict for verdict in verdicts if verdict.verdict != "unknown"]
+
+
+def shift_link_times(verdict: Verdict, origin_s: float) -> Verdict:
+    """Count the times of the links from `origin_s`. The run clock includes the preparation, whose length differs from run to run."""
+    links = []
+    for link in verdict.links:
+        times = {"fired_at_s": link.fired_at_s, "recovered_at_s": link.recovered_at_s}
+        links.append(link.model_copy(update={name: at_s - origin_s for name, at_s in times.items() if at_s is not None}))
+    return verdict.model_copy(update={"links": links})
 
 
 def markdown_table(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
@@ -42,9 +53,9 @@ def markdown_table(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
             "runs": str(len(verdicts)),
             **({"unknown, not counted": str(len(finished) - len(verdicts))} if len(counted) < len(every) else {}),
             "held": format_held_count(verdicts),
-            "as expected": str(sum(verdict.as_expected for verdict in verdicts)),
+            "as expected": format_count(sum(verdict.as_expected for verdict in verdicts), len(verdicts)),
             **{f"{link} {title}": _format_link([verdict.link(link) for verdict in verdicts]) for link, title in links.items()},
-            **{figure.title: _format_median([figure.of(verdict) for verdict in verdicts], figure.unit) for figure in known_figures},
+            **{figure.title: format_figure_median(figure, verdicts) for figure in known_figures},
             **{f"limit {name}: broken": format_count(*count_runs_breaking_limit(name, verdicts)) for name in limits},
         }
 
@@ -86,9 +97,9 @@ def count_runs_breaking_limit(name: str, verdicts: Iterable[Verdict]) -> tuple[i
     return statuses.count("broken"), len(statuses)
 
 
-def format_count(count: int, total: int) -> str:
-    """Format a count as `2 of 5`, or as a dash if no run can tell."""
-    return f"{count} of {total}" if total else "-"
+def format_figure_median(figure: Figure, verdicts: Iterable[Verdict]) -> str:
+    """Format the median of a figure over these runs, with its interval."""
+    return _format_median([figure.of(verdict) for verdict in verdicts], figure.unit)
 
 
 def _format_link(links: Sequence[LinkResult]) -> str:

@@ -3,33 +3,37 @@
 import functools
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
+from lab.report.sweep import sizing_table
 from lab.report.sweep.cluster_table import BLAST_RADIUS_FIGURES
+from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.link_table import (
     count_runs_breaking_limit,
     count_runs_firing_link,
-    format_count,
     format_held_count,
     limit_names,
     link_titles,
 )
 from lab.report.sweep.order_statistics import median_with_interval
 from lab.report.sweep.pool_table import COLUMNS, pool_figure
+from lab.report.sweep.proportions import format_count
+from lab.report.sweep.shipper_table import shipper_figures
 from lab.report.template import render_template
 
 
 @dataclass(frozen=True, slots=True)
 class PlottedRun:
-    """Holds one run for the page: the label of its dot, its verdict, and the relative URL of its report, if there is one."""
+    """Holds one run for the page: the label of its dot, its verdict, the relative URL of its report if it has one, and its sizing."""
 
     name: str
     verdict: Verdict
     href: str | None = None
+    sizing: sizing_table.RunSizing = field(default_factory=dict)
 
 
 PlottedRunsByVariant = Mapping[tuple[str, ...], Sequence[PlottedRun]]
@@ -52,7 +56,7 @@ def render_page(
     verdicts = [(", ".join(values) or "all runs", [run.verdict for run in arm_runs]) for values, arm_runs in runs.items()]
     every = [verdict for _, arm_runs in verdicts for verdict in arm_runs]
     links, limits = link_titles(every), limit_names(every)
-    plots = [drawn for figure in all_figures() if (drawn := lay_out_plot(figure, runs)) is not None]
+    plots = [drawn for figure in (*all_figures(), *shipper_figures(every).values()) if (drawn := lay_out_plot(figure, runs)) is not None]
     return render_template(
         "sweep.html.j2",
         None,
@@ -63,6 +67,9 @@ def render_page(
         limits=limits,
         chain=[(arm, len(results), format_held_count(results), _link_and_limit_cells(results, links, limits)) for arm, results in verdicts],
         plots=plots,
+        conclusion=Conclusion.from_runs({values: [run.verdict for run in arm_runs] for values, arm_runs in runs.items()}).describe(),
+        sizing=sizing_table.table_cells(fields, {values: [run.sizing for run in arm_runs] for values, arm_runs in runs.items()}),
+        sizing_caption=sizing_table.CAPTION,
         total=len(every),
         unknown=finished - len(every),
         simulated=simulated,

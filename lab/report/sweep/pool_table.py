@@ -10,6 +10,7 @@ from lab.checkers.verdict import Evidence
 from lab.report.chain_figures import field_at_path
 from lab.report.sweep.link_table import format_csv_number, markdown_lines
 from lab.report.sweep.order_statistics import MedianWithInterval, median_with_interval
+from lab.report.sweep.proportions import format_count
 
 EvidenceByVariant = Mapping[tuple[str, ...], Sequence[Evidence]]
 
@@ -102,7 +103,7 @@ def _markdown_table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequen
 def _neighbour_cells(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:
     """Say how many neighbours were poisoned, calm or unknown, and how often their agents were marked as failed."""
     counts = Counter(neighbour.condition for neighbour in neighbours)
-    conditions = ", ".join(f"{condition} {count} of {len(neighbours)}" for condition, count in counts.most_common())
+    conditions = ", ".join(f"{condition} {format_count(count, len(neighbours))}" for condition, count in counts.most_common())
     return conditions, _format_median(median_with_interval([neighbour.held_for_failed for neighbour in neighbours]))
 
 

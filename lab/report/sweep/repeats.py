@@ -7,7 +7,8 @@ from statistics import median
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.report.chain_figures import INCIDENT_FIGURES
-from lab.report.sweep.link_table import conclusive_verdicts
+from lab.report.sweep.link_table import conclusive_verdicts, count_runs_firing_link
+from lab.report.sweep.proportions import format_count
 
 
 def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
@@ -21,7 +22,8 @@ def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
     for link in verdicts[0].links:
         times = [at_s for verdict in verdicts if (at_s := verdict.link(link.link).fired_at_s) is not None]
         when = f", at {median(times):.0f} s ({min(times):.0f} to {max(times):.0f})" if times else ""
-        yield f"  link {link.link:<3}{link.title:<34}fired in {len(times)} of {total}{when}"
+        fired, judged = count_runs_firing_link([verdict.link(link.link) for verdict in verdicts])
+        yield f"  link {link.link:<3}{link.title:<34}{f'fired in {format_count(fired, judged)}' if judged else 'not judged'}{when}"
     for claim in INCIDENT_FIGURES:
         measured = [value for verdict in verdicts if (value := claim.of(verdict)) is not None]
         if measured:
@@ -29,5 +31,5 @@ def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
             yield f"  {claim.title:<41}{middle} ({low} to {high})"
     for index, limit in enumerate(verdicts[0].limits):
         counts = Counter(verdict.limits[index].status for verdict in verdicts)
-        yield f"  limit {limit.name}: {', '.join(f'{status} in {count} of {total}' for status, count in counts.items())}"
-    yield f"{sum(verdict.as_expected for verdict in verdicts)} of {total} runs as expected"
+        yield f"  limit {limit.name}: {', '.join(f'{status} in {format_count(count, total)}' for status, count in counts.items())}"
+    yield f"runs as expected: {format_count(sum(verdict.as_expected for verdict in verdicts), total)}"

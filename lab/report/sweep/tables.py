@@ -6,7 +6,10 @@ from typing import Any
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.spreadsheet import csv_text
-from lab.report.sweep import cluster_table, link_table, pool_table
+from lab.report.sweep import cluster_table, link_table, pool_table, shipper_table, sizing_table
+from lab.report.sweep.conclusion import Conclusion
+from lab.report.sweep.sizing_table import RunSizing, SizingByVariant
+from lab.sim.chain.plan import STEADY_START_S
 
 SIMULATED_NOTICE = "SIMULATED: all figures are from a model, no containers ran."
 
@@ -20,12 +23,13 @@ class SimulatedRun(VerdictPart):
     verdict: Verdict
 
 
-def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVariant) -> str:
+def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVariant, sizings: SizingByVariant | None = None) -> str:
     """Return the Markdown tables for runs on containers.
 
     Args:
         fields: names of the varied fields.
         runs: the verdicts of each variant, keyed by its values.
+        sizings: the sizing of each of these runs.
     """
     parts = [
         *cluster_table.markdown_section(fields, runs),
@@ -38,22 +42,40 @@ def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVa
     measured = {values: [run.evidence for run in link_table.conclusive_verdicts(arm) if run.evidence.pool] for values, arm in runs.items()}
     if any(measured.values()):
         parts += ["", "**The gossip pool**, after the last kill", "", *pool_table.markdown_tables(fields, measured), "", pool_table.CAPTION]
-    return "\n".join([*parts, ""])
+    counted = {
+        values: [sizing for verdict, sizing in arm if verdict.verdict != "unknown"] for values, arm in _with_sizings(runs, sizings).items()
+    }
+    parts += [*shipper_table.markdown_section(runs), *sizing_table.markdown_section(fields, counted)]
+    return "\n".join([*parts, *_conclusion_lines(runs), ""])
 
 
 def simulated_runs_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return the Markdown table for simulated runs, marked as simulated."""
-    verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
-    return "\n".join([*link_table.markdown_table(fields, verdicts), "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", ""])
-
-
-def container_runs_csv(fields: Sequence[str], runs: link_table.VerdictsByVariant) -> str:
-    """Return CSV text with one line per run on containers."""
-    return _render_csv(
-        fields,
-        runs,
-        lambda verdict: _run_csv_columns(verdict, pool_table.csv_columns(verdict.evidence) | cluster_table.csv_columns(verdict)),
+    verdicts = {values: [link_table.shift_link_times(run.verdict, STEADY_START_S) for run in arm] for values, arm in runs.items()}
+    return "\n".join(
+        [*link_table.markdown_table(fields, verdicts), "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", *_conclusion_lines(verdicts), ""]
     )
+
+
+def _conclusion_lines(runs: link_table.VerdictsByVariant) -> list[str]:
+    return ["", text] if (text := Conclusion.from_runs(runs).describe()) else []
+
+
+def container_runs_csv(fields: Sequence[str], runs: link_table.VerdictsByVariant, sizings: SizingByVariant | None = None) -> str:
+    """Return CSV text with one line per run on containers. The arguments are those of `container_runs_markdown`."""
+
+    def cells(run: tuple[Verdict, RunSizing]) -> dict[str, str]:
+        verdict, sizing = run
+        more = pool_table.csv_columns(verdict.evidence) | cluster_table.csv_columns(verdict)
+        return _run_csv_columns(verdict, more | sizing_table.csv_columns(sizing) | shipper_table.csv_columns(verdict))
+
+    return _render_csv(fields, _with_sizings(runs, sizings), cells)
+
+
+def _with_sizings(
+    runs: link_table.VerdictsByVariant, sizings: SizingByVariant | None
+) -> dict[tuple[str, ...], list[tuple[Verdict, RunSizing]]]:
+    return {values: list(zip(arm, sizings[values] if sizings else [{}] * len(arm), strict=True)) for values, arm in runs.items()}
 
 
 def simulated_runs_csv(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:

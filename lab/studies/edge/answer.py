@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.core.formatting import NBSP, join_with_and, pluralize
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
+from lab.report.sweep.proportions import exact_interval, format_count
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Threshold, round_to_two_digits
 
 
@@ -39,9 +40,23 @@ def _survival_sentences(search: SearchResult) -> Iterator[str]:
         yield f"No {'simulated ' if search.simulated else ''}run shows whether nodes are lost."
     if first_loss is not None:
         yield f"With {_format_with_unit(search, first_loss)}, {_describe_harm(search, first_loss)}."
+    if counts := [
+        f"{format_count(*_count_losses(search, value))} with {_format_with_unit(search, value)}" for value in _values_at_edge(search)
+    ]:
+        yield f"The runs that lost {search.node_noun}s were {join_with_and(counts)}."
     if threshold and threshold.exceptions:
         exceptions = _list_values(search, (value for value, _ in threshold.exceptions))
         yield f"That edge is not sharp: no {search.node_noun} was lost with {exceptions}."
+
+
+def _values_at_edge(search: SearchResult) -> list[float]:
+    return [value for value in (search.survived, search.first_loss) if value is not None]
+
+
+def _count_losses(search: SearchResult, value: float) -> tuple[int, int]:
+    """Return the number of runs with this value that lost nodes, and the number that can tell."""
+    outcomes = [lost for tried, lost in search.outcomes(NODES_LOST_LINK) if tried == value]
+    return sum(outcomes), len(outcomes)
 
 
 def _describe_harm(search: SearchResult, value: float) -> str:
@@ -61,10 +76,10 @@ def _recovery_sentences(search: SearchResult) -> Iterator[str]:
         return
     recovered = sum(not fired for _, fired in outcomes)
     if 0 < recovered < len(outcomes) and outcomes == search.outcomes(NODES_LOST_LINK):
-        yield "No run that lost nodes recovered by itself."
+        yield f"Of the runs that lost nodes, {format_count(0, len(outcomes) - recovered)} recovered by themselves."
         return
     if threshold.value is None:
-        yield f"The platform recovered by itself in {recovered} of {pluralize(len(outcomes), 'run')}."
+        yield f"The platform recovered by itself in {format_count(recovered, len(outcomes))} of the runs."
     else:
         direction = "on" if search.axis.is_rising else "down"
         yield f"From {_format_with_unit(search, threshold.value)} {direction}, the platform does not recover by itself."
@@ -136,6 +151,16 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
         "to": search.axis.harmful,
         "answer": describe_result(search),
         "edges": {name: _threshold_as_json(search, link) for name, link in links.items()},
+        "losses": [
+            {
+                "value": value,
+                "runs_with_loss": count[0],
+                "runs": count[1],
+                "share_interval": [round(end, 3) for end in exact_interval(*count)],
+            }
+            for value in _values_at_edge(search)
+            for count in [_count_losses(search, value)]
+        ],
         "runs": [
             {"value": run.value, **{name: run.link_fired(link) for name, link in links.items()}, "report": run.href} for run in search.runs
         ],

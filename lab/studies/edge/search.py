@@ -139,7 +139,7 @@ def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: L
         def execute(run: PlannedRun, value: float) -> Trial:
             step.set_detail(run.variant.title)
             study.verify_and_record_inputs()
-            return Trial(value, simulate_and_store(folder, run, spec.experiment(run.variant, run.round)))
+            return Trial(value, simulate_and_store(spec.plan, folder, run, spec.experiment(run.variant, run.round)))
 
         return _continue_search(spec, {}, stored, execute, publish)
 

@@ -24,3 +24,8 @@ def format_table_and_paths(folder: Path) -> str:
     """Return the sweep's table, followed by the paths of its files."""
     table = (folder / TABLE_FILE).read_text(encoding="utf-8")
     return f"{table}\npage: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}, runs: {folder / CSV_FILE}"
+
+
+def describe_early_stop(done: int, rounds: int) -> str:
+    """Say that the remaining rounds are not needed."""
+    return f"The sweep stops after {done} of {rounds} rounds, because its runs have decided between the variants."

@@ -79,7 +79,7 @@ def test_a_broken_limit_fails_a_run_whose_hypothesis_held_by_its_name_everywhere
 def test_several_runs_say_how_often_each_limit_was_broken() -> None:
     _, bad = judged(baseline(), P95)
     _, good = judged(baseline(), {**P95, "max": 11})
-    assert "  limit users' p95: broken in 2 of 3, kept in 1 of 3" in list(summarize_repeats([bad, good, bad]))
+    assert "  limit users' p95: broken in 2 of 3 (9 to 100 %), kept in 1 of 3 (0 to 91 %)" in list(summarize_repeats([bad, good, bad]))
     row = next(csv.DictReader(io.StringIO(container_runs_csv(["arm"], {("old",): [bad]}))))
     assert row["limit users' p95"] == "broken"
 

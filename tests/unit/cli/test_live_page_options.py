@@ -22,7 +22,7 @@ def opened(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     [(ADDRESS, [], ADDRESS, []), (ADDRESS, ["--open"], ADDRESS, [ADDRESS]), (None, ["--open"], "the run goes on without it", [])],
 )
 def test_run_announces_its_page_before_it_touches_the_cluster(lab: Lab, monkeypatch, opened, address, options, first_line, opens) -> None:
-    def refuse(*_):
+    def refuse(*_, **__: object):
         raise Refused("start the run", "there is no cluster", "")
 
     monkeypatch.setattr("lab.cli.run_commands.serve_live_page", lambda: nullcontext(address))

@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 
 from lab.api import open_run
+from lab.backends.dispatch import run_command
 from lab.backends.parallel import results_as_completed
 from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.backends.simulator import create_jobs, execute_job, history_sha256
@@ -37,7 +38,8 @@ def simulated(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
 
 def made(folder: Path, *changes: str) -> Path:
     """Simulate the same run in this process."""
-    execute_job(create_jobs({1: load_experiment("cascade", [*SHORT, *changes])})[1], folder)
+    command = run_command("cascade", [*SHORT, *(change for change in changes if not change.startswith("seed="))])
+    execute_job(create_jobs({1: load_experiment("cascade", [*SHORT, *changes])}, lambda _: command)[1], folder)
     return folder
 
 
@@ -61,7 +63,7 @@ def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -
     ran = simulated(tmp_path / "runs", "--seed", "7", "--repeat", "2", "--set", "agents=3000")
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["seed-7", "seed-8"]
     assert "fired in 2 of 2" in ran.stdout
-    assert "of 2 runs as expected" in ran.stdout
+    assert "runs as expected: " in ran.stdout
     seventh, eighth = (history_sha256(tmp_path / "runs" / name) for name in ("seed-7", "seed-8"))
     assert seventh != eighth == history_sha256(made(tmp_path / "here", "seed=8", "agents=3000"))
     verdict = json.loads((tmp_path / "runs" / "seed-7" / "verdict.json").read_text())

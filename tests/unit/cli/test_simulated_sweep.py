@@ -13,13 +13,14 @@ from typing import Any
 import pytest
 
 from lab.backends import parallel, simulator
+from lab.backends.dispatch import run_command
 from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.load import load_experiment
 from lab.report.sweep.tables import SimulatedRun
 from lab.studies.sweep import in_simulator
 from tests.command_line import SET_SHORT, SHORT, Lab
 from tests.dask_local import local_cluster
-from tests.unit.cli.fake_backends import HELD, unknown
+from tests.unit.cli.fake_backends import HELD, LOST, unknown
 
 SWEEP = ("sweep", "cascade", "--world", "sim", "--seed", "7", "--repeat", "2", *SET_SHORT)
 VARIED = ("--vary", "workload.pods=10,20")
@@ -41,14 +42,15 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(lab: Lab, tmp_path: Path
     known = {row["workload.pods"]: row["history_sha256"] for row in rows(dask)}
     for pods in ("10", "20"):
         experiment = load_experiment("cascade", [*SHORT, f"workload.pods={pods}", "seed=7"])
-        simulator.execute_job(simulator.create_jobs({1: experiment})[1], here / pods)
+        command = run_command("cascade", [*SHORT, f"workload.pods={pods}"])
+        simulator.execute_job(simulator.create_jobs({1: experiment}, lambda _, command=command: command)[1], here / pods)
         assert known[pods] == hashlib.sha256((here / pods / "history.jsonl").read_bytes()).hexdigest()
         assert json.loads((dask / f"01-{pods}.json").read_text())["verdict"] == json.loads((here / pods / "verdict.json").read_text())
     assert known["10"] != known["20"]
 
 
 def test_a_worker_with_different_code_refuses_the_job() -> None:
-    job = simulator.create_jobs({1: load_experiment("cascade", SHORT)})[1]
+    job = simulator.create_jobs({1: load_experiment("cascade", SHORT)}, lambda _: "lab run cascade")[1]
     with pytest.raises(Refused, match="0123456789abcdef"):
         simulator.simulate_for_sweep(replace(job, code="0123456789abcdef"), ())
 
@@ -59,7 +61,7 @@ class FakeExecutor:
     def __init__(self) -> None:
         self.simulated: list[tuple[int, int]] = []
         self.interrupt_after = 1000
-        self.refused_pods = 0
+        self.refused_pods = self.lost_pods = 0
         self.unknown_below_seed = 0
 
     def __call__(self, jobs: Mapping[Any, partial[Any]], *_: object) -> Iterator[tuple[Any, SimulatedRun | LabError]]:
@@ -68,7 +70,9 @@ class FakeExecutor:
                 raise KeyboardInterrupt
             experiment = job.args[0].experiment
             self.simulated.append((experiment.workload.pods, experiment.seed))
-            verdict = unknown(HELD) if experiment.seed < self.unknown_below_seed else HELD
+            verdict = (
+                unknown(HELD) if experiment.seed < self.unknown_below_seed else LOST if experiment.workload.pods == self.lost_pods else HELD
+            )
             result = SimulatedRun(settings=(), seed=experiment.seed, history_sha256="0" * 64, verdict=verdict)
             yield key, Refused("simulate it", "too much", "less") if experiment.workload.pods == self.refused_pods else result
 
@@ -123,3 +127,10 @@ def test_a_failed_run_is_reported_and_the_others_finish(executor: FakeExecutor, 
     assert answer.code == Aborted.exit_code
     assert "workload.pods=20, seed=8: could not simulate it" in answer.text
     assert [row["workload.pods"] for row in rows(Path("here"))] == ["10", "10"]
+
+
+def test_a_simulated_sweep_stops_early_only_if_its_variants_differ(executor: FakeExecutor, lab: Lab) -> None:
+    command = (*SWEEP, *VARIED, "--repeat", "12", "--stop-early", "--out")
+    assert ("There is no winner" in lab(*command, "equal").text, len(rows(Path("equal")))) == (True, 24)
+    executor.lost_pods = 20
+    assert ('The winner is "10"' in lab(*command, "unequal").text, len(rows(Path("unequal")))) == (True, 10)

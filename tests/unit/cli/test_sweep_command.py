@@ -74,7 +74,7 @@ def test_each_arm_has_its_own_settings_and_all_have_the_caps_of_the_largest_pool
     answer = lab(*CASCADE, "--set", "workload.pods=30", *arms)
     assert {run.folder: run.experiment.workload.pods for run in backends.runs} == {"01-few": 10, "01-many": 40}
     assert [(base.workload.pods, base.workload.lines_per_request) for base in backends.sized] == [(40, 150)]
-    assert "Each app node had 0.1 cores in all runs." in answer.text
+    assert "| few | - | 0.1 |" in answer.text
     assert 'href="01-few/report.html"' in Path("here/sweep.html").read_text(encoding="utf-8")
     assert "the folder has a different sweep" in lab(*CASCADE, *arms[:2]).text
 
@@ -84,7 +84,7 @@ def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backend
     answer = lab(*VERSIONS)
     assert answer.code == Aborted.exit_code
     assert "a node is gone" in answer.text
-    assert "App nodes had 0.1 to 0.2 cores, depending on the run." in answer.text
+    assert "| 0.1 to 0.2 |" in answer.text
     assert lab(*VERSIONS).code == lab(*VERSIONS).code == 0
     assert [(run.folder[:2], run.sizing) for run in backends.runs] == [("01", 1), ("01", 1), ("02", 2), ("02", 2), ("01", 1)]
     assert Path(f"here/broken-1-{folders(backends)[1]}/history.jsonl").exists()
@@ -92,7 +92,7 @@ def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backend
 
 def test_the_times_in_the_table_leave_out_the_preparation(backends: FakeBackends, lab: Lab) -> None:
     backends.outcome = lambda *_: with_link(HELD, 3, status="fired", fired_at_s=70.0)
-    assert "| 1 of 1, 60 s |" in lab(*CASCADE).text.replace("\u00a0", " ")
+    assert "| 1 of 1 (2 to 100 %), 60 s |" in lab(*CASCADE).text.replace("\u00a0", " ")
 
 
 def test_a_run_with_a_truncated_verdict_is_repeated(backends: FakeBackends, lab: Lab) -> None:
@@ -107,10 +107,10 @@ def test_an_unknown_run_is_tried_three_times_and_again_by_the_next_command(backe
     backends.outcome = lambda *_: unknown(LOST) if len(backends.runs) < 5 else HELD
     answer = lab(*CASCADE)
     assert (answer.code, len(backends.runs)) == (3, 3)
-    assert "| 0 | 1 | - | 0 | - |" in answer.text
+    assert "| 0 | 1 | - | - | - |" in answer.text
     answer = lab(*CASCADE)
     assert (answer.code, len(backends.runs)) == (0, 5)
-    assert "| 1 | 1 of 1 | 1 | 0 of 1 |" in answer.text
+    assert "| 1 | 1 of 1 (2 to 100 %) | 1 of 1 (2 to 100 %) | 0 of 1 (0 to 98 %) |" in answer.text
     assert len(list(Path("here").glob("unknown-*-01"))) == 4
 
 
@@ -163,6 +163,25 @@ def test_an_edit_of_a_component_stops_the_sweep_and_other_files_do_not(backends:
     assert (answer.code, len(backends.runs)) == (2, 2)
     assert "changed since the sweep started: the component" in answer.text
     assert lab(*command).code == 2
+
+
+def test_an_edit_of_a_shipper_config_is_refused(backends: FakeBackends, lab: Lab) -> None:
+    Path("mine.conf").write_text("[SERVICE]\n")
+    command = (*CASCADE, "--set", "workload.shipper=fluent-bit", "--set", "workload.shipper_config=mine.conf")
+    assert lab(*command).code == 0
+    Path("mine.conf").write_text("[SERVICE]\n    flush 5\n")
+    answer = lab(*command, "--repeat", "2", "--dry-run")
+    assert (answer.code, "changed since the sweep started: the shipper config mine.conf" in answer.text) == (2, True)
+
+
+def test_a_sweep_of_a_fix_stops_once_it_has_a_winner_and_stays_stopped(backends: FakeBackends, lab: Lab) -> None:
+    backends.outcome = lambda _, experiment: HELD if experiment.workload.shipper == "rsyslog" else LOST
+    command = (*CASCADE, "--fix", "rsyslog", "--repeat", "10", "--stop-early")
+    answer = lab(*command)
+    assert (answer.code, lab(*command).code, len(backends.runs)) == (0, 0, 8)
+    assert "stops after 4 of 10 rounds" in answer.text
+    assert 'The winner is "rsyslog"' in Path("here/table.md").read_text(encoding="utf-8")
+    assert {(run.folder[3:], run.experiment.expected.verdict) for run in backends.runs} == {("unchanged", "deviated"), ("rsyslog", "held")}
 
 
 def test_a_rebuilt_image_is_refused(backends: FakeBackends, lab: Lab) -> None:

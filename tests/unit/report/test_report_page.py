@@ -2,6 +2,7 @@
 
 import json
 import re
+from dataclasses import replace
 from functools import cache
 
 import pytest
@@ -10,9 +11,11 @@ from lab.checkers.judge import judge
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value
 from lab.checkers.verdict import Verdict
+from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core import formatting
 from lab.core.formatting import NBSP
 from lab.history.history import History, Sample
+from lab.report.folder import read_and_judge
 from lab.report.panels import build_panels, embedded_chart_data, legend_rows
 from lab.report.run import chain, kube_log
 from lab.report.run.page import render_report, settings_by_group
@@ -71,6 +74,12 @@ def test_one_sentence_says_what_happened(story, pattern: str) -> None:
     assert re.search(pattern, sentence)
     assert (sentence[-1], ". " in sentence) == (".", False)
     assert len(sentence.split()) <= 30
+
+
+def test_a_simulated_summary_has_the_clauses_of_a_real_one() -> None:
+    history, verdict = read_and_judge(RECORDED_RUN_FOLDER)
+    simulated = History([replace(history.events[0], fields={**history.events[0].fields, "world": "simulated"}), *history.events[1:]])
+    assert summarize_run(simulated, verdict) == f"Simulated: {summarize_run(history, verdict)}"
 
 
 def test_foreign_text_is_escaped() -> None:

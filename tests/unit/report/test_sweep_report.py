@@ -9,6 +9,7 @@ import pytest
 from lab.checkers.judge import judge
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import MemberTime
+from lab.checkers.shippers import ShipperResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP
 from lab.report.sweep.page import PlottedRun, all_figures, lay_out_plot, render_page
@@ -34,7 +35,8 @@ def calm(after_s: float | None, neighbour: NeighbourVerdict | None = None, **fie
 def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
     """Return the columns of the last table by title, and those of the CSV file by name."""
     runs = {(str(number),): verdicts for number, verdicts in enumerate(arms)}
-    table = container_runs_markdown(["arm"], runs).replace(NBSP, " ").split("\n\n")[-2]
+    table = container_runs_markdown(["arm"], runs).replace(NBSP, " ").split("\n\n")
+    table = [part for part in table if part.startswith("|")][-1]
     rows = [line[2:-2].split(" | ") for line in table.splitlines() if "---" not in line]
     lines = list(csv.reader(io.StringIO(container_runs_csv(["arm"], runs))))
     return {title: cells for part in (rows, lines) for title, *cells in zip(*part, strict=True)}
@@ -43,10 +45,10 @@ def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
 def test_each_row_says_how_often_a_link_fired_and_when_of_the_runs_with_a_clear_result() -> None:
     unknown = lost(5).model_copy(update={"verdict": "unknown", "as_expected": False})
     table = columns([*map(lost, (70, 90, 80, 71, 72)), BASELINE, unknown], [lost(60)], [unknown], [])
-    assert table["3 Nodes NotReady"] == ["5 of 6, 72 s (70 s to 90 s)", "1 of 1, 60 s", "-", "-"]
-    assert (table["runs"], table["as expected"]) == (["6", "1", "0", "0"], ["6", "1", "0", "0"])
+    assert table["3 Nodes NotReady"] == ["5 of 6 (35 to 100 %), 72 s (70 s to 90 s)", "1 of 1 (2 to 100 %), 60 s", "-", "-"]
+    assert table["runs"] == ["6", "1", "0", "0"]
     assert table["unknown, not counted"] == ["1", "0", "1", "0"]
-    assert table["held"] == ["6 of 6", "1 of 1", "-", "-"]
+    assert table["held"] == table["as expected"] == ["6 of 6 (54 to 100 %)", "1 of 1 (2 to 100 %)", "-", "-"]
     assert (table["link_3"][4:7], table["link_3_at_s"][4:7]) == (["fired", "quiet", ""], ["72", "", ""])
 
 
@@ -55,7 +57,7 @@ def test_an_unknown_run_is_in_no_pool_table_plot_or_summary() -> None:
     assert columns(runs)["calm after the last kill, s"] == ["10 (10 to 10)"]
     page = render_page("poison", [], [], {(): [PlottedRun(f"round {number}", run) for number, run in enumerate(runs, 1)]})
     assert ("round 1" in page, "round 2" in page, "1 not counted" in page) == (True, False, True)
-    assert all(line.endswith("fired in 0 of 1") for line in summarize_repeats(runs) if "link 3" in line)
+    assert all(line.endswith("fired in 0 of 1 (0 to 98 %)") for line in summarize_repeats(runs) if "link 3" in line)
 
 
 def test_logs_are_behind_until_they_are_back_and_undelivered_if_lost_or_waiting() -> None:
@@ -82,7 +84,10 @@ def test_neighbours_have_a_table_of_their_own() -> None:
     common = {"pool": "shared", "reason": "-", "links": [], "after_the_kills": pool(40, phantoms=7)}
     states = enumerate(("poisoned", "poisoned", "unknown"))
     table = columns([calm(8, NeighbourVerdict(condition=state, held_for_failed=count, **common)) for count, state in states])
-    assert (table["condition"], table["returns of dead members"]) == (["poisoned 2 of 3, unknown 1 of 3"], ["7 (7 to 7)"])
+    assert (table["condition"], table["returns of dead members"]) == (
+        ["poisoned 2 of 3 (9 to 100 %), unknown 1 of 3 (0 to 91 %)"],
+        ["7 (7 to 7)"],
+    )
     assert (table["neighbour_held_for_failed"], table["neighbour_phantoms"], table["phantoms"]) == (["0", "1", "2"], ["7"] * 3, ["0"] * 3)
 
 
@@ -117,5 +122,25 @@ def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> N
     }
     page = render_page("poison", ["steady_s=20"], ["arm"], runs, simulated=is_simulated)
     assert all(part in page for part in ("poison, 2 variants compared", "steady_s=20", "&lt;new&gt;", '"a.html" title="round 1: not seen"'))
-    assert 'style="--share:1.0">1 of 1</td><td>-</td>' in page
+    assert 'style="--share:1.0">1 of 1<small>2 to 100 %</small></td><td>-</td>' in page
     assert ("simulated" in page.split("</style>")[1]) == is_simulated
+    assert "lab sweep" not in page
+
+
+def test_each_shipper_has_its_own_loss() -> None:
+    def result(name, delivered):
+        return ShipperResult.model_construct(shipper=name, written=100, delivered=delivered)
+
+    runs = {("a",): [BASELINE.model_copy(update={"shippers": [result("own", 60), result("filebeat", 100)]})]}
+    assert "| own | 40 % |\n| filebeat | 0 % |" in container_runs_markdown(["arm"], runs).replace(NBSP, " ")
+    (row,) = csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs)))
+    assert (row["lines_undelivered_share own"], row["lines_undelivered_share filebeat"]) == ("0.4", "0")
+
+
+def test_the_achieved_multiple_and_the_throttling_are_in_the_table_unless_the_run_is_unknown() -> None:
+    runs = {("a",): [BASELINE, BASELINE, BASELINE.model_copy(update={"verdict": "unknown"})]}
+    common = {"app_cap_cores": 0.1, "asked_multiple": 1.25, "core_throttled_share": 0.07, "fixed": False}
+    sizings = {("a",): [common | {"achieved_multiple": multiple} for multiple in (1.27, 1.22, 3)]}
+    assert "| a | adjusted | 0.1 | 1.25 | 1.22 to 1.27 | 7 % |" in container_runs_markdown(["arm"], runs, sizings).replace(NBSP, " ")
+    rows = csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs, sizings)))
+    assert [(row["achieved_multiple"], row["core_throttled_share"]) for row in rows] == [("1.27", "0.07"), ("1.22", "0.07"), ("", "")]

@@ -53,7 +53,7 @@ def test_the_tables_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     table = [dict(zip(titles, row, strict=True)) for row in rows]
     assert [row["users' requests after the steady phase: p99"] for row in table] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["users' requests after the steady phase: failed"] for row in table] == ["0\u00a0%", "0\u00a0%", "50\u00a0%"]
-    assert [row["limit users wait: broken"] for row in table] == ["0 of 1", "0 of 1", "1 of 1"]
+    assert [row["limit users wait: broken"] for row in table] == ["0 of 1 (0 to 98 %)", "0 of 1 (0 to 98 %)", "1 of 1 (2 to 100 %)"]
     lines = list(csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs))))
     assert [float(line["requests_ms_p99"]) for line in lines] == [5, 800, 10_000]
 

@@ -30,6 +30,7 @@ def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> Non
     noisy = search([*survived, *recovered, *((value, True, True) for value in (30, 32.7, 35.6, 38.7, 38.7))])
     text = describe_result(noisy).replace(NBSP, " ")
     assert text.startswith("Your nodes survive Kafka being away for 11.7 s. With 12.8 s, ")
+    assert "The runs that lost nodes were 0 of 1 (0 to 98 %) with 11.7 s and 1 of 3 (0 to 91 %) with 12.8 s." in text
     assert "no node was lost with 12.8 s (2 runs)." in text
     assert "From 30 s on, the platform does not recover by itself." in text
     assert text.endswith("it did not recover with 9.89 s and 12.8 s, and it recovered with 30 s and 32.7 s.")
@@ -48,7 +49,9 @@ def test_an_unfinished_search_claims_only_what_was_tried() -> None:
 
 
 def test_equal_thresholds_are_stated_once() -> None:
-    assert describe_result(search([(12, False, False), (15, True, True)])).endswith("No run that lost nodes recovered by itself.")
+    assert describe_result(search([(12, False, False), (15, True, True)])).endswith(
+        "lost nodes, 0 of 1 (0 to 98 %) recovered by themselves."
+    )
 
 
 @pytest.mark.parametrize("axis", [SearchAxis(5, 300), SearchAxis(300, 5)], ids=["rising", "falling"])

@@ -1,0 +1,88 @@
+"""Lists the built-in fixes, and turns the names given to `--fix` into changes of an experiment."""
+
+import difflib
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lab.core.errors import Refused
+from lab.core.paths import resolve_in_project
+from lab.experiments.experiment import Experiment
+
+
+@dataclass(frozen=True, slots=True)
+class Fix:
+    """Describes a change to the platform that might prevent a collapse.
+
+    Args:
+        description: what it changes.
+        drawback: what it is known to cost; empty for a user's component.
+        settings: `FIELD=VALUE` for each field that it changes.
+        component: the folder of its kustomize component, if it has one.
+    """
+
+    description: str
+    drawback: str = ""
+    settings: tuple[str, ...] = ()
+    component: str = ""
+
+
+FIXES = {
+    "sidecar-limit": Fix("a CPU limit on the shippers", "logs arrive late", component="manifests/mitigations/sidecar-limit"),
+    "rsyslog": Fix("a cheaper shipper", "a kill loses the lines in its memory", ("workload.shipper=rsyslog",)),
+    "paced-logger": Fix("a rate limit on the shippers", "logs arrive late", component="manifests/mitigations/paced-logger"),
+    "vault-raft": Fix("Vault without Consul", "Vault needs a third instance", ("vault.storage=raft",)),
+    "agent-gc": Fix(
+        "less garbage collection in Consul agents", "each agent needs up to 28 MB more", component="manifests/mitigations/agent-gc"
+    ),
+    "no-eviction": Fix("pods stay on a lost node", "the pods of a dead node are not replaced", ("kubernetes.evict_pods=false",)),
+    "honest-requests": Fix("CPU requests that match the pods' use", "evicted pods can stay Pending", ("kubernetes.cpu_requests=honest",)),
+    "slow-eviction": Fix(
+        "Kubernetes' default limits on evictions",
+        "the pods of dead nodes are replaced later",
+        (
+            "kubernetes.node_eviction_rate=0.1",
+            "kubernetes.unhealthy_zone_threshold=0.55",
+            "kubernetes.large_cluster_size_threshold=50",
+        ),
+    ),
+}
+
+
+def find_fix(name: str) -> Fix:
+    """Return the built-in fix with this name, or else the component in this folder.
+
+    Raises:
+        Refused: there is neither; the message lists the built-in fixes.
+    """
+    if builtin := FIXES.get(name.casefold()):
+        return builtin
+    if name.strip() and resolve_in_project(name).is_dir():
+        return Fix("your component", component=name)
+    hint = "".join(f"did you mean {near}? " for near in difflib.get_close_matches(name.casefold(), FIXES, 1))
+    choices = "".join(f"\n           {known:<17}{fix.description}" for known, fix in FIXES.items())
+    raise Refused(
+        f"use --fix {name}", "no built-in fix and no folder has this name", f"{hint}name the folder of a kustomize component, or:{choices}"
+    )
+
+
+def fix_settings(unfixed: Experiment, names: Sequence[str]) -> list[str]:
+    """Return the `FIELD=VALUE` changes that apply these fixes. Their components come after the experiment's own.
+
+    Raises:
+        Refused: a fix does not exist.
+    """
+    fixes = [find_fix(name) for name in names]
+    settings = [setting for fix in fixes for setting in fix.settings]
+    if components := [fix.component for fix in fixes if fix.component]:
+        settings.append(f"components={json.dumps(list(dict.fromkeys([*unfixed.components, *components])), ensure_ascii=False)}")
+    return settings
+
+
+def expect_to_hold(unfixed: Experiment) -> list[str]:
+    """Return the changes with which an experiment expects the platform to hold."""
+    return [
+        "expected.verdict=held",
+        "expected.links=[]",
+        *(["expected.neighbour=calm"] if unfixed.expected.neighbour == "poisoned" else []),
+    ]

@@ -1,0 +1,67 @@
+"""Says whether a fix prevented the collapse and what it cost, from runs with it and without it."""
+
+from collections.abc import Iterator, Sequence
+
+from lab.checkers.verdict import Verdict
+from lab.core.formatting import join_with_and
+from lab.report.chain_figures import COST_FIGURES
+from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
+from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
+
+
+def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
+    """Return one sentence on the effect of a fix. Only a collapse without the fix can show that the fix prevented one."""
+    several = len(fixed) > 1
+    fixed, unfixed = conclusive_verdicts(fixed), conclusive_verdicts(unfixed)
+    if not fixed:
+        return f"It is not known whether {name} prevents the collapse, because the run with it cannot be judged."
+    if several:
+        return _describe_counts(name, fixed, unfixed)
+    fired = _fired_links(fixed[0])
+    if fixed[0].verdict != "held":
+        quiet = sorted(link for run in unfixed for link in _fired_links(run) if fixed[0].link(link).status == "quiet")
+        spared = f" Only without it, {_format_links(quiet)} fired too." if quiet else ""
+        return f"{name} did not prevent the collapse: {_format_links(fired)} fired.{spared}"
+    if not unfixed:
+        return f"The platform held with {name}. There is no conclusive run without it, so the fix may not be the reason."
+    if unfixed[0].verdict == "held":
+        return f"The platform held with {name}, but also without it, so these runs do not show that it helps."
+    prevented = [link for link in _fired_links(unfixed[0]) if fixed[0].link(link).status == "quiet"]
+    return f"{name} prevented the collapse: {_format_links(prevented)} fired only without it."
+
+
+def cost_lines(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> Iterator[str]:
+    """Yield a table of the figures that a fix could make worse, or nothing if the runs have none."""
+    sides = {"with the fix": conclusive_verdicts(fixed), "without": conclusive_verdicts(unfixed)}
+    sides = {title: runs for title, runs in sides.items() if runs}
+    figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in conclusive_verdicts(fixed))]
+    rows = [
+        ["cost", *sides],
+        *(
+            [figure.title, *(format_figure_median(figure, runs).replace("not seen", "longer than the run") for runs in sides.values())]
+            for figure in figures
+        ),
+    ]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows if figures else ():
+        yield "  " + "   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
+
+
+def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
+    held, held_without = ([run.verdict == "held" for run in runs] for runs in (fixed, unfixed))
+    conclusion = {
+        1: f"{name} {'prevented the collapse' if all(held) else 'made the collapse less frequent'}",
+        0: f"These runs do not show that {name} helps",
+        -1: f"{name} made the collapse more frequent",
+    }[compare_outcomes(held, held_without, ERROR_RATE)]
+    return (
+        f"{conclusion}: the platform held in {format_held_count(fixed)} of the runs with it, and in {format_held_count(unfixed)} without."
+    )
+
+
+def _fired_links(verdict: Verdict) -> list[int]:
+    return [result.link for result in verdict.links if result.status == "fired"]
+
+
+def _format_links(links: Sequence[int]) -> str:
+    return f"{'link' if len(links) == 1 else 'links'} {join_with_and([str(link) for link in links])}"

@@ -1,0 +1,118 @@
+"""Tests fixes against a run of the same experiment without them, which shows the collapse and gives the nodes their caps."""
+
+import json
+import shlex
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from lab.adapters.clock import SystemClock
+from lab.backends import dispatch, judging
+from lab.checkers.verdict import Verdict
+from lab.core.errors import LabError, Refused
+from lab.core.formatting import join_with_and
+from lab.core.stored import subfolders_with_file
+from lab.experiments.experiment import Experiment
+from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings
+from lab.experiments.inputs import user_file_digests
+from lab.experiments.load import ExperimentSource, load_experiment
+from lab.history.history import HISTORY_FILE
+from lab.live.console import LabConsole
+from lab.report.fix import cost_lines, describe_effect
+from lab.report.serve.run_index import read_header
+from lab.runner.folder import INPUTS_FILE, choose_folder
+from lab.studies.study import completed_verdict
+
+RUNS_FOLDER = Path("runs")
+UNFIXED_RUN_AGE_MAX = timedelta(hours=1)
+"""An older run is not used for the comparison, because the speed of a virtual machine changes over the hours."""
+
+
+@dataclass(frozen=True, slots=True)
+class FixTest:
+    """Holds an experiment with and without fixes.
+
+    Args:
+        names: the fixes, as given to `--fix`.
+        fixed: the experiment with them, which expects the platform to hold.
+        unfixed: the experiment without them.
+    """
+
+    names: tuple[str, ...]
+    fixed: Experiment
+    unfixed: Experiment
+
+    @classmethod
+    def load(cls, source: ExperimentSource, changes: Sequence[str], names: Sequence[str]) -> "FixTest":
+        """Apply the fixes after the user's changes. An expectation among those changes is kept.
+
+        Raises:
+            Refused: a fix does not exist, the experiment is invalid with it, or it changes nothing.
+        """
+        unfixed = load_experiment(source, changes)
+        fixed = load_experiment(source, [*expect_to_hold(unfixed), *changes, *fix_settings(unfixed, names)])
+        if fixed.model_dump(exclude={"expected"}) == unfixed.model_dump(exclude={"expected"}):
+            raise Refused(f"test {join_with_and(names)}", f"{unfixed.name} already has this fix", "remove the option --fix")
+        return cls(tuple(names), fixed, unfixed)
+
+    def unfixed_run_on_kind(self, out: Path | None, command: str, console: LabConsole) -> judging.JudgedRun:
+        """Return a recent run without the fixes, or make one now with `command`. `out` is the folder for the run with them.
+
+        Raises:
+            LabError: `out` is taken, or the run was refused, aborted or not healed.
+        """
+        choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
+        if folder := self.find_unfixed_run(out):
+            console.line(f"The nodes get the caps of {folder}, which ran without the fix.")
+            return judging.judge(folder)
+        console.line(
+            f"{self.unfixed.name} first runs without the fix, which gives the nodes their caps and is kept for an hour's further fixes."
+        )
+        run = dispatch.run_experiment(self.unfixed, "kind", None, command, console)
+        console.line(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
+        return run
+
+    def find_unfixed_run(self, out: Path | None) -> Path | None:
+        """Return the newest conclusive run on kind without the fixes, in `runs` or next to `out`, unless it is too old."""
+        now, started = SystemClock().utc(), dict[Path, datetime]()
+        for parent in {RUNS_FOLDER, out.parent if out else RUNS_FOLDER}:
+            for folder in subfolders_with_file(HISTORY_FILE, parent):
+                with suppress(LabError, OSError, ValueError, TypeError):  # Another program's or version's folder is no candidate.
+                    header = read_header(folder)
+                    start = datetime.fromisoformat(header.get("started_utc") or "")
+                    on_kind = not (header.get("host") or {}).get("server")
+                    if on_kind and now - start <= UNFIXED_RUN_AGE_MAX and self._is_unfixed_run(folder, header["experiment"]):
+                        started[folder] = start
+        return max(started, key=started.__getitem__, default=None)
+
+    def _is_unfixed_run(self, folder: Path, experiment: object) -> bool:
+        inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
+        if experiment != self.unfixed.model_dump(mode="json") or inputs != user_file_digests([self.unfixed]):
+            return False
+        verdict = completed_verdict(folder)
+        return verdict is not None and verdict.verdict != "unknown"
+
+    def result_lines(self, fixed: Sequence[Verdict], unfixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
+        """Yield the last lines of the output: whether the collapse was prevented, and at what cost."""
+        yield f"{'Simulated: ' if simulated else ''}{describe_effect(' with '.join(self.names), fixed, unfixed)}"
+        yield from cost_lines(fixed, unfixed)
+        if drawbacks := dict.fromkeys(drawback for name in self.names if (drawback := find_fix(name).drawback)):
+            yield f"  known drawback: {'; '.join(drawbacks)}"
+        if len(fixed) == len(unfixed) == 1:
+            yield f"  This rests on one run of each. For more: {'add --repeat 10' if simulated else 'use lab sweep with the same options'}."
+
+
+def arms_with_fixes(source: ExperimentSource, changes: Sequence[str], arms: Sequence[str], names: Sequence[str]) -> tuple[str, ...]:
+    """Return the arms of a study with one more for each fix. If there are only fixes, the unchanged experiment comes first.
+
+    Raises:
+        Refused: a fix does not exist.
+    """
+    if not names:
+        return tuple(arms)
+    unfixed = load_experiment(source, changes)
+    titles = (Path(name).resolve().name.replace(":", "-").replace("=", "-") for name in names)
+    settings = (shlex.join([*fix_settings(unfixed, [name]), *expect_to_hold(unfixed)]) for name in names)
+    return (*(arms or ["unchanged"]), *(f"{title}: {changed}" for title, changed in zip(titles, settings, strict=True)))

@@ -1,0 +1,122 @@
+"""`--fix` expects the platform to hold, keeps the caps of a run without the fix, and claims only what the two runs show."""
+
+import json
+import shlex
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from lab.backends.judging import JudgedRun
+from lab.experiments.fixes import FIXES
+from lab.experiments.load import load_experiment, read_source
+from lab.history.history import History
+from lab.report.fix import describe_effect
+from lab.runner.folder import write_experiment
+from lab.studies.fix import FixTest
+from tests import histories
+from tests.command_line import SET_SHORT
+from tests.unit.cli.fake_backends import HELD, LOST, unknown
+
+
+def store_run(folder, experiment, verdict, age=timedelta(0), **header):
+    folder.mkdir(parents=True)
+    write_experiment(folder, experiment)
+    started = (datetime.now(UTC) - age).isoformat()
+    opening = {"seq": 0, "at_s": 0, "kind": "run", "cause": None, "experiment": experiment.model_dump(mode="json"), "started_utc": started}
+    (folder / "history.jsonl").write_text(json.dumps(opening | header) + "\n")
+    (folder / "verdict.json").write_text(verdict.to_json())
+
+
+@pytest.fixture
+def runs(monkeypatch):
+    """Replace runs on kind. The platform collapses unless it is expected to hold."""
+    made = []
+
+    def run(experiment, _world, out, *_, caps_of=None):
+        story = histories.baseline() if experiment.expected.verdict == "held" else histories.cascade()
+        folder = out or Path("runs", str(len(made)))
+        store_run(folder, experiment, story.verdict())
+        made.append((experiment.workload.shipper, caps_of))
+        return JudgedRun(folder, *story.judged())
+
+    monkeypatch.setattr("lab.backends.dispatch.run_experiment", run)
+    monkeypatch.setattr("lab.backends.judging.judge", lambda folder: JudgedRun(folder, *histories.cascade().judged()))
+    return made
+
+
+@pytest.mark.parametrize("name", FIXES)
+def test_every_built_in_fix_changes_the_experiment_and_expects_it_to_hold(name):
+    fixed = FixTest.load(read_source("cascade"), [], [name.upper()]).fixed
+    assert (fixed.expected.verdict, fixed.expected.links) == ("held", [])
+    assert all((Path(__file__).parents[3] / folder / "kustomization.yaml").is_file() for folder in fixed.components)
+
+
+def test_fixes_add_to_each_other_and_to_the_components_of_the_experiment(tmp_path):
+    (mine := tmp_path / "my fix, v2").mkdir()
+    fixed = FixTest.load(read_source("cascade"), ["components=[first]", "expected.links=[0]"], ["agent-gc", "rsyslog", str(mine)]).fixed
+    assert fixed.components == ["first", "manifests/mitigations/agent-gc", str(mine)]
+    assert (fixed.workload.shipper, fixed.expected.links) == ("rsyslog", [0])
+
+
+def test_an_unknown_name_lists_the_fixes_and_a_fix_without_effect_is_refused(lab):
+    answer = lab("run", "cascade", "--fix", "sidecar-limt")
+    assert (answer.code, "did you mean sidecar-limit?" in answer.text) == (2, True)
+    assert all(name in answer.text for name in FIXES)
+    assert "already has this fix" in lab("run", "cascade", "--fix", "rsyslog", "--set", "workload.shipper=rsyslog").text
+
+
+def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(lab, runs):
+    answer = lab("run", "cascade", "--fix", "rsyslog")
+    assert answer.code == lab("run", "cascade", "--fix", "vault-raft").code == 0
+    assert runs == [("kafka-python", None), ("rsyslog", Path("runs/0")), ("kafka-python", Path("runs/0"))]
+    last = answer.text[answer.text.index("rsyslog prevented the collapse: links ") :]
+    assert all(words in last for words in ("with the fix", "lines lost or still waiting", "a kill loses the lines"))
+
+
+def test_a_taken_folder_is_refused_before_any_run(lab, runs):
+    Path("taken").mkdir()
+    Path("taken/file").touch()
+    assert (lab("run", "cascade", "--fix", "rsyslog", "--out", "taken").code, runs) == (2, [])
+
+
+def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("mine.conf").write_text("[SERVICE]\n")
+    changes = ["workload.shipper=fluent-bit", "workload.shipper_config=mine.conf"]
+    test = FixTest.load(read_source("cascade"), changes, ["vault-raft"])
+    store_run(Path("runs/old"), test.unfixed, LOST, timedelta(hours=2))
+    store_run(Path("runs/unknown"), test.unfixed, unknown(LOST))
+    store_run(Path("runs/simulated"), test.unfixed, LOST, started_utc=None)
+    store_run(Path("runs/remote"), test.unfixed, LOST, host={"server": "https://127.0.0.1:1"})
+    store_run(Path("runs/other"), load_experiment("cascade"), LOST)
+    assert test.find_unfixed_run(None) is None
+    store_run(Path("runs/good"), test.unfixed, LOST)
+    assert test.find_unfixed_run(None) == Path("runs/good")
+    Path("mine.conf").write_text("[SERVICE]\n    flush 5\n")
+    assert test.find_unfixed_run(None) is None
+
+
+@pytest.mark.parametrize(
+    ("fixed", "unfixed", "words"),
+    [
+        ([HELD], [HELD], "but also without it"),
+        ([HELD], [], "the fix may not be the reason"),
+        ([HELD], [unknown(LOST)], "the fix may not be the reason"),
+        ([unknown(HELD)], [LOST], "It is not known"),
+        ([histories.with_link(LOST, 6, status="quiet")], [LOST], "fired. Only without it, link 6 fired too."),
+        ([HELD] * 2, [LOST] * 2, "do not show that it helps: the platform held in 2 of 2 (15 to 100 %)"),
+        ([HELD] * 5, [LOST] * 5, "it prevented the collapse"),
+    ],
+)
+def test_the_result_claims_only_what_the_runs_show(fixed, unfixed, words):
+    assert words in describe_effect("it", fixed, unfixed)
+
+
+def test_the_command_in_a_simulated_run_repeats_it_with_its_file_settings_and_fix(lab):
+    Path("my file.yaml").write_text(read_source("cascade").text)
+    answer = lab("run", "my file.yaml", "--world", "sim", *SET_SHORT, "--fix", "sidecar-limit", "--seed", "3", "--out", "first")
+    assert (answer.code, "Simulated: " in answer.text.split("\n\n")[-1]) == (0, True), answer.text
+    command = History.read(Path("first/history.jsonl")).header["command"]
+    assert lab(*shlex.split(command)[1:], "--out", "again").code == 0
+    assert Path("again/history.jsonl").read_bytes() == Path("first/history.jsonl").read_bytes()
