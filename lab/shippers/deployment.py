@@ -95,6 +95,7 @@ class Deployment:
         discovery_s: the longest time until its config notices a new log file.
         warnings: a sentence for each thing that may not work in the lab, such as an output other than Kafka, with what to do.
         config_files: the config files that were read, by their names in messages.
+        components: the plugins that a config of the Collector or Filebeat needs, such as `receivers.filelog`.
     """
 
     name: str
@@ -118,6 +119,7 @@ class Deployment:
     discovery_s: float = 0.0
     warnings: tuple[str, ...] = ()
     config_files: tuple[str, ...] = ()
+    components: tuple[str, ...] = ()
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""

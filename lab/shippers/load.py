@@ -102,12 +102,14 @@ def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
         discovery_s=settings.discovery_s,
         warnings=sentences([*settings.warnings, *map(_other_output_warning, settings.other_outputs)]),
         config_files=tuple(file.label for file in shipper.files),
+        components=tuple(sorted(settings.components)),
     )
 
 
 def _collect_secrets(shipper: FoundShipper) -> None:
     draft = shipper.container.draft
     draft.secrets -= shipper.variables.public_values
+    draft.secrets |= shipper.variables.replaced_passwords
     draft.secrets |= {lab_password(), *(broker.login.password for broker in shipper.settings.brokers if broker.login)}
     draft.secrets |= {value for file in shipper.files for value in inline_credentials(file.text)}
     draft.secrets |= {value for spec in containers(shipper.container.pod) for value in credentials_in_tree(spec.get("env"))}

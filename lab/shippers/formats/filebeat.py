@@ -73,6 +73,7 @@ def _inputs(reader: Reader, filebeat: dict[str, Any], folder: str) -> Iterator[d
         files: list[TextFile] = reader.open(_with_paths(external["path"], folder), folder)
         yield from (settings for file in files for settings in sections(_nested(yaml_tree(file))))
     for provider in sections(section(filebeat, "autodiscover").get("providers")):
+        reader.settings.components.add(f"providers.{reader.value(provider.get('type'))}")
         yield from (settings for template in sections(provider.get("templates")) for settings in sections(template.get("config")))
         hints = section(provider, "hints")
         if _enabled(reader, hints, default=False):
@@ -85,6 +86,7 @@ def _inputs(reader: Reader, filebeat: dict[str, Any], folder: str) -> Iterator[d
 
 def _input(reader: Reader, settings: dict[str, Any]) -> None:
     kind = reader.value(settings.get("type"), default="log")
+    reader.settings.components.add(f"inputs.{kind}")
     if kind not in _FILE_INPUTS:
         reader.settings.other_inputs.append(kind)
         return
@@ -99,6 +101,8 @@ def _input(reader: Reader, settings: dict[str, Any]) -> None:
 
 def _processors(reader: Reader, processors: Any) -> None:
     for name, settings in (entry for processor in sections(processors) for entry in processor.items()):
+        if name not in ("if", "then", "else"):
+            reader.settings.components.add(f"processors.{name}")
         if name in _DROPPING_PROCESSORS:
             reader.drops_lines(f"processor {name}", name)
         elif name in ("then", "else"):

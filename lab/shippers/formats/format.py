@@ -49,6 +49,7 @@ class Settings:
         discovery_s: the longest time until it notices a new file.
         filters: a sentence for each setting that drops lines on purpose.
         metrics_port: the port of its own metrics.
+        components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
         warnings: a sentence for each thing that may not work in the lab.
     """
 
@@ -69,6 +70,7 @@ class Settings:
     discovery_s: float = 0.0
     filters: list[str] = field(default_factory=list)
     metrics_port: int | None = None
+    components: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)
 
 

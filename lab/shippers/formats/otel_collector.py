@@ -38,6 +38,8 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     for component in _components(tree, "processors", logs):
         _processor(reader, *component)
     _service(reader, tree)
+    for group in ("receivers", "processors", "exporters", "connectors", "extensions"):  # An unknown type fails even if it is unused.
+        reader.settings.components |= {f"{group}.{name.partition('/')[0]}" for name in section(tree, group)}
 
 
 def _with_includes(reader: Reader, tree: Any) -> Any:

@@ -75,6 +75,7 @@ class ContainerVariables:
     chosen_files: dict[str, Choice] = field(default_factory=dict)
     used: set[str] = field(default_factory=set)
     public_values: set[str] = field(default_factory=set)
+    replaced_passwords: set[str] = field(default_factory=set)
     _entries: dict[str, tuple[str | None, Key | None]] | None = None
 
     def get(self, name: Text, role: Role, default: str | None) -> str:
@@ -91,6 +92,8 @@ class ContainerVariables:
             self.chosen[name] = Choice(name, role, default, key)
         elif value is None or (key and key.kind == "Secret" and role in _REPLACED_IN_SECRETS):
             self.chosen[name] = self._choose(name, role, key)
+            if role == "password" and value and len(value) > 3:  # A shorter one is a placeholder, and hiding it would garble all output.
+                self.replaced_passwords.add(value)
         else:
             if role in ("mechanism", "protocol"):
                 self.public_values.add(value)

@@ -263,6 +263,13 @@ def test_mistake_is_named_with_its_line_and_without_the_password(tmp_path, progr
     assert PASSWORD not in error
 
 
+def test_plugins_are_listed_for_the_check_of_the_lab_s_smaller_builds(tmp_path):
+    assert {"receivers.filelog", "processors.probabilistic_sampler"} < set(load(tmp_path, dict([CONFIGS["otel-collector"]])).components)
+    name, text = CONFIGS["filebeat"]
+    text += "processors: [{if.equals.a: b, then: [add_cloud_metadata: ~]}]\nfilebeat.autodiscover.providers: [type: kubernetes]\n"
+    assert load(tmp_path, {name: text}).components == ("inputs.container", "processors.add_cloud_metadata", "providers.kubernetes")
+
+
 def test_ambiguous_config_needs_the_program(tmp_path):
     files = {"main.yaml": fluent_bit() + "sinks: {}\n"}
     assert "Fluent Bit or Vector" in refusal(tmp_path, files)
