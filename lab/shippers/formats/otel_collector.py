@@ -21,6 +21,18 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     tree: dict[str, Any] = reduce(merge, (_with_includes(reader, yaml_config(file)) for path in paths for file in reader.open(path)), {})
     pipelines = section(tree, "service", "pipelines")
     logs = [section(pipeline) for name, pipeline in pipelines.items() if name.partition("/")[0] == "logs"]
+    _exporters(reader, tree, logs)
+    for component in _components(tree, "receivers", logs):
+        _receiver(reader, *component)
+    for component in _components(tree, "processors", logs):
+        _processor(reader, *component)
+    _service(reader, tree)
+    for group in ("receivers", "processors", "exporters", "connectors", "extensions"):  # An unknown type fails even if it is unused.
+        reader.settings.components |= {f"{group}.{name.partition('/')[0]}" for name in section(tree, group)}
+
+
+def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, Any]]) -> None:
+    pipelines = section(tree, "service", "pipelines")
     exporters = list(_components(tree, "exporters", logs))
     if not any(kind == "kafka" for kind, _, _ in exporters):
         for name in (name for name in section(tree, "exporters") if name.partition("/")[0] == "kafka"):
@@ -33,13 +45,6 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     for kind, name, settings in _components(tree, "exporters", sections(list(pipelines.values()))):
         if kind == "kafka" and (kind, name, settings) not in exporters:
             _kafka(reader, name, settings, logs=False)
-    for component in _components(tree, "receivers", logs):
-        _receiver(reader, *component)
-    for component in _components(tree, "processors", logs):
-        _processor(reader, *component)
-    _service(reader, tree)
-    for group in ("receivers", "processors", "exporters", "connectors", "extensions"):  # An unknown type fails even if it is unused.
-        reader.settings.components |= {f"{group}.{name.partition('/')[0]}" for name in section(tree, group)}
 
 
 def _with_includes(reader: Reader, tree: Any) -> Any:

@@ -154,6 +154,8 @@ def _syntax_error(file: TextFile, error: Exception) -> Refused:
     lines = file.text.split("\n")
     line = lines[min(mark.line, len(lines) - 1)]
     problem = re.sub(r" ?(['\"]).{2,}\1", "", str(getattr(error, "problem", "")))
+    if pasted := pasting_mistake(file, mark.line + 1):
+        return pasted
     if _TEMPLATE.search(line):
         cause, advice = "it is a template that was not filled in", "give the chart's folder, or the rendered file"
     elif "\t" in line[: len(line) - len(line.lstrip())]:
@@ -163,6 +165,17 @@ def _syntax_error(file: TextFile, error: Exception) -> Refused:
     else:
         cause, advice = f"it is not valid YAML: {problem}", "correct this line or the one above; special characters need quotes"
     return Refused(f"read {file.at(min(mark.line + 1, len(lines)))}", cause, advice)
+
+
+def pasting_mistake(file: TextFile, line: int) -> Refused | None:
+    """Return the error for a syntax error at this line, if it comes from copying the text from a web page."""
+    lines = file.text.split("\n")
+    for number in range(min(line, len(lines)), max(line - 2, 0), -1):
+        if lines[number - 1].startswith("```"):
+            return Refused(f"read {file.at(number)}", "it is a code fence of Markdown", "remove the lines with ```")
+        if "\u00a0" in lines[number - 1]:
+            return Refused(f"read {file.at(number)}", "it has a non-breaking space (U+00A0)", "replace it by a normal space")
+    return None
 
 
 def listed(value: Any) -> list[Any]:

@@ -10,7 +10,7 @@ from lab.core.errors import Refused
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
 from lab.shippers.formats.reader import Reader
-from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, strings, where, yaml_config
+from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
 
 _LOCAL_SINKS = ("console", "blackhole", "file", "prometheus_exporter")
 _DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
@@ -34,8 +34,9 @@ def _toml(file: TextFile) -> dict[str, Any]:
     try:
         tree = tomllib.loads(_UNQUOTED_VARIABLE.sub(r'= "\1"', file.text))
     except (tomllib.TOMLDecodeError, RecursionError) as error:
-        line = re.search(r"at line (\d+)", str(error))
-        raise Refused(f"read {file.at(int(line[1])) if line else file.label}", "it is not valid TOML", "correct this line") from None
+        position = re.search(r"at line (\d+)", str(error))
+        number = int(position[1]) if position else file.text.count("\n") + 1
+        raise pasting_mistake(file, number) or Refused(f"read {file.at(number)}", "it is not valid TOML", "correct this line") from None
     headers = {match[1]: line.where for line in reversed([*file.lines()]) if (match := re.match(r"\s*\[\w+\.\"?([\w-]+)", line))}
 
     def located(value: Any, place: str, depth: int) -> Any:

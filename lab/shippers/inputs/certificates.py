@@ -56,12 +56,17 @@ def supply_certificates(container: Container, settings: Settings) -> BrokerCerti
 
 
 def _files_of_other_plugins(container: Container, settings: Settings) -> list[TlsFile]:
-    """Return the certificates that other plugins need in order to start, and that the container would not have."""
+    """Return the certificates that other plugins need in order to start, and that are missing or come from a Secret."""
     files = []
     for path in sorted({*settings.other_tls_paths} - {file.value for file in settings.tls_files}):
         certainly_missing = container.draft.kind == "config" or not container.may_be_in_image(path)
-        if certainly_missing and not container.find(path) and "/secrets/kubernetes.io/" not in path and path != TRUST_STORE:
-            name = posixpath.basename(path).lower()
+        found, key = container.find(path), container.keys().get(path)
+        if (
+            (bool(key and key.kind == "Secret") if found else certainly_missing)
+            and "/secrets/kubernetes.io/" not in path
+            and path != TRUST_STORE
+        ):
+            name = "key" if found and "PRIVATE KEY" in found[0].text else posixpath.basename(path).lower()
             files.append(TlsFile("key" if "key" in name else "ca" if re.search(r"\bca\b|root|ca_|cacert", name) else "certificate", path))
     return files
 

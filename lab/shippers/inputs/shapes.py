@@ -101,7 +101,7 @@ class _PodSpec(_Shape):
     init_containers: list[_Container] = []
     volumes: list[_Volume] = []
     affinity: dict[str, Any] = {}
-    service_account_name: str = ""
+    service_account_name: str = Field("", pattern=r"^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$")
     service_account: str = ""
     priority_class_name: str = ""
 
@@ -156,6 +156,14 @@ _SHAPES: dict[str, type[_Object]] = {
 }
 
 
+_PROBLEMS = {
+    "model_type": "must be a mapping",
+    "missing": "is missing",
+    "string_pattern_mismatch": "is not a valid name",
+    "too_short": "is empty",
+}
+
+
 def check_shape(item: Any, place: str) -> None:
     """Refuse an object in which a field that the lab reads is missing or has the wrong type."""
     if not isinstance(item, dict) or "kind" not in item:
@@ -164,7 +172,6 @@ def check_shape(item: Any, place: str) -> None:
         _SHAPES.get(str(item["kind"]), _Object).model_validate(item)
     except ValidationError as error:
         first = error.errors(include_input=False)[0]
-        problem = "must be a mapping" if first["type"] == "model_type" else first["msg"].lower().removeprefix("input ")
-        problem = "is missing" if first["type"] == "missing" else problem
+        problem = _PROBLEMS.get(first["type"], first["msg"].lower().removeprefix("input "))
         advice = "put quotes around the value" if first["type"] == "string_type" else "correct it; Kubernetes would refuse it too"
         raise Refused(f"read {place}", f"the field {'.'.join(map(str, first['loc']))} of the {item['kind']} {problem}", advice) from None

@@ -81,6 +81,14 @@ def test_pem_text_in_a_missing_variable_is_supplied(tmp_path):
     assert handshake(tmp_path, deployment.certificate, "b1.example", variables_of(deployment)["ROOTS"])
 
 
+def test_key_of_another_output_is_not_installed(tmp_path):
+    config = fluent_bit() + "    - {name: es, tls.key_file: /search/client.pem}\n"
+    secret = kubernetes_object("Secret", "search", stringData={"client.pem": REAL_PEM.replace("CERTIFICATE", "PRIVATE KEY")})
+    mounted = {"mounts": [{"name": "search", "mountPath": "/search"}], "volumes": [{"name": "search", "secret": {"secretName": "search"}}]}
+    installed = files_of(load(tmp_path, {"all.yaml": [*manifests(config, **mounted), secret]}))["/search/client.pem"]
+    assert installed.startswith("-----BEGIN PRIVATE KEY-----\nMII")
+
+
 def test_certificate_of_another_output_exists_so_that_the_shipper_starts(tmp_path):
     deployment = load(tmp_path, {"main.yaml": fluent_bit() + "    - {name: es, tls.ca_file: /search/ca.pem}\n"})
     assert files_of(deployment)["/search/ca.pem"].startswith("-----BEGIN CERTIFICATE")

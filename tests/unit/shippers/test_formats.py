@@ -246,6 +246,8 @@ def test_computed_topics_become_patterns(tmp_path, program, old, new, topics):
         ("filebeat", f"password: {PASSWORD}", f"password: *{PASSWORD}", "line 14\n  cause: it is not valid YAML"),
         ("filebeat", "username: writer", "username: {{ user }}", "line 13\n  cause: it is a template"),
         ("vector", f'"{PASSWORD}"', PASSWORD, "line 20\n  cause: it is not valid TOML"),
+        ("filebeat", "  username: writer", "  username:\u00a0writer", "line 13\n  cause: it has a non-breaking space"),
+        ("vector", "data_dir", "```toml\ndata_dir", "line 2\n  cause: it is a code fence"),
         ("vector", PASSWORD, "SECRET[vault.kafka]", "secret backends"),
         ("vector", "${TEAM:-shop}.logs", "shop logs", "line 14\n  cause: a topic's name"),
         ("fluentd", "    </buffer>\n", "", "line 32\n  cause: the tag store does not match"),
