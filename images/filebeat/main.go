@@ -1,4 +1,4 @@
-// This is Filebeat with only the input that reads log files.
+// This is Filebeat with only the inputs that read log files.
 package main
 
 import (
@@ -6,6 +6,7 @@ import (
 
 	"github.com/elastic/beats/v7/filebeat/cmd"
 	"github.com/elastic/beats/v7/filebeat/input/filestream"
+	"github.com/elastic/beats/v7/filebeat/input/logv2"
 	input "github.com/elastic/beats/v7/filebeat/input/v2"
 	"github.com/elastic/beats/v7/libbeat/beat"
 	"github.com/elastic/beats/v7/libbeat/statestore"
@@ -13,7 +14,7 @@ import (
 )
 
 func inputs(_ beat.Info, log *logp.Logger, states statestore.States) []input.Plugin {
-	return []input.Plugin{filestream.Plugin(log, states)}
+	return []input.Plugin{filestream.Plugin(log, states), logv2.LogPluginV2(log), logv2.ContainerPluginV2(log)}
 }
 
 func main() {

@@ -27,20 +27,14 @@ SEALS_FOLDER = "command/server/seal"
 CLOUD_SEAL_CASE = re.compile(r"\tcase seal\.(AliCloudKMS|AWSKMS|GCPCKMS|AzureKeyVault):\n.*\n\n")
 
 UNUSED_BEATS_PLUGIN = re.compile(
-    r'^\t(?:_|m\d) "github\.com/elastic/beats/v7/\w+/'
-    r"(?:autodiscover[\w/]*|module/\w+|input/(?:mqtt|redis)"
-    r'|processors?/(?:add_(?:cloud|docker|kubernetes)_metadata|dns|script|translate_\w+))".*\n'
-    r"|^\tm\d\.InitializeModule\(\)\n",
+    r'^\t_ "github\.com/elastic/beats/v7/\w+/'
+    r"(?:autodiscover/providers/jolokia|module/\w+|input/(?:mqtt|redis)"
+    r'|processors/(?:add_cloud_metadata|dns|script|translate_\w+))".*\n',
     re.MULTILINE,
 )
-"""This matches the lines that register a plugin which the lab does not use. Most of them need the client of Kubernetes or of a cloud."""
+"""This matches the lines that register a plugin which needs a service outside the lab, or a library that is slow to compile."""
 
-BEATS_PLUGIN_LIST_FILES = (
-    "filebeat/beater/filebeat.go",
-    "filebeat/include/list.go",
-    "libbeat/cmd/instance/imports_common.go",
-    "libbeat/cmd/instance/imports_docker.go",
-)
+BEATS_PLUGIN_LIST_FILES = ("filebeat/include/list.go", "libbeat/cmd/instance/imports_common.go")
 
 
 def _copy_module(source: Path, target: Path, *ignored: str) -> None:

@@ -125,7 +125,7 @@ ON_REQUEST_IMAGES: tuple[Image, ...] = (
     Image(
         "otel-collector",
         "0.165.0",
-        ("go-otel-collector",),
+        ("debian", "go-otel-collector"),
         "app",
         "Go modules, with only the components in images/otel-collector",
         "otel/opentelemetry-collector-contrib:0.165.0",
@@ -135,7 +135,7 @@ ON_REQUEST_IMAGES: tuple[Image, ...] = (
         "9.5.0",
         ("debian", "go-filebeat"),
         "app",
-        "Go modules from before the release, without the plugins for clouds, Docker and Kubernetes",
+        "Go modules from before the release, without the plugins for clouds",
         "docker.elastic.co/beats/filebeat:9.5.0",
     ),
     Image("locust", "1", ("python",), "core", "Locust from PyPI, for an existing cluster"),

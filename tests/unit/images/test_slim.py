@@ -30,12 +30,14 @@ def test_unused_backends_are_removed_with_all_their_references():
     assert len(left.splitlines()) == len(SOURCE.splitlines()) - 6
 
 
-def test_filebeat_keeps_its_outputs_and_json_processors_but_cannot_ask_for_cloud_metadata(tmp_path):
-    kept = [f'\t_ "{BEATS}/libbeat/{name}" // A comment.\n' for name in ("processors/actions", "processors/dissect", "publisher/includes")]
+def test_filebeat_keeps_its_outputs_and_kubernetes_plugins_but_cannot_ask_for_cloud_metadata(tmp_path):
+    kept = [
+        f'\t_ "{BEATS}/libbeat/{name}" // A comment.\n'
+        for name in ("processors/actions", "autodiscover/providers/kubernetes", "publisher/includes")
+    ]
     removed = [
         f'\t_ "{BEATS}/libbeat/processors/add_cloud_metadata"\n',
-        f'\tm0 "{BEATS}/filebeat/autodiscover"\n',
-        "\tm0.InitializeModule()\n",
+        f'\t_ "{BEATS}/filebeat/module/nginx"\n',
     ]
     for name in BEATS_PLUGIN_LIST_FILES:
         (tmp_path / "module" / name).parent.mkdir(parents=True, exist_ok=True)
