@@ -1,6 +1,7 @@
 """Installs packages from conda-forge without their dependencies. Usage: install.py FOLDER PACKAGE... Needs py-rattler."""
 
 import asyncio
+import os
 import sys
 from pathlib import Path
 
@@ -19,4 +20,11 @@ async def main(folder: Path, wanted: list[str]) -> None:
     await install(few, folder, cache_dir=folder.parent / "packages", show_progress=False)
 
 
-asyncio.run(main(Path(sys.argv[1]), sys.argv[2:]))
+# On a busy machine, the thread of rattler that delivers a result is still inside Python when the interpreter shuts down, and then crashes
+# the process. os._exit skips the shutdown.
+try:
+    asyncio.run(main(Path(sys.argv[1]), sys.argv[2:]))
+except Exception as error:
+    os.write(2, f"{type(error).__name__}: {error}\n".encode())
+    os._exit(1)
+os._exit(0)

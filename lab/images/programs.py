@@ -1,13 +1,15 @@
 """Defines the lab's Go programs as parts: Kubernetes, etcd, kind, CoreDNS, Consul, Vault, consul-template and pause."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from lab.core.errors import LabError
 from lab.core.paths import project
-from lab.images import conda, golang, versions
+from lab.core.progress import Step
+from lab.images import conda, golang, target, versions
 from lab.images.golang import GoProgram
 from lab.images.needs import require_disk_space
 from lab.images.parts import BuildContext, Part, are_files_present, files_stamp
@@ -55,7 +57,8 @@ PROGRAMS = (
     _consul_program("1.22.3", expect_s=440),
     GoProgram(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
     GoProgram("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.
-    GoProgram("otel-collector", (".",), ("otelcol-contrib",), expect_s=260),
+    # The tags leave out the service discovery of Prometheus for clouds, whose clients take longer to compile than all the rest.
+    GoProgram("otel-collector", (".",), ("otelcol-contrib",), flags=("-tags=remove_all_sd,enable_kubernetes_sd",), expect_s=700),
     GoProgram("filebeat", (".",), ("filebeat",), slimmed_module=BEATS, expect_s=150),
     GoProgram("fluentd-collector", (".",), ("fluentd-collector",), expect_s=40),
 )
@@ -91,14 +94,33 @@ def _download_or_compile(
 
     The expected time of such a part is that of compiling, so that it starts early in either case.
     """
-    if name in conda.PREBUILT_PACKAGES:
+    if name not in conda.PREBUILT_PACKAGES:
+        return files_stamp(*compile_all(context))
+    why = "only its linux/amd64 build on conda-forge is pinned"
+    if conda.has_pinned_builds() and target.is_native_platform():
+        destinations = {program: golang.binary_path(program) for program in programs}
         try:
-            return files_stamp(*conda.download_programs(context, name, programs))
+            return files_stamp(*conda.download_programs(context.step, context.log, conda.PREBUILT_PACKAGES[name], destinations))
         except LabError as failed:
-            context.log.write_text(f"{failed}\n")
-            if name == "kubernetes":
-                require_disk_space("compile", missing=1.0)
-    return files_stamp(*compile_all(context))
+            why = f"the download from conda-forge failed ({conda.short_cause(failed)})"
+            with context.log.open("a") as log:
+                log.write(f"{failed}\n")
+    if name == "kubernetes":
+        require_disk_space("compile", missing=1.0)
+    step = _ExplainedStep(context.step, f"not prebuilt, because {why}")
+    step.set_detail(f"compiling, log {context.log}")
+    return files_stamp(*compile_all(replace(context, step=step)))
+
+
+@dataclass(frozen=True, slots=True)
+class _ExplainedStep:
+    """Keeps a reason in front of every detail of a step."""
+
+    step: Step
+    reason: str
+
+    def set_detail(self, text: str) -> None:
+        self.step.set_detail(f"{self.reason}; {text}")
 
 
 def _compile_kind(context: BuildContext) -> list[Path]:

@@ -15,6 +15,9 @@ KIND = "0.31.0"
 KIND_BUILD = "ha770c72_0"
 """This is the conda-forge build whose hash is in images/kind/programs.lock."""
 
+HELM, HELM_BUILD = "4.2.0", "h519d9b9_0"
+"""Users without helm get this version. The hash of this conda-forge build is in images/helm/programs.lock."""
+
 NODE_DIGEST = "sha256:08497ee19eace7b4b5348db5c6a1591d7752b164530a36f855cb0f2bdcbadd48"
 """kind's release notes give this digest for the node image; kind reuses the tag for other images."""
 
