@@ -14,6 +14,18 @@ def with_default_tag(image: str) -> str:
     return image if ":" in image.rpartition("/")[2] else f"{image}:latest"
 
 
+def split_image_name(image: str) -> tuple[str, str, str]:
+    """Return the host, the repository and the tag or digest of an image, with Docker's defaults: `busybox` is in `library` on docker.io."""
+    name, _, digest = image.partition("@")
+    path, _, tag = with_default_tag(name).rpartition(":")
+    host, slash, repository = path.partition("/")
+    if not (slash and REGISTRY_PATTERN.fullmatch(host)):
+        host, repository = "docker.io", path
+    if host in DOCKER_HUB_HOSTS:
+        host, repository = "docker.io", repository if "/" in repository else f"library/{repository}"
+    return host, repository, digest or tag
+
+
 def name_in_registry(registry: str, tag: str) -> str:
     """Return the name of a local image in the user's registry. Docker Hub has no nested repositories, so slashes become hyphens there."""
     name, _, version = tag.rpartition(":")

@@ -22,6 +22,7 @@ class NodeRuntime:
         programs: its processes on a node, by their kernel names (at most 15 characters).
         import_command: command that imports an image archive from stdin.
         listing: command that prints the names of all images on the node.
+        tag_command: command that gives an image a second name, without the two names.
         logs_to_files: does it store container logs below /var/log/pods?
     """
 
@@ -33,6 +34,7 @@ class NodeRuntime:
     programs: tuple[str, ...]
     import_command: tuple[str, ...]
     listing: tuple[str, ...]
+    tag_command: tuple[str, ...]
     logs_to_files: bool = True
 
 
@@ -45,6 +47,7 @@ CONTAINERD: Final = NodeRuntime(
     ("containerd", "containerd-shim"),
     ("ctr", "--namespace", "k8s.io", "images", "import", "--digests", "-"),
     ("ctr", "--namespace", "k8s.io", "images", "list", "--quiet"),
+    ("ctr", "--namespace", "k8s.io", "images", "tag", "--force"),
 )
 DOCKERD: Final = NodeRuntime(
     "dockerd",
@@ -55,6 +58,7 @@ DOCKERD: Final = NodeRuntime(
     ("dockerd", "cri-dockerd", "containerd", "containerd-shim"),
     ("docker", "load"),
     ("docker", "image", "list", "--format", "{{.Repository}}:{{.Tag}}"),
+    ("docker", "tag"),
 )
 """This is Docker's daemon with containerd, as in clusters of 2019. cri-dockerd replaces the Docker client that the kubelet had at that
 time."""

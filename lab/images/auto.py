@@ -7,7 +7,7 @@ from typing import Literal
 from lab.adapters import registry as registries
 from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
-from lab.images import golang, state, target
+from lab.images import golang, pull, state, target
 from lab.images.build import build_all, build_missing, default_parts
 from lab.images.needs import ImageSource, require_disk_space
 from lab.images.pull import PULLABLE_PARTS, ImageNotPulled, pulled_parts
@@ -16,8 +16,7 @@ from lab.images.table import image_of_part
 
 ImageMode = Literal["auto", "pull", "build"]
 
-REGISTRY_VARIABLE = "CASCADE_LAB_REGISTRY"
-"""This environment variable holds HOST:PORT of a registry with the official images."""
+REGISTRY_VARIABLE = pull.REGISTRY_VARIABLE
 REGISTRY_TIMEOUT_S = 5.0
 """A reachable registry answers in under a second; behind a firewall it never answers."""
 REGISTRY_LONG_TIMEOUT_S = 60.0

@@ -46,6 +46,12 @@ def image_id(tag: str) -> str | None:
     raise Unavailable(f"look for the image {tag}", ran.err.strip()[-500:], "docker version")
 
 
+def image_architecture(tag: str) -> str | None:
+    """Return the architecture of an image in the engine, or None if there is no such image."""
+    ran = shell.run_unchecked(["docker", "image", "inspect", "--format", "{{.Architecture}}", "--", tag], timeout_s=60)
+    return ran.out.strip() if ran.code == 0 else None
+
+
 def image_ids() -> dict[str, str]:
     """Return the id of every tagged image in the engine, with one call."""
     listed = shell.run(["docker", "image", "ls", "--no-trunc", "--format", "{{.Repository}}:{{.Tag}} {{.ID}}"], timeout_s=60)

@@ -3,8 +3,7 @@
 import contextlib
 from collections.abc import Iterable
 
-from lab.adapters import shell
-from lab.core.errors import Refused
+from lab.core.errors import LabError, Refused
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.images import build, containers, golang, pull
@@ -38,14 +37,38 @@ def ensure_shipper_images(progress: Progress, shippers: Iterable[Shipper]) -> No
                 f"use the shipper {shipper.name}", f"Docker does not have the image {shipper.image}", f"docker pull {shipper.image}"
             )
     for image in buildable_images(shippers):
-        made = last_build_result(image.stamp)
-        if image.pulled_from and ("pulled" in made or (not made and pull.pulled_parts())):
-            with contextlib.suppress(pull.ImageNotPulled):
-                build.build_missing(progress, [pull.pulled_image_part(image)])
-                continue
-        if any(need.startswith("go-") for need in image.needs):
-            golang.ensure_toolchain(progress)
-        build.build_missing(progress, build.with_dependencies([image.part], pull.pulled_parts()))
+        ensure_image(progress, image)
+
+
+def ensure_image(progress: Progress, image: Image) -> None:
+    """Pull or build one of the lab's images for shippers.
+
+    Raises:
+        LabError: the build failed; the message names its log.
+    """
+    if prefers_pulling(image):
+        try:
+            build.build_missing(progress, [pull.pulled_image_part(image, pull.mirror())])
+        except pull.ImageNotPulled as refused:
+            with progress.step(f"Cannot pull {refused.source}; building it instead") as step:
+                step.set_detail(refused.cause)
+        else:
+            return
+    if any(need.startswith("go-") for need in image.needs):
+        golang.ensure_toolchain(progress)
+    build.build_missing(progress, build.with_dependencies([image.part], pull.pulled_parts(), pull.mirror()))
+
+
+def prefers_pulling(image: Image) -> bool:
+    """Return whether the makers' image is tried first: it was pulled before, or it is new here and a registry serves the lab."""
+    made = last_build_result(image.stamp)
+    return bool(image.pulled_from and ("pulled" in made or (not made and (pull.pulled_parts() or pull.mirror()))))
+
+
+def stock_images_to_push(progress: Progress) -> list[str]:
+    """Return the stock shippers' images that keep their makers' names, such as Fluent Bit's. They are pulled if a registry answers."""
+    foreign = [stock for stock in STOCK_SHIPPERS if stock.image and not buildable_images([stock])]
+    return [stock.image for stock in foreign if _is_image_available(progress, stock)]
 
 
 def without_unavailable_shippers(progress: Progress, experiment: Experiment) -> tuple[Experiment, list[str]]:
@@ -72,7 +95,10 @@ def _is_image_available(progress: Progress, shipper: Shipper) -> bool:
     """Return whether the lab can make the shipper's image or the engine has it. A stock image is pulled if a registry answers."""
     if shipper.image in ("", SHIPPERS[DEFAULT_SHIPPER].image) or buildable_images([shipper]) or containers.image_id(shipper.image):
         return True
-    if not has_stock_image(shipper) or not pull.pulled_parts():
+    if not has_stock_image(shipper) or not (pull.pulled_parts() or pull.mirror()):
         return False
-    with progress.step(f"Pulling {shipper.image}", pull.PULL_TIMEOUT_S):
-        return shell.run_unchecked(["docker", "pull", "--quiet", shipper.image], timeout_s=pull.PULL_TIMEOUT_S).code == 0
+    for source in pull.names_to_pull(shipper.image):
+        with contextlib.suppress(LabError), progress.step(f"Pulling {source}", pull.PULL_TIMEOUT_S):
+            pull.pull_as(source, shipper.image)
+            return True
+    return False

@@ -23,7 +23,7 @@ from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.image_names import parse_registry
 from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
-from lab.images import auto, build, containers, push, shippers
+from lab.images import auto, build, containers, pull, push, shippers
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES
 from lab.images.target import engine_architecture
 from lab.live.console import LabConsole
@@ -167,10 +167,10 @@ def push_images(console: LabConsole, registry: str) -> None:
     console.line(
         f"The images are for linux/{engine_architecture()}, like this Docker. For other nodes, push from a machine of their architecture."
     )
-    auto.ensure_images(console)
+    auto.ensure_images(console, registry=pull.mirror())
     build.build_missing(console, build.parts_for_existing_cluster())
     tags = [image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES) if image.on not in ("build", "node")]
-    push.push_tags(console, registry, list(filter(containers.image_id, tags)))
+    push.push_tags(console, registry, [*filter(containers.image_id, tags), *shippers.stock_images_to_push(console)])
 
 
 @contextlib.contextmanager

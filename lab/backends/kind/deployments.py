@@ -2,15 +2,14 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 
 from lab.clusters.kind.cluster import KindCluster
+from lab.clusters.kind.node_images import EngineImage
 from lab.core.progress import Progress
-from lab.images import shippers
 from lab.images.containers import image_id
+from lab.images.deployment_images import ensure_deployment_images
 from lab.shippers import install as installation
 from lab.shippers.deployment import Deployment
-from lab.shippers.table import Shipper
 
 
 def install(
@@ -29,14 +28,12 @@ def install(
         TimedOut: Kafka or a shipper did not become ready.
     """
     uninstall(progress, cluster)
-    needed = {image: Shipper(deployment.name, image) for deployment in deployments for image in deployment.images}
-    shippers.ensure_shipper_images(progress, needed.values())
+    tags = ensure_deployment_images(progress, (image for deployment in deployments for image in deployment.images))
 
     def load_images() -> None:
         if meanwhile:
             meanwhile()
-        for image in needed:
-            cluster.load_image(progress, image, ["app"], partial(_image_id, image))
+        cluster.load_images(progress, [EngineImage(tag, image_id(tag) or "", name) for name, tag in tags.items()], ["app"])
 
     installation.install(progress, cluster, deployments, load_images)
 
@@ -66,7 +63,3 @@ def installed(
         yield
     finally:
         uninstall(progress, cluster)
-
-
-def _image_id(tag: str) -> str:
-    return image_id(tag) or ""

@@ -197,8 +197,12 @@ class KindCluster(ManagedCluster):
         return all(node_images.has_image(self.nodes, node, node_images.EngineImage(tag, image_id)) for node in self.nodes_with_role(*roles))
 
     def load_image(self, progress: Progress, tag: str, roles: Sequence[str], image: Callable[[], str]) -> None:
+        self.load_images(progress, [node_images.EngineImage(tag, image())], roles)
+
+    def load_images(self, progress: Progress, images: Sequence[node_images.EngineImage], roles: Sequence[str]) -> None:
+        """Load several images at once into the nodes with these roles that do not have them."""
         runtimes = {name: self.runtime if role == "app" else CONTAINERD for name, role in self.roles.items() if role in roles}
-        node_images.load_into_nodes(progress, self.nodes, runtimes, node_images.EngineImage(tag, image()))
+        node_images.load_into_nodes(progress, self.nodes, runtimes, images)
 
     def _node_ids(self) -> dict[str, str]:
         return {node.name: node.id for node in self.docker.nodes(self.name)}

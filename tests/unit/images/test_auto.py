@@ -8,7 +8,7 @@ import pytest
 from lab.adapters import shell
 from lab.adapters.registry import lookup_error
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.images import auto, build, containers, golang, nodes, parts, pull, state
+from lab.images import auto, build, containers, golang, nodes, parts, pull, shippers, state
 from lab.images.parts import Part
 from lab.images.table import image_of_part
 from tests.fakes import FakeProgress, FakeStep
@@ -138,12 +138,48 @@ def test_pull_mode_fails_without_a_registry(images):
 def test_the_node_is_pulled_by_its_digest_and_from_another_registry_by_its_tag(monkeypatch, registry, asked, here):
     said = []
     monkeypatch.setattr(containers, "image_id", lambda tag: None)
+    monkeypatch.setattr(containers, "image_architecture", lambda tag: "arm64")
+    monkeypatch.setattr(pull.target, "engine_architecture", lambda: "arm64")
     monkeypatch.setattr(shell, "run", lambda argv, **_: said.append(" ".join(argv)))
     monkeypatch.setattr(pull.nodes, "adapt_published_node", lambda source, tag: {"source": source, "tag": tag})
     made = pull.pulled_image_part(image_of_part("kindest-node"), registry).make(parts.BuildContext(FakeStep(), "log", {}))
     assert made["pulled"].startswith(asked)
     assert (made["source"][: len(here)], made["tag"]) == (here, "cascade-lab/node:v1.34.3")
     assert said == [f"docker pull --quiet {made['pulled']}", f"docker image rm {made['source']}"]
+
+
+@pytest.fixture
+def docker_on_arm(monkeypatch):
+    """Return the commands of an engine on arm64 whose registry has every image only for amd64."""
+    said = []
+    monkeypatch.setattr(containers, "image_id", lambda tag: None)
+    monkeypatch.setattr(containers, "image_architecture", lambda tag: "amd64")
+    monkeypatch.setattr(pull.target, "engine_architecture", lambda: "arm64")
+    monkeypatch.setattr(shell, "run", lambda argv, **_: said.append(" ".join(argv)))
+    monkeypatch.delenv(pull.REGISTRY_VARIABLE, raising=False)
+    stamp(image_of_part("python").stamp, pulled=f"mirror.example/{image_of_part('python').pulled_from}")
+    return said
+
+
+def test_a_shipper_from_the_mirror_for_another_architecture_is_removed_and_built(docker_on_arm, monkeypatch):
+    def build_missing(progress, wanted):
+        if "pulled" in wanted[-1].settings:
+            wanted[-1].make(parts.BuildContext(FakeStep(), "log", {}))
+        docker_on_arm.append(f"build {wanted[-1].name}")
+
+    monkeypatch.setattr(build, "build_missing", build_missing)
+    progress = FakeProgress()
+    shippers.ensure_image(progress, image_of_part("syslog-ng"))
+    name = "mirror.example/balabit/syslog-ng:3.38.1"
+    assert docker_on_arm == [f"docker pull --quiet {name}", f"docker image rm {name}", "build syslog-ng"]
+    assert progress.titles == [f"Cannot pull {name}; building it instead"]
+
+
+def test_fluent_bit_is_pulled_from_the_mirror_and_pushed_unless_its_architecture_differs(docker_on_arm, monkeypatch):
+    assert shippers.stock_images_to_push(FakeProgress()) == []
+    monkeypatch.setattr(containers, "image_architecture", lambda tag: "arm64")
+    assert shippers.stock_images_to_push(FakeProgress()) == ["fluent/fluent-bit:5.1.1"]
+    assert "docker tag mirror.example/fluent/fluent-bit:5.1.1 fluent/fluent-bit:5.1.1" in docker_on_arm
 
 
 def stamp(name, **made):
