@@ -1,77 +1,10 @@
-"""Defines what the lab knows about a program's config format, and what it learns from a config."""
+"""Defines what the lab knows about a program and its config format."""
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal
+from dataclasses import dataclass
 
-from lab.shippers.deployment import BrokerAddress
-from lab.shippers.formats.text import Text
-
-if TYPE_CHECKING:
-    from lab.shippers.formats.reader import Reader
-
-TlsRole = Literal["ca", "certificate", "key"]
-
-
-@dataclass(frozen=True, slots=True)
-class TlsFile:
-    """Holds the absolute path of a file that a Kafka output needs for TLS, or its PEM text if the config has it inline."""
-
-    role: TlsRole
-    value: str = field(repr=False)
-
-    @property
-    def inline(self) -> bool:
-        """Return whether the value is PEM text."""
-        return "-----BEGIN" in self.value
-
-
-@dataclass(slots=True)
-class Settings:
-    """Collects what a config says. Paths are absolute paths in the container.
-
-    Args:
-        brokers: the addresses of all Kafka outputs.
-        topics: the topics for log lines; `*` stands for a part that is computed at run time.
-        tls_files: the certificates and keys of the Kafka outputs.
-        other_tls_paths: the paths of certificates and keys anywhere in the config.
-        public_ca: whether an output checks its broker against the image's trust store.
-        server_names: further names that the broker's certificate must have.
-        log_patterns: the glob patterns of the files that it reads.
-        excluded_patterns: the glob patterns of the files that it skips.
-        follows_links: whether it reads files that are symbolic links.
-        other_inputs: the kinds of its inputs that read no files.
-        other_outputs: the kinds of its outputs that send log lines to something other than Kafka.
-        state_folders: the folders for offsets and buffers.
-        state_files: the single files for offsets.
-        flush_s: the longest time for which it holds a line back.
-        discovery_s: the longest time until it notices a new file.
-        filters: a sentence for each setting that drops lines on purpose.
-        metrics_port: the port of its own metrics.
-        components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
-        warnings: a sentence for each thing that may not work in the lab.
-    """
-
-    brokers: list[BrokerAddress] = field(default_factory=list)
-    topics: list[str] = field(default_factory=list)
-    tls_files: list[TlsFile] = field(default_factory=list)
-    other_tls_paths: list[str] = field(default_factory=list)
-    public_ca: bool = False
-    server_names: list[str] = field(default_factory=list)
-    log_patterns: list[Text] = field(default_factory=list)
-    excluded_patterns: list[Text] = field(default_factory=list)
-    follows_links: bool = True
-    other_inputs: list[Text] = field(default_factory=list)
-    other_outputs: list[Text] = field(default_factory=list)
-    state_folders: list[str] = field(default_factory=list)
-    state_files: list[str] = field(default_factory=list)
-    flush_s: float = 0.0
-    discovery_s: float = 0.0
-    filters: list[str] = field(default_factory=list)
-    metrics_port: int | None = None
-    components: set[str] = field(default_factory=set)
-    warnings: list[str] = field(default_factory=list)
+from lab.shippers.formats.reader import Files, Reader, Variables
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,10 +35,19 @@ class Format:
     variable_pattern: re.Pattern[str]
     config_options: tuple[str, ...]
     default_config: str
-    read: Callable[["Reader", Sequence[str]], None]
+    read: Callable[[Reader, Sequence[str]], None]
     kafka_example: str
     image: str = ""
     arguments: tuple[str, ...] = ()
     image_files: tuple[str, ...] = ()
     folder_options: tuple[str, ...] = ()
     config_variable: str = ""
+
+    def read_config(
+        self, paths: Sequence[str], files: Files, variables: Variables, arguments: Sequence[str], folder: str, image: str
+    ) -> Reader:
+        """Read a config as a container with these arguments, working folder and image would. The reader has the results."""
+        reader = Reader(self.variable_pattern, self.image_files, files, variables, arguments, folder, image)
+        self.read(reader, paths)
+        reader.look_up_other_variables()
+        return reader

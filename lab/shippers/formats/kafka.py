@@ -7,8 +7,8 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.shippers.deployment import BrokerAddress, Login, SecurityProtocol
-from lab.shippers.formats.format import TlsFile, TlsRole
 from lab.shippers.formats.reader import Reader, Role
+from lab.shippers.formats.settings import TlsFile, TlsRole
 from lab.shippers.formats.text import Text, mistake, where
 
 DEFAULT_PORT = 9092

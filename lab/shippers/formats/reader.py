@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Any, Literal, Protocol
 
 from lab.core.durations import parse_duration_s
-from lab.shippers.formats.format import Format, Settings
+from lab.shippers.formats.settings import Settings
 from lab.shippers.formats.text import Text, TextFile, listed, mistake, where
 
 Role = Literal[
@@ -45,7 +45,8 @@ class Variables(Protocol):
 class Reader:
     """Holds the state of reading one config. `defined` has the variables that the config sets itself."""
 
-    format: Format
+    variable_pattern: re.Pattern[str]
+    image_files: Sequence[str]
     files: Files
     variables: Variables
     arguments: Sequence[str] = ()
@@ -55,12 +56,10 @@ class Reader:
     defined: dict[str, Any] = field(default_factory=dict, repr=False)
     opened: list[TextFile] = field(default_factory=list)
 
-    def read(self, paths: Sequence[str]) -> Settings:
-        """Read the config, and look up every variable in it, so that the missing ones get values."""
-        self.format.read(self, paths)
+    def look_up_other_variables(self) -> None:
+        """Look up every variable in the opened files, so that the missing ones get values, and note the paths of certificates."""
         for line in (line for file in self.opened for line in file.lines()):
             self.settings.other_tls_paths += _TLS_PATH.findall(self.value(Text(line.partition(" # ")[0], line.where)))
-        return self.settings
 
     def open(self, name: Any, folder: str = "", *, parsed: bool = True) -> list[TextFile]:
         """Return the files that a config refers to. Only a pattern, or a file of the image, may match nothing.
@@ -72,7 +71,7 @@ class Reader:
         """
         path = self.path(name, folder)
         found = self.files.find(path)
-        if not found and not any(sign in path for sign in "*?") and not any(fnmatchcase(path, own) for own in self.format.image_files):
+        if not found and not any(sign in path for sign in "*?") and not any(fnmatchcase(path, own) for own in self.image_files):
             if not self.files.may_be_in_image(path):
                 raise mistake(name, f"it refers to {self.value(name)}, which does not exist", "add that file, or correct its name")
             self.settings.warnings.append(f"The lab could not check {path} ({where(name)}), which must be a part of the image.")
@@ -86,7 +85,7 @@ class Reader:
         """Return a setting with its variables expanded, or the default if the setting is missing."""
         if not isinstance(raw, str):
             return Text(default, where(raw))
-        return Text(self.format.variable_pattern.sub(lambda match: self._variable(match, raw, role), raw), where(raw))
+        return Text(self.variable_pattern.sub(lambda match: self._variable(match, raw, role), raw), where(raw))
 
     def values(self, raw: Any, role: Role = "") -> list[Text]:
         """Return the entries of a list, or of a text with commas."""

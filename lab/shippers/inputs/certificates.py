@@ -15,7 +15,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from lab.core.formatting import join_with_and
 from lab.shippers.deployment import BrokerCertificate
-from lab.shippers.formats.format import Settings, TlsFile, TlsRole
+from lab.shippers.formats.settings import Settings, TlsFile, TlsRole
 from lab.shippers.inputs.container import Container
 from lab.shippers.inputs.variables import LAB_BROKER_HOST
 

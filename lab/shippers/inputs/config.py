@@ -9,8 +9,8 @@ from pathlib import Path
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.shippers.deployment import Object, ShipperInput
-from lab.shippers.formats.format import Format, Settings
-from lab.shippers.formats.reader import Reader
+from lab.shippers.formats.format import Format
+from lab.shippers.formats.settings import Settings
 from lab.shippers.formats.table import FORMATS, format_named, formats_of_config
 from lab.shippers.formats.text import TextFile, mistake
 from lab.shippers.inputs.container import Container
@@ -184,8 +184,7 @@ def _inspect(file: TextFile, folder: Path, config_format: Format, variables: Map
     files = _LocalFiles(folder, main)
     arguments = [lookup.expand(word) for word in spec.get("command", ())]
     lookup.used.clear()
-    reader = Reader(config_format, files, lookup, arguments, posixpath.dirname(main.path), spec["image"])
-    settings = reader.read([main.path])
+    settings = config_format.read_config([main.path], files, lookup, arguments, posixpath.dirname(main.path), spec["image"]).settings
     check_inputs_and_outputs(settings, config_format, file.label)
     for name, choice in lookup.chosen.items():
         if choice.role in ("brokers", "topic", "logs") and lookup.used & _LAB_ONLY_VARIABLES:

@@ -3,7 +3,7 @@
 import posixpath
 
 from lab.core.formatting import join_with_and
-from lab.shippers.formats.format import Settings
+from lab.shippers.formats.settings import Settings
 from lab.shippers.formats.text import Text, mistake
 from lab.shippers.inputs.container import Container
 from lab.shippers.inputs.globs import fixed_folder, is_within, matches

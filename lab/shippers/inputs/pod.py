@@ -5,7 +5,7 @@ import posixpath
 from lab.core.errors import Refused
 from lab.core.image_names import with_default_tag
 from lab.shippers.deployment import OWNER_LABEL, Object
-from lab.shippers.formats.format import Settings
+from lab.shippers.formats.settings import Settings
 from lab.shippers.inputs.container import Container
 from lab.shippers.inputs.credentials import CREDENTIAL_NAME
 from lab.shippers.inputs.draft import NODE_STATE_FOLDER, Draft, containers, read_access, title

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
-from lab.shippers.formats.format import Format, Settings
-from lab.shippers.formats.reader import Reader, option_values
+from lab.shippers.formats.format import Format
+from lab.shippers.formats.reader import option_values
+from lab.shippers.formats.settings import Settings
 from lab.shippers.formats.table import FORMATS, format_named, formats_of_config
 from lab.shippers.formats.text import Text, TextFile, mistake
 from lab.shippers.inputs.container import Container, projections
@@ -99,8 +100,8 @@ def _read_config(container: Container, config_format: Format, image: str) -> Fou
     for path in paths:
         if not container.find(path):
             raise _config_not_found(container, config_format, path)
-    reader = Reader(config_format, container, variables, arguments, container.spec.get("workingDir", "/"), image)
-    settings = reader.read(paths)
+    reader = config_format.read_config(paths, container, variables, arguments, container.spec.get("workingDir", "/"), image)
+    settings = reader.settings
     check_inputs_and_outputs(settings, config_format, container.draft.label)
     return FoundShipper(container, config_format, variables, settings, tuple(dict.fromkeys(reader.opened)))
 
