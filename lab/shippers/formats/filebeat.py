@@ -1,6 +1,5 @@
 """Reads the configs of Filebeat."""
 
-import posixpath
 import re
 from collections.abc import Iterator, Sequence
 from functools import reduce
@@ -9,12 +8,13 @@ from typing import Any
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
 from lab.shippers.formats.reader import Reader
-from lab.shippers.formats.text import Text, TextFile, listed, merge, section, sections, where, yaml_config, yaml_tree
+from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config, yaml_tree
 
 _HOME = "/usr/share/filebeat"
 _FILE_INPUTS = ("filestream", "log", "container")
 _DROPPING_PROCESSORS = ("drop_event", "rate_limit")
 _CONTAINER_LOGS = "/var/log/containers/*.log"
+_OLD_IMAGE = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")
 _KEY_DOTS_MAX = 4
 """The lab reads no setting that is deeper than `queue.mem.flush.timeout` or `filebeat.config.inputs.path`."""
 
@@ -28,7 +28,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
             _kafka(reader, name, section(settings))
         elif _enabled(reader, section(settings)):
             reader.settings.other_outputs.append(Text(name, where(name)))
-    for settings in _inputs(reader, section(tree, "filebeat"), posixpath.dirname(paths[0])):
+    for settings in _inputs(reader, section(tree, "filebeat"), [*reader.options("--path.config", "-path.config"), _HOME][0]):
         if _enabled(reader, settings):
             _input(reader, settings)
     _processors(reader, tree.get("processors"))
@@ -74,14 +74,28 @@ def _inputs(reader: Reader, filebeat: dict[str, Any], folder: str) -> Iterator[d
         yield from (settings for file in files for settings in sections(_nested(yaml_tree(file))))
     for provider in sections(section(filebeat, "autodiscover").get("providers")):
         reader.settings.components.add(f"providers.{reader.value(provider.get('type'))}")
-        yield from (settings for template in sections(provider.get("templates")) for settings in sections(template.get("config")))
-        hints = section(provider, "hints")
-        if _enabled(reader, hints, default=False):
-            yield section(hints, "default_config") or {
-                "type": Text("container", where(hints)),
-                "paths": Text(_CONTAINER_LOGS, where(hints)),
-            }
+        yield from _discovered_inputs(reader, provider)
     reader.settings.other_inputs += [reader.value(module.get("module")) for module in sections(filebeat.get("modules"))]
+
+
+def _discovered_inputs(reader: Reader, provider: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yield the inputs that autodiscover starts for a pod, and warn if it may start none for the lab's pods."""
+    templates, hints = sections(provider.get("templates")), section(provider, "hints")
+    yield from (settings for template in templates for settings in sections(template.get("config")))
+    if _enabled(reader, hints, default=False):
+        place = where(hints)
+        default = {"type": Text("filestream", place), "paths": Text(_CONTAINER_LOGS, place)} | section(hints, "default_config")
+        if _enabled(reader, default):
+            yield default if "default_config" in hints else default | {"symlinks": "true"}
+            return
+        if not templates:
+            cause = "it reads only pods with the annotation co.elastic.logs/enabled, which the lab's pods lack"
+            raise mistake(hints["default_config"], cause, "for the test, set hints.default_config.enabled to true")
+    if templates and all("condition" in template for template in templates):
+        reader.settings.warnings.append(
+            f"Each autodiscover template has a condition ({where(templates)}). "
+            "If none matches the lab's pods (namespace lab, container app), no line arrives; remove it for the test."
+        )
 
 
 def _input(reader: Reader, settings: dict[str, Any]) -> None:
@@ -90,6 +104,10 @@ def _input(reader: Reader, settings: dict[str, Any]) -> None:
     if kind not in _FILE_INPUTS:
         reader.settings.other_inputs.append(kind)
         return
+    if kind != "filestream" and not _OLD_IMAGE.search(reader.image) and not reader.flag(settings.get("allow_deprecated_use")):
+        reader.settings.warnings.append(
+            f"Filebeat 9 may refuse the deprecated input {kind} ({where(settings)}). If it does, give your own version with --image."
+        )
     scanner = section(settings, "prospector", "scanner")
     discovery_s = reader.seconds(scanner.get("check_interval") or settings.get("scan_frequency"), 10.0)
     reader.reads_files([_with_paths(path, _HOME) for path in listed(settings.get("paths"))], (), discovery_s)
@@ -125,7 +143,7 @@ def _kafka(reader: Reader, name: str, settings: dict[str, Any]) -> None:
         output.tls = True
         output.tls_files = {"ca": tls.get("certificate_authorities"), "certificate": tls.get("certificate"), "key": tls.get("key")}
     add_output(reader, output)
-    old_default = "1.0.0" if re.search(r":[678]\.[0-9]+\.[^:/]*$", reader.image) else ""
+    old_default = "1.0.0" if _OLD_IMAGE.search(reader.image) else ""
     version = reader.value(settings.get("version"), "tuning", old_default)
     warn_of_old_protocol(reader, Text(version, version.where or where(name)), "version")
 

@@ -12,7 +12,7 @@ from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.shippers.deployment import InputKind, Object
 from lab.shippers.formats.text import TextFile, decode, listed, section, yaml_documents
-from lab.shippers.inputs.draft import Draft, dns_label, identity
+from lab.shippers.inputs.draft import Draft, dns_label, identity, title
 from lab.shippers.inputs.shapes import check_shape
 
 INPUT_BYTES_MAX = 8_000_000
@@ -83,6 +83,8 @@ def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "man
             if "generateName" in (metadata := section(item, "metadata")):
                 metadata.setdefault("name", str(metadata["generateName"]).rstrip("-"))
             check_shape(item, f"{file.label}, object {number}")
+            if identity(item) in found:
+                draft.left_out.append(f"An earlier {title(item)} is left out, because the one in {file.label} replaces it.")
             found[identity(item)] = _with_text_values(item) if item["kind"] == "Secret" else item
     draft.objects = list(found.values())
     if not draft.objects:

@@ -8,7 +8,7 @@ from lab.core.formatting import join_with_and
 from lab.shippers.deployment import OWNER_LABEL, Object
 from lab.shippers.formats.text import sections
 from lab.shippers.inputs.container import projections
-from lab.shippers.inputs.draft import Draft, containers, identity, new_object, pod_spec
+from lab.shippers.inputs.draft import Draft, containers, identity, new_object, pod_spec, title
 from lab.shippers.inputs.manifests import with_encoded_values
 from lab.shippers.inputs.shapes import WORKLOAD_KINDS
 from lab.shippers.inputs.variables import references
@@ -20,6 +20,13 @@ _INSTALLED_KINDS = (
     "DaemonSet",
 )
 """The objects are applied in this order."""
+_API_VERSIONS = {
+    **dict.fromkeys(("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"), "rbac.authorization.k8s.io/v1"),
+    "PriorityClass": "scheduling.k8s.io/v1",
+    "PodDisruptionBudget": "policy/v1",
+    "DaemonSet": "apps/v1",
+}
+"""The other installed kinds have the version v1."""
 _LAB_NAMESPACE = "lab"
 _EXISTING_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease", "local-path-storage")
 _CLUSTER_OWN_NAME = re.compile(
@@ -133,6 +140,8 @@ def _leave_out(draft: Draft, reasons: dict[tuple[str, str, str], str]) -> None:
 
 def _clean(draft: Draft, item: Object) -> Object:
     old = item["metadata"]
+    if item["apiVersion"] != (served := _API_VERSIONS.get(item["kind"], "v1")):
+        raise Refused(f"use the {title(item)}", f"the lab's cluster does not serve {item['apiVersion']}", f"write apiVersion: {served}")
     metadata = {key: old[key] for key in ("name", "namespace") if key in old}
     metadata["labels"] = old.get("labels", {}) | {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: draft.name}
     # The annotation of `kubectl apply` has a copy of the object, with the values of a Secret.

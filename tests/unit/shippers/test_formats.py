@@ -66,7 +66,7 @@ service:
         f"""
 filebeat:
   inputs:
-    - {{type: container, paths: [/var/log/containers/*.log], exclude_lines: [healthz]}}
+    - {{type: filestream, paths: [/var/log/pods/*/*/*.log], exclude_lines: [healthz]}}
     - {{type: tcp, enabled: false}}
 queue.mem: {{flush.timeout: 7s}}
 queue.disk.path: /buffers
@@ -269,7 +269,7 @@ def test_plugins_are_listed_for_the_check_of_the_lab_s_smaller_builds(tmp_path):
     assert {"receivers.filelog", "processors.probabilistic_sampler"} < set(load(tmp_path, dict([CONFIGS["otel-collector"]])).components)
     name, text = CONFIGS["filebeat"]
     text += "processors: [{if.equals.a: b, then: [add_cloud_metadata: ~]}]\nfilebeat.autodiscover.providers: [type: kubernetes]\n"
-    assert load(tmp_path, {name: text}).components == ("inputs.container", "processors.add_cloud_metadata", "providers.kubernetes")
+    assert load(tmp_path, {name: text}).components == ("inputs.filestream", "processors.add_cloud_metadata", "providers.kubernetes")
 
 
 def test_ambiguous_config_needs_the_program(tmp_path):
@@ -282,6 +282,26 @@ def test_ambiguous_config_needs_the_program(tmp_path):
 def test_login_is_ignored_without_a_sasl_protocol(tmp_path):
     [broker] = load(tmp_path, {"main.yaml": fluent_bit(sasl("writer", PASSWORD, "SSL"))}).brokers
     assert (broker.protocol, broker.login) == ("SSL", None)
+
+
+AUTODISCOVER = "output.kafka: {hosts: [b], topic: t}\nfilebeat.autodiscover.providers:\n  - type: kubernetes\n    "
+
+
+@pytest.mark.parametrize(
+    ("provider", "warning"),
+    [
+        ("hints.enabled: true", ""),
+        ("hints: {enabled: true, default_config: {type: container}}", "Filebeat 9 may refuse"),
+        ("hints: {enabled: true, default_config: {type: filestream}}", "skips links"),
+        ("templates: [{condition.equals.a: b, config: [{type: filestream, paths: [/var/log/pods/*/*/*.log]}]}]", "has a condition"),
+    ],
+)
+def test_filebeat_input_that_may_read_nothing_gets_a_warning(tmp_path, provider, warning):
+    assert [warning in text for text in load(tmp_path, {"main.yml": AUTODISCOVER + provider}).warnings] == [True] * bool(warning)
+
+
+def test_filebeat_that_reads_only_annotated_pods_is_refused(tmp_path):
+    assert "annotation" in refusal(tmp_path, {"main.yml": AUTODISCOVER + "hints: {enabled: true, default_config.enabled: false}"})
 
 
 def test_old_filebeat_gets_a_warning_about_kafka_4(tmp_path):

@@ -144,6 +144,12 @@ def test_objects_never_go_into_the_lab_s_namespace(tmp_path, given_in_objects, o
     assert identities(deployment) == [("Namespace", None, expected), ("ConfigMap", expected, "agent"), ("DaemonSet", expected, "agent")]
 
 
+def test_later_object_replaces_an_earlier_one_of_the_same_name(tmp_path):
+    deployment = load(tmp_path, {"all.yaml": [*manifests(), manifests(container={"image": "fluent-bit:2"})[1]]})
+    assert deployment.images == ("fluent-bit:2",)
+    assert deployment.left_out[0].startswith("An earlier DaemonSet agent is left out")
+
+
 def test_state_paths_are_only_the_shipper_s_own(tmp_path):
     volumes = [
         {"name": "claim", "persistentVolumeClaim": {"claimName": "buffers"}},
@@ -196,6 +202,7 @@ def test_yaml_is_read_as_kubernetes_reads_it(tmp_path):
             [manifests()[0], manifests()[1] | {"kind": "Deployment"}],
             "runs as the Deployment agent, so it cannot read the logs on every node",
         ),
+        ([manifests()[0], manifests()[1] | {"apiVersion": "extensions/v1beta1"}], "write apiVersion: apps/v1"),
         (manifests()[1:], "lacks the ConfigMap agent"),
         (manifests(container={"args": ["-c", "/config/other.yaml"]}), "the ConfigMap agent has no such file"),
         (manifests(container={"args": []}), "comes from no ConfigMap or Secret"),
@@ -240,7 +247,9 @@ def places(tree):
 @settings(max_examples=80, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(index=st.integers(0, 200), value=st.sampled_from([None, "", "x", "/", 7, True, [], ["x"], [{}], {}, {"name": "x"}]))
 def test_loader_never_crashes_on_a_wrong_field(tmp_path, index, value):
-    binding = kubernetes_object("RoleBinding", subjects=[{"kind": "ServiceAccount", "name": "a", "namespace": "logging"}])
+    binding = kubernetes_object(
+        "RoleBinding", apiVersion="rbac.authorization.k8s.io/v1", subjects=[{"kind": "ServiceAccount", "name": "a", "namespace": "logging"}]
+    )
     others = [
         kubernetes_object("Secret", "login", stringData={"PASSWORD": PASSWORD}),
         kubernetes_object("Service", spec={"type": "NodePort"}),
