@@ -67,10 +67,13 @@ def may_correct(experiment: Experiment, path: str) -> bool:
 
 
 def with_fewer_pods(known: Corrections, experiment: Experiment, app_nodes: int, fitting_share: float) -> Corrections | None:
-    """Add fewer pods with the same load each, or return None if the experiment has to keep its pods or has only one for each node."""
+    """Add fewer pods with the same load each, or return None if the experiment has to keep its pods or has only one for each node.
+
+    A multiple above that of `cascade` lowers nothing, because all later runs of the workload would get its fewer pods.
+    """
     workload = known.apply(experiment).workload
     pods = app_nodes * math.floor(min(fitting_share * workload.pods / app_nodes + 0.5, workload.pods / app_nodes - 1))
-    if pods < app_nodes or not may_correct(experiment, PODS):
+    if pods < app_nodes or not may_correct(experiment, PODS) or experiment.shape.cap_multiple > reference_shape().cap_multiple:
         return None
     fewer = {PODS: pods, REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}
     return Corrections().extended(fewer, f"{pods} pods run instead of {experiment.workload.pods}, because more need too many cores")

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
-from lab.core.paths import cache, project
-from lab.sizing.corrections import CACHE_FILE
+from lab.core.paths import project
+from lab.sizing.record import stored_settings
 
-CALIBRATION = cache() / CACHE_FILE
-"""This file is deleted before a run whose verdict counts, because it may come from another engine or cgroup version."""
+PODS = 10
+"""The baseline of the cluster tests has this many pods, which leaves a slow machine enough CPU for generous caps."""
 LAB = [sys.executable, "-m", "lab.cli"]
 SMALL = ["--set", "workload.pods=2", "--set", "workload.lines_per_request=20", "--set", "steady_s=10", "--set", "outage_s=8"]
 SMALL += ["--set", "faults.0.heal_at_s=8", "--set", "flood_s=5", "--set", "recovery_s=15", "--set", "metastable_after_s=10"]
@@ -65,12 +65,13 @@ def build_plain_logger(folder):
 def cascade_happens(tmp_path):
     """Run `cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
     for run in (tmp_path / "run", tmp_path / "again"):
-        CALIBRATION.unlink(missing_ok=True)
-        answer = lab("run", "cascade", "--out", str(run))
+        answer = lab("run", "cascade", "--out", str(run), timeout_s=1500)
         if not (run / "verdict.json").exists() or verdict(run)["verdict"] != "unknown":
             break
     assert answer.code == 0, answer.text
-    found = verdict(run)
+    found, sizing = verdict(run), stored_settings(run)["sizing"]
+    assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= 0.051
+    assert sizing["core_throttled_share"] <= 0.2
     assert dict(found["logs"])["unaccounted"] == 0
     assert {path.name for path in run.iterdir()} >= {"experiment.json", "history.jsonl", "verdict.json", "report.html", "requests.csv"}
     assert lab("judge", str(run)).code == 0

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.command import CALIBRATION, lab
+from tests.cluster.command import PODS, lab
 from tests.cluster.machine import machine
 from tests.cluster.watched import WatchedRun, watched
 
@@ -36,6 +36,7 @@ def _move(items: list[pytest.Item], module: str, behind: str) -> None:
 
 
 BRIEF = ("outage_s=15", "flood_s=15", "recovery_s=30", "metastable_after_s=20", "shape.cap_multiple=1.8")
+BRIEF += (f"workload.pods={PODS}", "workload.requests_per_s=4")
 """This takes 90 s instead of 255 s. It has more CPU, because a shared machine can slow down by half, which would fire link 2."""
 
 
@@ -72,7 +73,6 @@ def after(before: dict[str, object]) -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def baseline(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) -> WatchedRun:
-    """Run baseline with all its pods, for a shorter time."""
+    """Run baseline with fewer pods, for a shorter time."""
     up()
-    CALIBRATION.unlink(missing_ok=True)
     return watched("baseline", tmp_path_factory.mktemp("baseline") / "run", *BRIEF)

@@ -13,7 +13,7 @@ from tests.cluster import apart
 from tests.cluster.command import LAB, SMALL, cascade_happens, docker, lab, status, wait_for
 from tests.cluster.machine import machine
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 CLEAN = {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 KAFKA_ANSWERS = "from lab.clusters.kind.cluster import open_main; assert open_main().broker_answers(5)"
@@ -30,7 +30,7 @@ def engine_pid(before):
     assert machine() == before
 
 
-@pytest.fixture(scope="module", params=[apart.forwarded_ports, pytest.param(apart.container_with_socket, marks=pytest.mark.long)])
+@pytest.fixture(scope="module", params=[apart.forwarded_ports, apart.container_with_socket])
 def caller(request, engine_pid):
     with request.param(engine_pid) as words:
         try:
@@ -57,7 +57,7 @@ def test_a_runner_that_is_killed_in_the_outage_is_healed(caller, tmp_path):
 
 def test_the_cascade_runs_to_its_verdict(caller, tmp_path):
     if caller:
-        pytest.skip("in full only for the first caller, which saves CI eight minutes")
+        pytest.skip("in full only for the first caller, which saves eight minutes")
     cascade_happens(tmp_path)
 
 

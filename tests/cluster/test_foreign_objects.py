@@ -10,7 +10,7 @@ from lab.clusters.kind import engine
 from tests.cluster.command import docker, lab
 from tests.fakes import FakeProgress
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 IMAGE = "cascade-lab/strangers:1"
 UNRELATED = {

@@ -31,7 +31,7 @@ pytestmark = pytest.mark.cluster
 
 SHORT = (
     "workload.pods=2",
-    "shape.cap_multiple=4",
+    "shape.capped=false",
     "workload.lines_per_request=20",
     "steady_s=10",
     "outage_s=5",

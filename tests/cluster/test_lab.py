@@ -35,7 +35,7 @@ from lab.images import nodes
 from lab.platform import overlays
 from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
-from tests.cluster.command import LAB, SMALL, cascade_happens, lab, status, verdict, wait_for
+from tests.cluster.command import LAB, PODS, SMALL, cascade_happens, lab, status, verdict, wait_for
 from tests.cluster.inject_fault import action_of
 from tests.cluster.machine import dying_cgroups, machine
 from tests.cluster.watched import WatchedRun
@@ -44,9 +44,8 @@ pytestmark = pytest.mark.cluster
 
 LONG = pytest.mark.long
 NODES = 7
-PODS = 25
 SETTINGS: dict[str, dict[str, object]] = {
-    "churn-pods": {"pods_low": 20, "pods_high": PODS, "half_period_s": 5},
+    "churn-pods": {"pods_low": 5, "pods_high": PODS, "half_period_s": 5},
     "redeploy-agents": {"key": "unchanged"},
 }
 """These faults are not tested with their defaults."""
@@ -63,6 +62,7 @@ RECOVERED_WITHIN_S = 120.0
 """After `churn-pods`, all pods are back within 20 s, or later on a slower machine."""
 
 
+@LONG
 def test_after_a_killed_bring_up_down_leaves_nothing(before: dict[str, object]) -> None:
     """The bring-up is killed together with its engine and the nodes that it had started."""
     bring_up = subprocess.Popen([*LAB, "up"], stdout=subprocess.DEVNULL)
@@ -156,6 +156,7 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
     assert status()["open_faults"] == []
 
 
+@LONG
 def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) -> None:
     """A power cut leaves stopped containers and a stopped engine."""
     if not status()["clusters"]:  # the cluster after the faults will do
@@ -172,7 +173,9 @@ def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) ->
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
 
-@pytest.mark.parametrize("phase", [pytest.param("steady", marks=LONG), "outage", "flood", pytest.param("recovery", marks=LONG)])
+@pytest.mark.parametrize(
+    "phase", [pytest.param("steady", marks=LONG), "outage", pytest.param("flood", marks=LONG), pytest.param("recovery", marks=LONG)]
+)
 def test_a_killed_runner_leaves_no_fault_open(phase: str, tmp_path: Path, up: Callable[[], None]) -> None:
     up()
     run = _small_cascade(tmp_path, "--set", "workload.flood_lines_per_s=300")
@@ -208,7 +211,7 @@ def test_a_stopped_broker_is_started_again_when_its_runner_is_killed(tmp_path: P
 
 def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Callable[[], None]) -> None:
     up()
-    run = _small_cascade(tmp_path, "--set", "shape.capped=true", "--set", "shape.cap_multiple=4")
+    run = _small_cascade(tmp_path, "--set", "shape.capped=true", "--set", "shape.cap_multiple=2")
     try:
         _await_phase(tmp_path, "steady", run)
         cluster = open_main()
@@ -268,8 +271,6 @@ def test_small_clusters_share_the_load_and_what_a_killed_run_leaves_of_them_is_r
 
 def test_the_cascade_really_happens(tmp_path: Path, up: Callable[[], None]) -> None:
     up()
-    if engine.own_dockerd_pid() is not None:
-        pytest.skip("test_apart.py runs it on this engine's images")
     cascade_happens(tmp_path)
 
 

@@ -22,10 +22,10 @@ from tests.cluster.command import lab, verdict
 from tests.fakes import FakeProgress
 from tests.official.stand_ins import serving
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 SHORT = ("workload.pods=2", "steady_s=10", "outage_s=5", "flood_s=5", "recovery_s=10", "metastable_after_s=5")
-SHORT += ("workload.lines_per_request=20", "shape.cap_multiple=4")
+SHORT += ("workload.lines_per_request=20", "shape.capped=false")
 BUILT_NOT_PULLED = {"go-kind", "go-consul", "consul", "workload", "node-agent", "node-core", "node-app"}
 """These images are always built: no registry has them, or their versions are compared (Consul)."""
 RESTARTED_WITHIN_S = 120.0
@@ -72,7 +72,6 @@ def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> No
     assert [name for name in set(containers.image_ids()) - before if not name.startswith(("cascade-lab/", "<none>"))] == []
 
 
-@pytest.mark.long
 def test_a_node_with_a_docker_daemon_is_made_from_the_pulled_one(bare: Path) -> None:
     """The official node has a containerd of its own, and not Debian's package."""
     answer = lab("images", "build", "--runtime", "dockerd", timeout_s=1800)

@@ -196,9 +196,10 @@ def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_th
     assert machine.elapsed_s - before_s == 61
 
 
-def test_a_slow_machine_refuses_the_pods_that_the_user_asked_for(start):
+@pytest.mark.parametrize("setting", ["workload.pods=25", "shape.cap_multiple=2"])
+def test_a_slow_machine_refuses_what_the_user_asked_for(start, setting):
     with pytest.raises(DoesNotFit, match=r"leave only 1\.60"):
-        start(Machine(speed=0.55), "workload.pods=25")
+        start(Machine(speed=0.55), setting)
 
 
 def test_given_caps_stay_and_their_multiple_is_measured(start):
