@@ -1,4 +1,4 @@
-"""Serves read-only pages over HTTP on the loopback address, for `lab serve` and the live page of `lab run`.
+"""Serves pages over HTTP on the loopback address, for `lab serve` and the live page of `lab run`.
 
 The standard library is enough for that, and saves a dependency. It is not hardened for use on a network.
 """
@@ -6,15 +6,22 @@ The standard library is enough for that, and saves a dependency. It is not harde
 import socket
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Protocol
+from urllib.parse import urlsplit
 
 from lab.core.errors import Refused
 
 HOST = "127.0.0.1"
 _LOCAL_HOST_NAMES = {HOST, "localhost"}
+BODY_BYTES_MAX = 4096
+"""A command from a button has less than 100 bytes."""
+_UNKNOWN_HOST_HELP = (
+    "This site only answers to localhost and 127.0.0.1, so that other web sites cannot read it through your browser. "
+    "To reach it by another name, as through a reverse proxy or from Prometheus in a container, use: lab serve --allow-host NAME"
+)
 
 
 class ServedPage(Protocol):
@@ -26,6 +33,18 @@ class ServedPage(Protocol):
     def kind(self) -> str: ...
     @property
     def body(self) -> bytes: ...
+
+
+Post = Callable[[str, str, bytes], ServedPage]
+"""This function answers a POST request, given its path, its Authorization header and its body."""
+
+
+def host_name(text: str) -> str:
+    """Return the host in a Host header or an address, in lower case and without the port. It is empty if there is none."""
+    try:
+        return (urlsplit(text if "://" in text else f"//{text}").hostname or "") if "@" not in text else ""
+    except ValueError:
+        return ""
 
 
 def listen(port: int) -> socket.socket:
@@ -51,12 +70,17 @@ class LocalSite:
     Args:
         answer: returns the page for `/path?query`. It must be thread-safe.
         listener: the socket from `listen`. The site closes it.
+        hosts: further host names that the site answers to, as `host_name` returns them.
+        post: answers the POST requests of the site's own pages. Without it, the site is read-only.
     """
 
-    def __init__(self, answer: Callable[[str], ServedPage], listener: socket.socket) -> None:
+    def __init__(
+        self, answer: Callable[[str], ServedPage], listener: socket.socket, hosts: Collection[str] = (), post: Post | None = None
+    ) -> None:
         self._replying: set[object] = set()
         self._replied = threading.Condition()
-        handler = type("Handler", (_Handler,), {"answer": staticmethod(answer), "reply": self._track_reply})
+        members = {"answer": staticmethod(answer), "reply": self._track_reply, "hosts": {*_LOCAL_HOST_NAMES, *hosts}}
+        handler = type("Handler", (_PostHandler if post else _Handler,), {**members, **({"post": staticmethod(post)} if post else {})})
         self._server = _Server(listener.getsockname(), handler, bind_and_activate=False)
         self._server.socket.close()
         self._server.socket = listener
@@ -97,6 +121,7 @@ class _Server(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     answer: Callable[[str], ServedPage]
     reply: Callable[[], AbstractContextManager[None]]
+    hosts: Collection[str]
     protocol_version = "HTTP/1.1"
     wbufsize = -1
     """Buffering sends the headers and a short body in one packet."""
@@ -112,8 +137,8 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         """Answer with the page."""
-        if not self._has_local_host_header():
-            self.send_error(403, "only for this machine")
+        if not self._has_known_host():
+            self.send_error(403, "only for this machine", _UNKNOWN_HOST_HELP)
             return
         with self.reply():
             self._send_page(self.answer(self.path))
@@ -125,13 +150,28 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Cache-Control", "no-store")
         self.send_header("X-Content-Type-Options", "nosniff")
         self.end_headers()
-        if self.command == "GET":
+        if self.command != "HEAD":
             self.wfile.write(page.body)
         self.wfile.flush()
 
     do_HEAD = do_GET  # noqa: N815  # The base class calls this name.
 
-    def _has_local_host_header(self) -> bool:
+    def _has_known_host(self) -> bool:
         """Check the Host header, to prevent DNS rebinding attacks through a browser."""
-        host = self.headers.get("Host", "")
-        return host in _LOCAL_HOST_NAMES or host.rpartition(":")[0] in _LOCAL_HOST_NAMES
+        return host_name(self.headers.get("Host", "")) in self.hosts
+
+
+class _PostHandler(_Handler):
+    post: Post
+
+    def do_POST(self) -> None:
+        """Answer a request of the site's own pages. A browser names the page that sends a request in the Origin header."""
+        length = self.headers.get("Content-Length", "")
+        if not self._has_known_host() or self.headers.get("Origin") != f"http://{self.headers['Host']}":
+            self.send_error(403, "only for this site's own pages")
+        elif not (length.isdecimal() and len(length) < 10 and int(length) <= BODY_BYTES_MAX):
+            self.send_error(413, f"the body must have a Content-Length of at most {BODY_BYTES_MAX}")
+        else:
+            body = self.rfile.read(int(length))
+            with self.reply():
+                self._send_page(self.post(self.path, self.headers.get("Authorization", ""), body))

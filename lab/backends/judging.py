@@ -15,6 +15,7 @@ from lab.report.folder import read_and_judge
 from lab.report.run import shippers
 from lab.report.run.control import find_control_run
 from lab.report.run.page import render_report
+from lab.report.run.response import RUNBOOK_FILE, recovery_lines, runbook_yaml
 from lab.report.run.sentence import extra_sentences, summarize_run
 
 
@@ -47,13 +48,15 @@ def write_verdict(run: JudgedRun) -> None:
 
 @gc_disabled()
 def judge_and_report(folder: Path) -> JudgedRun:
-    """Judge a stored run, and write verdict.json and report.html.
+    """Judge a stored run, and write verdict.json, report.html and, if it had actions, runbook.yaml.
 
     Raises:
         Refused: as for `judge` and `write_verdict`.
     """
     run = judge(folder)
     write_verdict(run)
+    if runbook := runbook_yaml(run.history, run.verdict):
+        _write_run_file(folder / RUNBOOK_FILE, runbook, run)
     _write_run_file(folder / "report.html", render_report(run.history, run.verdict, find_control_run(folder, run.history)), run)
     return run
 
@@ -69,6 +72,8 @@ def summary_lines(run: JudgedRun) -> Iterator[str]:
     yield from result_lines(run.history, run.verdict)
     page = run.folder / "report.html"
     yield f"report: {page}" if page.is_file() else f"report: lab report {quote(str(run.folder))}"
+    if (run.folder / RUNBOOK_FILE).is_file():
+        yield f"to repeat the actions: --runbook {quote(str(run.folder / RUNBOOK_FILE))}"
     yield f"causes: lab why {quote(str(run.folder))}; all runs in the browser: lab serve"
 
 
@@ -78,6 +83,7 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield from extra_sentences(verdict)
     yield from shippers.shipper_text_table(verdict.shippers)
     yield from link_lines(verdict, history.origin_s)
+    yield from recovery_lines(verdict.recovery)
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.
         yield f"  limit {limit.name}: {limit.status}{why}"

@@ -3,15 +3,16 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.checkers import blast_radius, limits, trust
+from lab.checkers import actions, blast_radius, limits, trust
 from lab.checkers.claims import compute_claims
 from lab.checkers.links import metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, simulated_order_warnings, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
+from lab.checkers.recovery import events_until_early_end, judge_recovery
 from lab.checkers.requests import summarize_requests
-from lab.checkers.result import LinkResult
+from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_consul
 from lab.checkers.series import latest_time_s
 from lab.checkers.shippers import read_log_accounting, shipper_results
@@ -35,14 +36,18 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     header = history.header
     expected = ExpectedVerdict.model_validate(header["experiment"]["expected"])
     times = RunTimes.from_history(history)
-    links = check_all_links(history, times)
+    judged = events_until_early_end(history)
+    links = check_all_links(judged, RunTimes.from_history(judged))
+    logs = read_log_accounting(history)
+    recovery = judge_recovery(history, links, requests, logs.lost if logs else None)
+    taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
-    radius_doubts = blast_radius.unknown_reasons(history, times) if times else []
-    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *radius_doubts]
+    decisive_doubts = [*blast_radius.unknown_reasons(history, times), *actions.inconclusive_reasons(taken)] if times else []
+    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts]
     broken = limits.broken_reasons(limited)
     wrong_order = out_of_order_reasons(links)
     answer = merge_verdicts(
-        hypothesis_links(links, header["experiment"]), doubts, conclusive=not (radius_doubts or trust.why_inconclusive(history))
+        hypothesis_links(links, header["experiment"]), doubts, conclusive=not (decisive_doubts or trust.why_inconclusive(history))
     )
     cost = trust.measure_lab_cost(history)
     status, _ = trust.read_end_status(history)
@@ -60,7 +65,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "verdict": answer,
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
-            "reasons": [*doubts, *broken, *findings],
+            "reasons": [*doubts, *broken, *actions.other_reasons(taken), *findings],
             "warnings": [
                 *trust.collect_warnings(history, times, cost),
                 *(simulated_order_warnings(links) if header.get("world") == "simulated" else ()),
@@ -68,7 +73,8 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(links),
-            "logs": read_log_accounting(history),
+            "recovery": recovery,
+            "logs": logs,
             "shippers": shipper_results(history, times),
             "requests": None if requests is None else summarize_requests(requests, history, times),
             "fidelity": header.get("fidelity"),
@@ -89,15 +95,15 @@ def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult
     """Judge every link, with lags; all are unknown without a steady phase."""
     if times is None:
         return [link.result("unknown", "the steady phase never ended") for link in LINKS.values()]
-    results = [
-        link.check(history, times)
-        if (history.targets(link.series) or not link.series) and (has_consul(history) or link.number not in CONSUL_LINKS)
-        else link.result("unmeasured", "the run has no probe for it")
-        for link in LINKS.values()
-        if link.check
-    ]
+    results = [check_link(link, history, times) for link in LINKS.values() if link.check]
     results.append(metastable.check(history, times, results))
     return with_causes_and_lags(sorted(results, key=lambda result: result.link))
+
+
+def check_link(link: Link, history: History, times: RunTimes) -> LinkResult:
+    """Judge one link that has a check of its own, without its cause and lag."""
+    is_measured = (history.targets(link.series) or not link.series) and (has_consul(history) or link.number not in CONSUL_LINKS)
+    return link.check(history, times) if link.check and is_measured else link.result("unmeasured", "the run has no probe for it")
 
 
 def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any]) -> list[LinkResult]:

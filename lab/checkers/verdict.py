@@ -11,6 +11,7 @@ from lab.checkers.limits import LimitResult
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
+from lab.checkers.recovery import Recovery
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.shippers import Logs, ShipperResult
@@ -72,6 +73,9 @@ class Verdict(VerdictPart):
         default_factory=list, exclude_if=lambda found: not found, description="the experiment's limits; missing if it has none"
     )
     metastable: Metastable
+    recovery: Recovery | None = Field(
+        None, exclude_if=lambda found: found is None, description="missing unless the run has a runbook, was held, or ended early"
+    )
     logs: Logs | None
     shippers: list[ShipperResult] = Field(
         default_factory=list, exclude_if=lambda found: not found, description="shippers that were measured from outside; missing if none"

@@ -13,6 +13,8 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "phase": ("phase", "state"),
     "step": ("step",),
     "fault": ("fault", "target", "change"),
+    "action": ("action", "change"),
+    "recovery": ("state",),
     "sample": ("series", "target"),
     "node": ("node", "ready"),
     "pod": ("pod", "change"),
@@ -87,7 +89,13 @@ def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
         return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
     if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request_row, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
-    return _cluster_group_error(kind, fields)
+    return _action_error(fields) if kind == "action" else _cluster_group_error(kind, fields)
+
+
+def _action_error(fields: Mapping[str, Any]) -> str | None:
+    types = {"number": int, "step": int, "settings": dict, "evidence": str, "reason": str}
+    wrong = next((name for name, kind in types.items() if fields.get(name) is not None and type(fields[name]) is not kind), None)
+    return wrong and f"the {wrong} of an action has the wrong type"
 
 
 def _cluster_group_error(kind: str, fields: Mapping[str, Any]) -> str | None:

@@ -42,6 +42,11 @@ class _StoredRemedy(_LenientModel):
     remedy: str
 
 
+class _StoredStep(_LenientModel):
+    action: str
+    after_link: int | None = None
+
+
 class _StoredExperiment(_LenientModel):
     name: str = Field(pattern=NAME_PATTERN)
     title: str = ""
@@ -53,6 +58,7 @@ class _StoredExperiment(_LenientModel):
     neighbour: _StoredNeighbour | None = None
     faults: list[_StoredFault] = Field(default_factory=list)
     remedies: list[_StoredRemedy] = Field(default_factory=list)
+    runbook: list[_StoredStep] = Field(default_factory=list)
     limits: list[Limit] = Field(default_factory=list)
     expected: Expected
 
@@ -93,6 +99,6 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
             f"read {name}", f"{where} in its opening event: {problem}", "restore the file, or run the experiment again"
         ) from error
     own = fields["experiment"]
-    completed = header.experiment.model_dump(mode="json", exclude={"neighbour", "limits"} - own.keys())
+    completed = header.experiment.model_dump(mode="json", exclude={"neighbour", "limits", "runbook"} - own.keys())
     as_written = {field: own[field] for field in ("expected", "limits") if field in own}
     return {**fields, "experiment": {**completed, **as_written}}

@@ -37,8 +37,8 @@ class Event:
     Args:
         seq: 0, 1, 2 ... in the order of writing.
         at_s: run clock in seconds; 0 is the opening of the history.
-        kind: `run`, `phase`, `step`, `fault`, `sample`, `node`, `pod`, `kube_event`, `member_change`, `locust`, `accounting`, `lab`,
-            `requests`, `end`.
+        kind: `run`, `phase`, `step`, `fault`, `action`, `recovery`, `sample`, `node`, `pod`, `kube_event`, `member_change`,
+            `locust`, `accounting`, `lab`, `requests`, `end`.
         cause: `seq` of the event that caused this one, if known.
         fields: depend on the kind.
     """

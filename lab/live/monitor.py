@@ -25,7 +25,9 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, listen, listener_url
 from lab.checkers.result import LinkResult
 from lab.core.errors import LabError
+from lab.core.paths import STATE
 from lab.history.tail import HistoryTail
+from lab.live.buttons import Buttons
 from lab.live.link_status import to_link_statuses
 from lab.report.run.state import LinkStatus
 from lab.report.serve.growing_run import GrowingRun
@@ -123,16 +125,19 @@ class _MonitorChildProcess:
         self._clock = SystemClock()
         self._run = GrowingRun(tuple, self._clock, on_judged=self._print_changes)
         self._page = LivePage(self._run, self._final_report)
+        self._buttons = Buttons(STATE, self._clock)
         self._folder: Path | None = None
         self._printed: list[LinkStatus] = []
 
     def main(self, arguments: Sequence[str]) -> None:
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
         if arguments:
-            site = LocalSite(self._answer_request, socket.socket(fileno=int(arguments[0])))
+            site = LocalSite(self._answer_request, socket.socket(fileno=int(arguments[0])), post=self._buttons.answer)
             threading.Thread(target=site.serve, args=(None,), daemon=True).start()
         with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as commands:  # A buffer would hide the second line from `select`.
             self._folder = Path(json.loads(commands.readline()))
+            if arguments:
+                self._buttons.publish_address(self._folder, site.address)
             self._run.read_events = HistoryTail.for_run(self._folder).read_new_events
             while not select([commands], [], [], self._run.update())[0]:
                 pass

@@ -48,6 +48,8 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "phase": lambda event: f"phase {event['phase']} {'begins' if event['state'] == 'begin' else 'ends'}",
     "step": lambda event: f"timeline step {event['step']} {'begins' if event['state'] == 'begin' else 'has been carried out'}",
     "fault": "fault {0[fault]} on {0[target]}: {0[change]}".format,
+    "action": "action {0[action]}: {0[change]}".format,
+    "recovery": "recovery: {0[state]}".format,
     "sample": _describe_sample,
     "node": lambda event: f"node {short_node(event['node'])} {_READY_CHANGE_TEXTS.get(event['ready'], event['ready'])}",
     "pod": _describe_pod_event,

@@ -1,12 +1,15 @@
 """Heals the faults that are open in the ledger. The runner, `lab heal` and the watchdog each use this module in their own process."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError, NotHealed
 from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
-from lab.faults.table import ACTIONS
+from lab.faults.operator_action import Targets
+from lab.faults.table import ACTIONS, OPERATOR_ACTIONS
 
 HEAL_TIMEOUT_S = 30.0
 """Resuming the broker takes milliseconds, but a starved Docker daemon needs seconds to answer."""
@@ -22,17 +25,19 @@ class HealFailure:
     why: str
 
 
-def heal_entry(entry: Entry, cluster: Cluster) -> str | None:
-    """Heal a fault repeatedly until the cluster confirms that it is gone. Return None on success, and otherwise the reason."""
-    if entry.fault not in ACTIONS:
+def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -> str | None:
+    """Heal a fault or undo an action repeatedly until the cluster confirms that it is gone. Return None then, and otherwise the reason.
+
+    Only the run's own process has `targets`, with the clients that an action may have shed.
+    """
+    if entry.fault not in ACTIONS and entry.fault not in OPERATOR_ACTIONS:
         return f"unknown fault {entry.fault!r}"
-    # The record is not validated, because another version of the lab may have written it. Unknown fields are ignored.
-    fault = ACTIONS[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
+    heal, is_active = _heal_and_check(entry, targets or Targets(cluster))
 
     def attempt() -> str | None:
         try:
-            fault.heal(cluster)
-            if fault.is_active(cluster):
+            heal()
+            if is_active():
                 return "it is still active"
             cluster.nodes.clear_undo(entry.id)
         except LabError as error:
@@ -43,6 +48,18 @@ def heal_entry(entry: Entry, cluster: Cluster) -> str | None:
 
     problem = poll(cluster.clock, attempt, HEAL_TIMEOUT_S, POLL_INTERVAL_S)
     return problem and f"{problem}, after {HEAL_TIMEOUT_S:g} s"
+
+
+def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None], Callable[[], bool]]:
+    """Return the functions that heal the entry's fault or action, and that say whether it is active.
+
+    The record is not validated, because another version of the lab may have written it. Unknown fields are ignored.
+    """
+    if entry.fault in OPERATOR_ACTIONS:
+        action, baseline = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"]), entry.record["baseline"]
+        return partial(action.undo, targets, baseline), partial(action.is_active, targets, baseline)
+    fault = ACTIONS[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
+    return partial(fault.heal, targets.cluster), partial(fault.is_active, targets.cluster)
 
 
 def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:

@@ -15,6 +15,7 @@ from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
 from lab.runner.heal import HealFailure, not_healed_error
 from lab.runner.injector import FaultInjector
+from lab.runner.response import Response
 from lab.runner.sampling import Sampling
 from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
@@ -22,9 +23,6 @@ from lab.sizing.loop import SIZING_S_MAX
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
-
-STEADY_WINDOWS = 3
-"""The recovery phase may end early only after this many steady windows, so that a short lull does not end it."""
 
 
 class World(Protocol):
@@ -97,6 +95,7 @@ class Phases:
     recorder: Recorder
     gate: SteadyStateCheck
     injector: FaultInjector
+    response: Response
     load: LoadGenerator
     raise_if_stopped: Callable[[], None]
     """This function raises if there is a reason to stop."""
@@ -112,9 +111,11 @@ class Phases:
             Aborted: there is no steady state, or a fault is not active.
             NotHealed: a fault was not healed on time.
         """
+        self.response.prepare()
         self._run_prepare_phase()
         self._run_steady_phase()
         origin_s = self.recorder.now_s()
+        self.response.begin(origin_s)
         for step in timeline(self.experiment):
             self._wait_until(origin_s + step.at_s)
             self._execute_step(step, origin_s)
@@ -122,9 +123,9 @@ class Phases:
         self._end_phase()
 
     def heal(self) -> list[HealFailure]:
-        """Heal every fault, stop the load, and return the faults that are not confirmed as healed."""
+        """Heal every fault, undo every action, stop the load, and return the faults that are not confirmed as healed."""
         self.record_if_possible("phase", sync=True, phase="heal", state="begin")
-        failed = self.injector.heal_all()
+        failed = [*self.injector.heal_all(), *self.response.finish()]
         self._stop_load()
         self.record_if_possible("phase", sync=True, phase="heal", state="end")
         return failed
@@ -201,9 +202,7 @@ class Phases:
         self.recorder.record("step", cause=seq, step=step.name, state="end")
 
     def _run_recovery_phase(self, until_s: float) -> None:
-        while self.recorder.now_s() < until_s:
-            if self.experiment.recovery_ends_early and not self.gate.violations(self.recorder.now_s(), STEADY_WINDOWS):
-                return
+        while self.recorder.now_s() < until_s and not self.response.is_over:
             self._check_and_sleep(min(POLL_S, until_s - self.recorder.now_s()))
 
     def _wait_until(self, at_s: float) -> None:
@@ -215,7 +214,9 @@ class Phases:
         self.raise_if_stopped()
         if problem := self.load.problem():
             raise Aborted("keep the load running", problem, "read locust.log in the run's folder, then run again")
-        self.clock.sleep(seconds)
+        started_s = self.clock.now_s()
+        self.response.advance(in_recovery_phase=self._phase == "recovery")
+        self.clock.sleep(seconds - (self.clock.now_s() - started_s))
 
     def _begin_phase(self, name: str) -> int:
         self._phase = name

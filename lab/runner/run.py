@@ -14,14 +14,19 @@ from lab.core.paths import FAULT_LEDGER_FILE, LOCK, STATE
 from lab.core.progress import Progress
 from lab.core.requests import requests_for_history
 from lab.experiments.experiment import Experiment
+from lab.faults.operator_action import BlockingQueries, Targets
 from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
 from lab.history.recorder import Recorder
+from lab.runner.actions import ActionRunner
+from lab.runner.control import ControlServer
 from lab.runner.folder import EXPERIMENT_FILE, choose_folder, make_folder, require_free_space, write_experiment
 from lab.runner.heal import claim_and_heal, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
+from lab.runner.link_judge import LinkJudge
 from lab.runner.lock import run_lock
 from lab.runner.phases import Phases, World
+from lab.runner.response import Response
 from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
 
@@ -102,6 +107,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
             request = replace(request, experiment=context.world.prepare_machine() or request.experiment)
             facts = context.world.facts()
             make_folder(folder)
+            ControlServer(request.state).reset(is_held=request.experiment.hold)
             lock.record_run_folder(folder)
             run = _Run(request, context, folder, interrupts)
             if context.view is not None:
@@ -126,8 +132,22 @@ class _Run:
         ledger = Ledger(request.state / FAULT_LEDGER_FILE.name)
         injector = FaultInjector(folder.name, context.world.cluster, ledger, self._recorder, context.watchdog)
         load = context.world.load_generator(folder)
+        targets = Targets(context.world.cluster, load if isinstance(load, BlockingQueries) else None, experiment.workload.watches)
+        actions = ActionRunner(folder.name, targets, ledger, self._recorder, context.watchdog)
+        response = Response(
+            experiment, context.clock, self._recorder, actions, LinkJudge(folder, context.clock), ControlServer(request.state)
+        )
         self._phases = Phases(
-            experiment, context.world, context.clock, context.progress, self._recorder, gate, injector, load, self._check_for_abort
+            experiment,
+            context.world,
+            context.clock,
+            context.progress,
+            self._recorder,
+            gate,
+            injector,
+            response,
+            load,
+            self._check_for_abort,
         )
 
     def execute(self, facts: Mapping[str, Any]) -> RunOutcome:

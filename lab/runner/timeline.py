@@ -6,6 +6,8 @@ from typing import Literal
 from lab.experiments.experiment import Experiment
 
 Action = Literal["begin-phase", "heal", "inject", "flood", "steady-load"]
+HOLD_S_MAX = 3600.0
+"""A held run ends after the longest recovery phase that any experiment can have, so that a forgotten one does not fill the disk."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,5 +51,5 @@ def timeline(experiment: Experiment) -> list[TimelineStep]:
 
 
 def timeline_end_s(experiment: Experiment) -> float:
-    """Return the end of the recovery phase in seconds after the steady phase."""
-    return experiment.outage_s + experiment.flood_s + experiment.recovery_s
+    """Return the end of the recovery phase in seconds after the steady phase. The user may end a held run sooner."""
+    return experiment.outage_s + experiment.flood_s + (HOLD_S_MAX if experiment.hold else experiment.recovery_s)

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.checkers.actions import action_results
 from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import flood_at_s
 from lab.checkers.links.nodes_not_ready import ready_intervals
@@ -96,7 +97,7 @@ def name_preceding_link(result: LinkResult, links: Sequence[LinkResult]) -> str:
 
 
 def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, origin_s: float = 0.0) -> list[dict[str, Any]]:
-    """Return the shaded periods: each fault from injection to heal, and the flood. `origin_s` is the run's time at 0 on the axis."""
+    """Return the shaded periods: each fault, each action, and the flood. `origin_s` is the run's time at 0 on the axis."""
     end_s = run_time_axis(history, times).end_s
     periods = []
     opened: dict[str, float] = {}
@@ -107,6 +108,9 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
         if event["change"] == "healed" and title in opened:
             periods.append((title, "fault", opened.pop(title), event.at_s))
     periods += [(title, "fault", at_s, end_s) for title, at_s in opened.items()]
+    for action in action_results(history, {}):
+        if action.started_at_s is not None:
+            periods.append((action.action, "action", action.started_at_s, action.ended_at_s or max(end_s, action.started_at_s)))
     burst = history.first_event("locust", profile="flood", change="start")
     start_s = burst.at_s if burst else flood_at_s(history, times) if times else None
     if start_s is not None:

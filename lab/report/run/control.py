@@ -78,7 +78,14 @@ def _is_control_candidate(header: Mapping[str, Any], run: Mapping[str, Any]) -> 
     own, other = run["experiment"], header["experiment"]
     same = all(_settings_agree(own.get(name), other.get(name)) for name in SHARED_SETTINGS)
     places = [(fields.get("world"), (fields.get("host") or {}).get("server")) for fields in (header, run)]
-    return same and not other["faults"] and not other["remedies"] and places[0] == places[1]
+    return (
+        same
+        and not other["faults"]
+        and not other["remedies"]
+        and not other.get("runbook")
+        and not other.get("hold")
+        and places[0] == places[1]
+    )
 
 
 def _settings_agree(own: Any, other: Any) -> bool:

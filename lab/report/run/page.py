@@ -20,6 +20,7 @@ from lab.report.run import why as causes
 from lab.report.run.board import status_board_context
 from lab.report.run.control import ControlRun
 from lab.report.run.pod_moves_figure import pod_moves_context
+from lab.report.run.response import buttons_context, recovery_context
 from lab.report.run.sentence import extra_sentences, summarize_run
 from lab.report.run.state import RunState, RunTracker
 from lab.report.template import render_template
@@ -62,6 +63,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         deployment_notes=shippers.deployment_notes(history),
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
+        recovery=recovery_context(history, verdict),
         moves=pod_moves_context(history, time),
         timeline=timeline,
         log=log[: kube_log.ROWS_MAX],
@@ -110,9 +112,16 @@ class PartialRun:
             timeline["phases"] = [
                 {"name": name, **self.axis.period_geometry(at_s, to_s)} for (name, at_s), to_s in zip(phases, ends, strict=True)
             ]
+        buttons = buttons_context(self.history) if self.label == "live" else None
         experiment = {"name": "", "title": "Waiting for the run", **self.state.experiment}
         board = status_board_context(self.history, self.state, self.links)
-        return {"board": board, "timeline": timeline, "experiment": experiment, "live_shippers": shippers.live_shipper_rows(self.state)}
+        return {
+            "board": board,
+            "timeline": timeline,
+            "experiment": experiment,
+            "buttons": buttons,
+            "live_shippers": shippers.live_shipper_rows(self.state),
+        }
 
     @property
     def shades(self) -> list[dict[str, Any]]:

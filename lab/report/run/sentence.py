@@ -15,6 +15,7 @@ from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
+from lab.report.run.response import describe_outcome, describe_recovery
 from lab.report.run.shippers import describe_missing_lines, missing_line_hints
 
 SUMMARY_WORDS_MAX = 30
@@ -94,11 +95,12 @@ def describe_neighbour(neighbour: NeighbourVerdict) -> str:
 
 
 def extra_sentences(verdict: Verdict) -> list[str]:
-    """Return further sentences on missing lines, the CPU margin of an existing cluster, the pool after kills and a second cluster."""
+    """Return sentences on the recovery, missing lines, an existing cluster's CPU margin, the pool after kills and a second cluster."""
     evidence = verdict.evidence
     pool = [] if evidence.pool is None else [describe_pool(evidence.pool)]
     neighbour = [] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)]
-    return [*missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
+    recovery = [] if verdict.recovery is None else [describe_recovery(verdict.recovery)]
+    return [*recovery, *missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
 
 
 def _cpu_margin_sentences(verdict: Verdict) -> list[str]:
@@ -150,6 +152,8 @@ def _describe_fault(history: History, verdict: Verdict, times: RunTimes, first_s
 
 def _describe_recovery(verdict: Verdict, first_s: float) -> str:
     """Say whether the system recovered, and how long after the first effect."""
+    if verdict.recovery is not None and verdict.recovery.has_acted:
+        return f"; the system {describe_outcome(verdict.recovery)}"
     recovery = verdict.metastable
     if recovery.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in LINKS_THAT_MUST_RECOVER):
         return ""

@@ -14,11 +14,14 @@ from lab.checkers.run_times import settled_at_s
 from lab.checkers.series import samples_between, series_percentile
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, Sample
+from lab.report.events import describe_event
 
 P99_WINDOW_S = 60.0
 """A minute has 120 reads, which is enough for a p99."""
 CONSUL_READS_KEPT_MAX = 4000
 """This many reads cover a steady phase of half an hour."""
+HOLD_STEP_S = 300.0
+"""A held run has no planned end, so its time axis grows by this much whenever it is full."""
 TIMED_PHASES = ("steady", "outage", "flood", "recovery")
 SPARKLINE_ROW_BY_SERIES = {
     "agent_read_ms": "p99",
@@ -100,7 +103,9 @@ class RunState:
         return self.at_s - self.begun.get(self.phase, 0.0)
 
     def planned_s(self, phase: str) -> float | None:
-        """Return the planned length of a phase, or None if it has none."""
+        """Return the planned length of a phase, or None if it has none. The recovery of a held run is extended in steps."""
+        if phase == "recovery" and self.experiment.get("hold"):
+            return HOLD_STEP_S * (1 + (self.at_s - self.begun.get(phase, self.at_s)) // HOLD_STEP_S)
         return self.experiment.get(f"{phase}_s") if phase in TIMED_PHASES else None
 
     def phase_schedule(self) -> tuple[list[tuple[str, float]], float]:
@@ -155,6 +160,9 @@ class RunTracker:
                     state.p99_steady_ms = series_percentile(samples_between(self._reads, settled_s, event.at_s), 0.99)
                 case "fault":
                     return self._observe_fault(event["fault"], event["target"], event["change"])
+                case "action" | "recovery":
+                    detail = event.get("evidence") or event.get("reason")
+                    return describe_event(event) + (f" ({detail})" if detail else "")
                 case "end":
                     state.phase, state.begun[event["status"]] = event["status"], event.at_s
                     state.ended = f"{state.phase}: {event['reason']}" if event.get("reason") else state.phase

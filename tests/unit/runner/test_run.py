@@ -17,6 +17,7 @@ from lab.core.errors import Aborted, NotHealed, Refused
 from lab.core.ledger import Entry, Ledger
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
+from lab.report.folder import read_and_judge
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from tests.fakes import FakeProgress, FakeWatchdog, FakeWorld, largest_file, silent
@@ -300,8 +301,9 @@ def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_
 
 
 def test_the_recovery_phase_can_end_early(harness: Harness) -> None:
-    outcome = harness.run(recovery_s=120.0, recovery_ends_early=True)
+    outcome = harness.run(recovery_s=120.0, recovery_ends_early=True, recovery_stable_s=0.5)
     assert outcome.status == "completed"
+    assert read_and_judge(harness.out)[1].recovery.status == "recovered"
     assert harness.history.end_s < 120
 
 

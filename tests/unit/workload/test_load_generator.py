@@ -180,3 +180,12 @@ def test_a_program_that_ignores_sigterm_is_killed_with_its_children():
     child.end(0.2)
     assert eventually(lambda: child.code) == -signal.SIGKILL
     eventually(lambda: has_ended(grandchild))
+
+
+def test_shed_queries_are_closed_and_return_when_the_limit_is_raised(server, start):
+    server.later = {"0": "7"}
+    load = start(watches=8)
+    for limit in (8, 2, 0, 5):
+        load.limit_queries(limit)
+        eventually(lambda: load.count_open_queries() == limit)  # noqa: B023  # It is called within this iteration.
+    assert load.problem() is None

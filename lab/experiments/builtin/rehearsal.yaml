@@ -1,0 +1,38 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: rehearsal
+title: The cascade, with time to end it
+hypothesis: >-
+  While Kafka is away and after it is back, nodes stay Ready, pods stay where they are, and Consul answers as fast as before.
+hypothesis_links: [3, 4, 6]   # The outage is injected and the backlog follows from it, so their links do not count.
+seed: 20190115
+
+# Act by hand with --hold, or follow a runbook with --runbook. Its control does nothing: lab compare-runbooks
+steady_s: 30      # This gives 30 samples per series.
+outage_s: 75      # The loggers need about as long to catch up, which is twice the time until pods are evicted.
+flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
+recovery_s: 630   # This leaves about ten minutes after an action that starts a minute after the first eviction.
+recovery_ends_early: true
+recovery_stable_s: 60   # This is longer than the time from a starved node to an eviction, so that a relapse shows.
+metastable_after_s: 60
+
+workload:
+  pods: 25                # Two slow cores can run them with some spare CPU.
+  watches: 700            # These blocking queries are harmless in the steady state; with 450, Vault does not always fail.
+  requests_per_s: 10
+  lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
+  through: balancer
+
+shape:
+  cap_multiple: 1.25    # The nodes are 80 % full.
+  cap_period_s: 0.5     # With shorter periods the kubelet gets far more than its weight allows.
+  pinned: true          # Otherwise the kubelet also uses this machine's idle cores.
+  core_cap_cores: 0.3
+
+faults:
+  - fault: pause-broker
+    inject_at_s: 0
+    heal_at_s: 75
+
+expected:
+  verdict: deviated
+  links: [0, 1, 2, 3, 4]   # An action may prevent the later links.

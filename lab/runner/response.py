@@ -1,0 +1,136 @@
+"""Runs the response to the incident: takes the steps of the runbook and the user's commands, and notices the recovery."""
+
+from dataclasses import dataclass
+
+from lab.core.clock import Clock
+from lab.core.errors import Aborted, LabError, Refused
+from lab.experiments.experiment import Experiment
+from lab.experiments.runbook import is_possible
+from lab.experiments.runbook_files import parse_manual_action
+from lab.faults.operator_action import LoadShedding
+from lab.history.recorder import Recorder
+from lab.runner.actions import ActionRunner
+from lab.runner.control import Command, ControlServer
+from lab.runner.heal import HealFailure
+from lab.runner.link_judge import Judgement, LinkJudge
+from lab.runner.timeline import timeline_end_s
+from lab.runner.triggers import RunbookProgress
+
+START_ATTEMPTS_MAX = 3
+"""A step is given up after this many attempts. Each one may wait several seconds for the cluster."""
+UNDO_GRACE_S = 120.0
+"""The watchdog undoes an action this long after the planned end of the run. The runner may need 30 s for each of several actions."""
+
+
+@dataclass(slots=True)
+class Response:
+    """Acts during one run. Call `prepare`, `begin`, then `advance` twice a second, and `finish` in any case."""
+
+    experiment: Experiment
+    clock: Clock
+    recorder: Recorder
+    actions: ActionRunner
+    judge: LinkJudge
+    control: ControlServer
+    is_over: bool = False
+    """The user has ended the run, or it has recovered and may end early."""
+    _progress: RunbookProgress | None = None
+    _undo_by_s: float = 0.0
+    _failed_attempts: int = 0
+    _is_recovered: bool = False
+
+    def prepare(self) -> None:
+        """Start to judge the links, if a trigger or the end of the run depends on them."""
+        if self._watches_recovery or any(step.after_link is not None for step in self.experiment.runbook):
+            self.judge.start()
+
+    def begin(self, origin_s: float) -> None:
+        """Allow actions from now on. `origin_s` is the end of the steady phase on the run clock."""
+        self._progress = RunbookProgress(self.experiment.runbook, origin_s)
+        self._undo_by_s = self.clock.now_s() + timeline_end_s(self.experiment) + UNDO_GRACE_S
+        if self.experiment.hold:
+            self.control.accept_commands()
+
+    def advance(self, *, in_recovery_phase: bool) -> None:
+        """Do everything that is due.
+
+        Raises:
+            Aborted: the ledger or the history cannot be written, or the links cannot be judged.
+            NotHealed: an action could not be undone.
+        """
+        if (progress := self._progress) is None:
+            return
+        judge_recovery, judgement = in_recovery_phase and self._watches_recovery, None
+        if judge_recovery or progress.awaited_links:
+            judgement = self.judge.poll(progress.awaited_links, judge_recovery=judge_recovery)
+        if judgement:
+            progress.fired_at_s |= dict(judgement.fired)
+        self._start_due_steps(progress)
+        if self.experiment.hold:
+            self.control.answer(self._execute)
+        self.actions.advance()
+        if judgement and judge_recovery:
+            self._note_recovery(judgement, progress)
+
+    def finish(self) -> list[HealFailure]:
+        """Undo all actions, take no more commands, and return the actions that are not confirmed as undone."""
+        self._progress = None
+        failed = self.actions.undo_all()
+        self.judge.end()
+        self.control.remove()
+        return failed
+
+    @property
+    def _watches_recovery(self) -> bool:
+        return self.experiment.recovery_ends_early or self.experiment.hold
+
+    def _start_due_steps(self, progress: RunbookProgress) -> None:
+        """Start the steps that are due. A step waits while the same action is still in place."""
+        for number in progress.pending:
+            step, due_s = progress.steps[number], progress.due_at_s(number)
+            if due_s is None or due_s > self.recorder.now_s() or step.action in self.actions.in_place:
+                continue
+            try:
+                progress.started[number] = self.actions.start(step, number, self._undo_by_s)
+            except Aborted:
+                raise
+            except (LabError, ValueError) as error:
+                self._failed_attempts += 1
+                if self._failed_attempts < START_ATTEMPTS_MAX:
+                    return
+                self.actions.record_failure(step, number, error if isinstance(error, LabError) else LabError("read a reply", str(error)))
+                progress.failed_at_s[number] = self.recorder.now_s()
+            self._failed_attempts = 0
+
+    def _execute(self, command: Command) -> str:
+        if command.verb == "end":
+            self.is_over = True
+            self.recorder.record("recovery", sync=True, state="ended by the user")
+            return "The run ends as soon as its faults are over, undoes all actions, and writes its report."
+        if command.verb == "release":
+            self.actions.release(command.action)
+            action = self.actions.in_place[command.action].action
+            ramp = f" The load returns in {action.steps} steps, {action.step_s:g} s apart." if isinstance(action, LoadShedding) else ""
+            return f"{command.action} is being released.{ramp}"
+        action = parse_manual_action(command.action, command.settings)
+        if not is_possible(action, self.experiment):
+            raise Refused(f"start {action.action}", f"this experiment has no {action.needs}", "choose another action: lab act")
+        if problem := self.actions.start(action, None, self._undo_by_s).problem:
+            return f"{action.action} has met a problem, and the lab keeps trying: {problem}"
+        return f"{action.action} has started."
+
+    def _note_recovery(self, judgement: Judgement, progress: RunbookProgress) -> None:
+        """End the run if it has recovered and the runbook has nothing left to do. A held run only records the recovery."""
+        is_recovered = judgement.recovered_at_s is not None
+        if self.experiment.hold:
+            if is_recovered != self._is_recovered:
+                self.recorder.record("recovery", state="recovered" if is_recovered else "relapsed")
+            self._is_recovered = is_recovered
+            return
+        has_steps_due = any(progress.due_at_s(number) is not None for number in progress.pending)
+        has_releases_due = any(started.release_at_s is not None for started in self.actions.in_place.values())
+        changed_s = max((started.ended_at_s or started.started_at_s for started in progress.started.values()), default=0.0)
+        has_outlasted_actions = judgement.until_s - changed_s >= self.experiment.recovery_stable_s
+        if is_recovered and has_outlasted_actions and not has_steps_due and not has_releases_due:
+            self.recorder.record("recovery", sync=True, state="ended early", judged_seq=judgement.last_seq)
+            self.is_over = True

@@ -1,0 +1,93 @@
+"""Tests the verdict on the recovery, its report and the comparison of runbooks, on made-up histories."""
+
+import pytest
+
+from lab.backends.judging import judge_and_report, summary_lines
+from lab.cli.runbook_commands import compare_runbooks
+from lab.experiments.runbook_files import load_runbook
+from lab.history.history import History
+from lab.report.run.sentence import summarize_run
+from lab.runner.link_judge import judge_so_far
+from tests import histories
+from tests.histories import END
+
+BACK_S = 184.0
+"""In `contained`, the last terminating pod is gone at this time, which is after every link has recovered."""
+
+
+def acted(story, action, started_s, ended_s=None, *, step=0, **trigger):
+    fields = {"action": action, "number": 1}
+    story.asking(**({"hold": True} if step is None else {"runbook": [{"action": action, **trigger}]}))
+    story.add(started_s, "action", change="started", step=step, settings={"for_s": None, "steps": 2}, **fields)
+    story.add(started_s + 1, "action", change="witnessed", evidence="<b>seen</b>", **fields)
+    if ended_s is not None:
+        story.add(ended_s - 10, "action", change="released", **fields)
+    return story.add(END + 1 if ended_s is None else ended_s, "action", change="ended", **fields)
+
+
+def test_a_run_without_actions_has_no_recovery_in_its_verdict():
+    assert '"recovery": {\n    "status"' not in histories.contained().verdict().to_json()
+
+
+def test_recovery_counts_from_the_first_action_for_the_platform_and_each_link():
+    recovery = acted(histories.contained(), "add-app-cpu", 130).verdict().recovery
+    assert (recovery.status, recovery.after_s) == ("recovered", BACK_S - 130)
+    assert {link.link: link.after_s for link in recovery.links}[3] == 12
+    assert recovery.requests == sum(request.by_user and 130 <= request.at_s < BACK_S for request in histories.requests()) > 0
+
+
+@pytest.mark.parametrize(
+    ("ended_s", "status", "after_s"), [(220, "recovered", 90), (END - 10, "unknown", None), (None, "not recovered", None)]
+)
+def test_recovery_needs_the_full_load_for_the_stable_time(ended_s, status, after_s):
+    history, verdict = acted(histories.contained(), "shed-queries", 130, ended_s).judged()
+    assert (verdict.recovery.status, verdict.recovery.after_s) == (status, after_s)
+    assert ("the system recovered" in summarize_run(history, verdict)) == (status == "recovered")
+
+
+def test_a_relapse_moves_the_recovery():
+    story = acted(histories.contained(), "add-app-cpu", 130).during("nodes_not_ready", "cluster", (230, 240), 1, 0)
+    assert story.verdict().recovery.after_s == 110
+
+
+def test_a_trigger_that_never_fired_makes_the_verdict_unknown():
+    verdict = histories.baseline().asking(runbook=[{"action": "add-app-cpu", "after_link": 4}]).verdict()
+    assert verdict.verdict == "unknown"
+    assert "its trigger, link 4, never fired" in verdict.reasons[0]
+
+
+def test_the_runner_sees_links_and_the_recovery_only_once_they_have_happened():
+    events = histories.contained().history().events
+
+    def judged(until_s):
+        found = judge_so_far(History([event for event in events if event.at_s <= until_s]), [4], judge_recovery=True)
+        return found.fired, found.recovered_at_s
+
+    assert [judged(at_s) for at_s in (120, 200, 230)] == [([], None), ([(4, 124)], None), ([(4, 124)], BACK_S)]
+
+
+def test_a_run_that_ended_early_never_says_that_it_did_not_recover():
+    story = histories.contained().during("pods_running", "lab", (END - 2, END), 0, histories.PODS)
+    assert story.link(4).recovered_at_s is None
+    judged_seq = max(event.seq for event in story.history().events if event.at_s < END - 3)
+    history, verdict = story.add(END - 1, "recovery", state="ended early", judged_seq=judged_seq).judged()
+    assert (verdict.recovery.status, verdict.recovery.ended_early) == ("recovered", True)
+    assert "the system recovered" in summarize_run(history, verdict)
+
+
+def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
+    run = judge_and_report(histories.store(acted(histories.contained(), "shed-queries", 130, 220, step=None).history(), tmp_path / "run"))
+    (step,) = load_runbook(str(run.folder / "runbook.yaml"))
+    assert (step.action, step.after_link, step.wait_s, step.for_s, step.steps) == ("shed-queries", 4, 6, 80, 2)
+    page = (run.folder / "report.html").read_text()
+    assert "after_link: 4" in page
+    assert "<b>seen" not in page
+    assert "  link 3 recovered after 12 s" in summary_lines(run)
+
+
+def test_stored_runs_are_compared_with_their_control(tmp_path):
+    stories = {"cpu": acted(histories.contained(), "add-app-cpu", 130), "none": acted(histories.cascade(), "do-nothing", 130, 140)}
+    compare_runbooks([str(histories.store(story.history(), tmp_path / name)) for name, story in stories.items()], tmp_path / "out")
+    rows = [line.split(" | ")[:2] for line in (tmp_path / "out" / "recovery.md").read_text().splitlines()[2:4]]
+    assert rows == [["| none (stored)", "not within 160 s"], ["| cpu (stored)", "54 s"]]
+    assert (tmp_path / "out" / "recovery.html").read_text().count("<polyline") == 2 * 3  # These runs have no requests to chart.
