@@ -50,6 +50,7 @@ nav:
       - your-platform.md
       - experiments.md
       - remedies.md
+      - recovery.md
       - shippers.md
       - your-image.md
       - Your own cluster: your-cluster.md

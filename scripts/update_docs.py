@@ -18,10 +18,11 @@ from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.core.paths import project
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
-from lab.experiments.fields import FieldDoc, all_fields, fault_fields, limit_fields, remedy_fields
+from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS
-from lab.faults.table import FAULTS, REMEDIES
+from lab.faults.operator_action import TIMING_FIELDS
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
 from lab.platform import fidelity
 
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
@@ -55,7 +56,7 @@ def command_pages() -> str:
 
 
 def field_tables() -> str:
-    """Return the tables of all fields, then of each fault, each remedy and limits."""
+    """Return the tables of all fields, then of each fault, each remedy, each action and limits."""
     parts = [_field_table(all_fields())]
     for fault, spec in FAULTS.items():
         described = [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
@@ -63,6 +64,11 @@ def field_tables() -> str:
     for remedy, model in REMEDIES.items():
         described = [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
         parts.append(f"## `remedy: {remedy}`\n\n{model.__doc__}\n\n{_field_table(described)}")
+    triggers = [field for field in action_fields("do-nothing") if field.path.endswith(TIMING_FIELDS)]
+    parts.append(f"## Triggers of actions\n\nEvery step of a runbook has these fields.\n\n{_field_table(triggers)}")
+    for action, kind in OPERATOR_ACTIONS.items():
+        described = [field for field in action_fields(action) if field not in triggers]
+        parts.append(f"## `action: {action}`\n\n{kind.__doc__}\n\n{_field_table(described)}")
     parts.append(f"## Limits\n\n{Limit.__doc__}\n\n{_field_table(limit_fields())}\n\n{series_table()}")
     return "\n\n".join(parts)
 

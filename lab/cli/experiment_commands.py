@@ -17,10 +17,10 @@ from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
-from lab.experiments.fields import FieldDoc, all_fields, fault_fields, limit_fields, remedy_fields, schema_text
+from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields, schema_text
 from lab.experiments.limits import Limit
 from lab.experiments.load import EXPERIMENTS, load_experiment
-from lab.faults.table import FAULTS, REMEDIES
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
 from lab.live.console import terminal
 from lab.runner.timeline import timeline_end_s
 
@@ -201,12 +201,14 @@ def fields_command(as_json: JsonOption = False) -> None:
 
 
 def _field_sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
-    """Yield all fields, then those of each fault, each remedy and a limit, with headings."""
+    """Yield all fields, then those of each fault, each remedy, each action and a limit, with headings."""
     yield (), all_fields()
     for fault, spec in FAULTS.items():
         yield (fault, "", "", spec.__doc__ or ""), [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
     for remedy, model in REMEDIES.items():
         yield (remedy, "", "", model.__doc__ or ""), [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
+    for action, kind in OPERATOR_ACTIONS.items():
+        yield (action, "", "", kind.__doc__ or ""), action_fields(action)
     yield ("a limit", "", "", Limit.__doc__ or ""), limit_fields()
 
 

@@ -20,9 +20,11 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
     },
     "Runs": {
         "watch": ("watch_command", "Show a run live, or replay a stored one."),
+        "act": ("act_command", "Take an operator's action in a run that is held."),
         "why": ("reading_commands", "Explain what caused an event of a stored run."),
         "diff": ("reading_commands", "Compare two stored runs."),
         "sweep": ("sweep_commands", "Run an experiment with several settings and compare them."),
+        "compare-runbooks": ("runbook_commands", "Compare runbooks by the time until the platform recovers."),
         "edge": ("edge_commands", "Find how long Kafka may be away until nodes are lost."),
         "judge": ("run_commands", "Judge a stored run again and write verdict.json."),
         "report": ("run_commands", "Write report.html of a stored run again."),

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.site import LocalSite, listen
+from lab.adapters.site import LocalSite, host_name, listen
 from lab.backends.scorecard import judge_folder
 from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.cli.help import register_command
@@ -129,6 +129,7 @@ def _export_shipper_test(run: Path, form: ExportFormat) -> ExportedFiles:
     "lab serve",
     "lab serve --replay runs/example --speed 10 --open",
     "lab serve --runs elsewhere --port 9000",
+    "lab serve --allow-host host.docker.internal",
     see=("lab report", "lab watch"),
 )
 def serve(
@@ -139,6 +140,11 @@ def serve(
         float, typer.Option(min=REPLAY_SPEED_MIN, max=REPLAY_SPEED_MAX, help="speed of --replay, as a multiple of real time")
     ] = REPLAY_SPEED_DEFAULT,
     open_page: OpenBrowserOption = False,
+    *,
+    hosts: Annotated[
+        list[str] | None,
+        typer.Option("--allow-host", metavar="NAME", help="also answer to this host name, as behind a reverse proxy; can be repeated"),
+    ] = None,
 ) -> None:
     """Show stored, live or replayed runs in the browser.
 
@@ -152,7 +158,11 @@ def serve(
         runs = replay.parent
     elif runs != DEFAULT_RUNS_FOLDER and not runs.is_dir():
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
-    site = LocalSite(ReportSite(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port))
+    if wrong := [host for host in hosts or () if not host_name(host) or "*" in host]:
+        raise Refused(f"allow the host {wrong[0]!r}", "it is not a single host name", "lab serve --allow-host lab.example.com")
+    site = LocalSite(
+        ReportSite(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port), [host_name(host) for host in hosts or ()]
+    )
     terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
     address = f"{site.address}runs/{ListedRun(replay.name).url_segment}/replay?speed={speed:g}" if replay else site.address
     if replay:

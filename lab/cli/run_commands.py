@@ -20,6 +20,7 @@ from lab.cli.help import VERDICT_EXIT_CODES, register_command
 from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.fixes import FIXES
+from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
 from lab.sim import COMPILE_TIME_TEXT
@@ -65,6 +66,8 @@ WorldOption = Annotated[
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
     "lab run ./mine.yaml",
+    "lab run rehearsal --hold",
+    "lab run rehearsal --runbook shed-and-add-cpu",
     "lab run cascade --dry-run",
     "lab run cascade --world sim --repeat 10",
     "lab run cascade --json > result.json",
@@ -101,6 +104,15 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
             autocompletion=completion.complete_fix,
         ),
     ] = None,
+    runbook: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME",
+            help=f"actions to take during the run: a runbook file, one of {', '.join(RUNBOOKS)}, or a single action",
+            autocompletion=runbook_names,
+        ),
+    ] = None,
+    hold: Annotated[bool, typer.Option("--hold", help="keep the incident going while you act with lab act, until lab act end")] = False,
     target: OptionalRemoteTarget,
 ) -> None:
     """Run an experiment, judge it, and write its report.
@@ -112,6 +124,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     leaves again, unless `lab up` has put it there.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
+    changes = [*([] if runbook is None else [runbook_override(load_runbook(runbook))]), *changes, *(["hold=true"] if hold else [])]
     _refuse_conflicting_options(world, repeat, dry_run=dry_run)
     request = RunRequest.load(experiment, changes, fixes or (), world, target)
     console = terminal(on_stderr=as_json)
@@ -124,6 +137,8 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         verdicts = request.simulate_seeds(out, console, repeat)
     else:
         with _serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
+            if request.experiment.hold:
+                console.line("This run is held. In another terminal: lab act ACTION, lab act --open for buttons, lab act end")
             done = request.execute(out, console)
         verdicts = {done.folder: done.verdict}
     if open_page and world == "sim":
