@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from lab.backends import judging
+from lab.backends import judging, scorecard
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
@@ -21,6 +21,7 @@ from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.fixes import FIXES
 from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
+from lab.history.shipper_test import is_shipper_test
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
 from lab.sim import COMPILE_TIME_TEXT
@@ -153,8 +154,10 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
 def judge(run: RunFolderArgument) -> None:
     """Judge a stored run again and write verdict.json.
 
-    Only uses its history, so the verdict is the same on any machine.
+    Only uses its history, so the verdict is the same on any machine. For a shipper test it prints the scorecard and writes all its files.
     """
+    if is_shipper_test(run):
+        raise typer.Exit(scorecard.finish_shipper_test(run, terminal()))
     console, judged = terminal(), judging.judge(run)
     try:
         judging.write_verdict(judged)
@@ -171,7 +174,10 @@ def report(run: RunFolderArgument) -> None:
 
     Only uses its history. The page is a single file and works offline.
     """
-    judging.judge_and_report(run)
+    if is_shipper_test(run):
+        scorecard.write_files(scorecard.judge_folder(run))
+    else:
+        judging.judge_and_report(run)
     terminal().line(str(run / "report.html"))
 
 
