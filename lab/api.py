@@ -70,6 +70,12 @@ class Run:
         """Return the `at_s` at which the steady phase began. The report and the summary count their seconds from it."""
         return self._history.origin_s
 
+    @property
+    def steady_end_s(self) -> float:
+        """Return the `at_s` at which the timeline began. Align runs by it, because sizing makes the steady phase vary in length."""
+        span_s = self._history.phase_span_s("steady")
+        return span_s[1] if span_s else self._history.end_s
+
     def series_names(self) -> list[str]:
         """Return the names of the measured series, such as `consul_read_ms`."""
         return sorted({event["series"] for event in self._history.events_of("sample")})

@@ -1,12 +1,12 @@
-"""Executes the runs of a study on kind or on an existing cluster, with the same CPU caps and images for all that are compared."""
+"""Executes the runs of a study on kind or on an existing cluster, with the same files and images for all of them."""
 
 import itertools
-import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from lab.backends.dispatch import run_command
 from lab.backends.existing import remote
 from lab.backends.existing import runner as existing_runner
 from lab.backends.kind import dry_run, local_lab, prepare
@@ -16,15 +16,19 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ExperimentSource, parse_location
+from lab.experiments.load import ExperimentSource, load_experiment, parse_location
 from lab.images import containers
 from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
+from lab.sizing.loop import SizingMissed
 from lab.sizing.record import Sizing
+from lab.studies.shared_caps import STEADY_PHASE_ONLY, sizing_from
 from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import PlannedRun
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun
+
+SIZING_FOLDER = "sizing"
 
 
 class ContainerRunner:
@@ -32,7 +36,7 @@ class ContainerRunner:
 
     Args:
         study: the study that the runs belong to.
-        source: the experiment as the user wrote it. The nodes are sized for it, not for an arm or a varied value.
+        source: the experiment as the user wrote it.
         console: shows the progress.
         target: an existing cluster, or None for kind.
 
@@ -78,40 +82,53 @@ class ContainerRunner:
             prepare.prebuild_images(self._console, experiments)
         self._experiments = experiments
 
-    def run(self, planned: PlannedRun, experiment: Experiment, group: int, group_folders: Iterable[Path]) -> Verdict:  # noqa: ARG002
+    def run(self, planned: PlannedRun, experiment: Experiment, caps_of: Iterable[Path] | None) -> Verdict:
         """Execute one run and return its verdict. An earlier attempt in its folder is renamed.
 
         Args:
             planned: names the run and its folder.
             experiment: the experiment of this run.
-            group: runs with the same number get the same CPU caps.
-            group_folders: the folders of that group; a resumed study takes the caps from the runs in them.
+            caps_of: None if the run sizes its own nodes. Otherwise it keeps the caps of the first conclusive run in these folders, or
+                else those of a steady phase of the first variant.
 
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
-        sizing = None if self._target else self._sizing_for_group(group_folders)
-        self._verify_inputs()  # each run reads the components and the images again
-        plan, folder = self._study.plan, self._study.folder / planned.folder
-        if folder.exists():
-            prefix = "unknown" if completed_verdict(folder) else "broken"
-            names = (folder.with_name(f"{prefix}-{number}-{folder.name}") for number in itertools.count(1))
-            folder.rename(next(name for name in names if not name.exists()))
-        options = [word for setting in (*plan.changes, *planned.variant.settings) for word in ("--set", setting)]
-        command = shlex.join(["lab", "run", plan.experiment, *options])
-        if self._cluster:
-            existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
-        else:
-            kind_runner.run(experiment, folder, command, self._console, sizing=sizing)
-        if (verdict := completed_verdict(folder)) is None:
-            raise Aborted(f"finish the {self._study.kind}", f"{folder} has no complete verdict", "run the same command again to retry")
+        sizing = None
+        if caps_of is not None and not self._target:
+            sizing = sizing_from(filter(has_conclusive_run, caps_of), experiment) or sizing_from([self._sizing_run()], experiment)
+        verdict = self._execute(experiment, planned.variant.settings, self._study.folder / planned.folder, sizing)
         if verdict.verdict == "unknown":
             self._console.line(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
         return verdict
 
-    def _sizing_for_group(self, folders: Iterable[Path]) -> Sizing | None:
-        stored = (Sizing.of_run(folder) for folder in folders if has_conclusive_run(folder))
-        return next(filter(None, stored), None)
+    def _sizing_run(self) -> Path:
+        """Return the folder of a run that has only the steady phase of the first variant. It is made once."""
+        folder, settings = self._study.folder / SIZING_FOLDER, (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY)
+        if not (completed_verdict(folder) and self._study.has_runs()):  # A study without runs may have been changed.
+            self._console.line("The nodes are first sized for the unchanged load, in a run without faults.")
+            self._execute(load_experiment(self._source, [*self._study.plan.changes, *settings]), settings, folder, None)
+        return folder
+
+    def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, sizing: Sizing | None) -> Verdict:
+        """Execute a run, and repeat it up to `RUN_ATTEMPTS_MAX` times while its nodes cannot be sized."""
+        command = run_command(self._study.plan.experiment, [*self._study.plan.changes, *settings])
+        for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
+            self._verify_inputs()  # Each run reads the components and the images again.
+            _rename_earlier_attempt(folder)
+            try:
+                if self._cluster:
+                    existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
+                else:
+                    kind_runner.run(experiment, folder, command, self._console, sizing=sizing)
+                break
+            except SizingMissed as error:
+                if attempt == RUN_ATTEMPTS_MAX:
+                    raise
+                self._console.line(f"This run is repeated, because its nodes could not be sized: {error.cause}")
+        if (verdict := completed_verdict(folder)) is None:
+            raise Aborted(f"finish the {self._study.kind}", f"{folder} has no complete verdict", "run the same command again to retry")
+        return verdict
 
     def _verify_inputs(self) -> None:
         tags = {image.tag for image in IMAGES if image.on != "build"} | ({image_of_part("locust").tag} if self._target else set())
@@ -123,6 +140,13 @@ class ContainerRunner:
         self._study.verify_and_record_inputs(
             {f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids}
         )
+
+
+def _rename_earlier_attempt(folder: Path) -> None:
+    if folder.exists():
+        prefix = "unknown" if completed_verdict(folder) else "broken"
+        names = (folder.with_name(f"{prefix}-{number}-{folder.name}") for number in itertools.count(1))
+        folder.rename(next(name for name in names if not name.exists()))
 
 
 def has_conclusive_run(folder: Path) -> bool:

@@ -179,3 +179,8 @@ def test_a_frozen_kubelet_loses_its_node_whatever_the_cap_and_its_pods_leave_onl
     outcome = simulate(load_experiment("domino", settings), COSTS)
     verdict = judge(History(outcome.events), parse_requests(outcome.requests))
     assert (verdict.verdict, verdict.link(4).evidence["evicted"]) == ("held", 5 if evict else 0)
+
+
+@pytest.mark.parametrize("seed", [20190115, 1])
+def test_a_simulated_domino_is_as_expected(seed: int) -> None:
+    assert judged("domino", seed).as_expected

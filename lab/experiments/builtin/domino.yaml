@@ -19,7 +19,7 @@ workload:
   lines_per_request: 150
 
 shape:
-  cap_multiple: 1.25    # The nodes are 80 % full, so four of them have exactly the CPU that five use.
+  cap_multiple: 1.15    # The nodes are 87 % full, so four of them have less CPU than five use.
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
@@ -30,7 +30,6 @@ faults:
     inject_at_s: 0
     heal_at_s: 150
 
-# The nodes are close to their limit, so this does not happen in every run. docs/results.md has the counts.
 expected:
   verdict: deviated
   links: [2, 3, 4]

@@ -13,7 +13,7 @@ CAPTION = (
     "Runs whose verdict is unknown count in no column but their own. Held: runs in which the hypothesis held. As expected: runs with the "
     "result that the experiment expects; a variant made by `--fix` expects to hold. The range after a count contains the true share with a "
     "probability of at least 95 % (Clopper-Pearson). Each link: runs in which it fired, of those that can tell, and "
-    "when, in seconds after the steady phase began. "
+    "when, in seconds after the steady phase ended. "
     "Times and figures are medians over the runs that have them. The interval in brackets contains the "
     "true median with a probability of at least 90 % (order statistics, no assumed distribution); with fewer than five values it goes from "
     "the smallest to the largest, and it is omitted if all values are equal. `not seen`: the state outlasted the run. `>10 s`: there was "
@@ -27,7 +27,7 @@ def conclusive_verdicts(verdicts: Iterable[Verdict]) -> list[Verdict]:
 
 
 def shift_link_times(verdict: Verdict, origin_s: float) -> Verdict:
-    """Count the times of the links from `origin_s`. The run clock includes the preparation, whose length differs from run to run."""
+    """Count the times of the links from `origin_s`. The run clock includes preparation and sizing, whose length differs from run to run."""
     links = []
     for link in verdict.links:
         times = {"fired_at_s": link.fired_at_s, "recovered_at_s": link.recovered_at_s}

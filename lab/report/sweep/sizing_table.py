@@ -7,7 +7,7 @@ from lab.core.formatting import format_range, number
 from lab.report.sweep.link_table import format_csv_number, markdown_lines
 
 RunSizing = Mapping[str, Any]
-"""These are the figures of `settings.sizing` in a run's history. A run without caps has none, and one of an older version only its caps."""
+"""These are the figures of `settings.sizing` in a run's history, and `steady_end_s`. A run of an older version has only its caps."""
 SizingByVariant = Mapping[tuple[str, ...], Sequence[RunSizing]]
 
 COLUMNS = (
@@ -25,7 +25,7 @@ CAPTION = (
 
 def table_cells(fields: Sequence[str], runs: SizingByVariant) -> list[list[str]]:
     """Return the titles and a row for each variant, or nothing if no run had caps."""
-    if not any(any(arm) for arm in runs.values()):
+    if not any("app_cap_cores" in run for arm in runs.values() for run in arm):
         return []
     rows = [[*values, _describe_caps(arm), *(_format_cell(arm, name, unit) for _, name, unit in COLUMNS)] for values, arm in runs.items()]
     return [[*fields, "caps", *(title for title, _, _ in COLUMNS)], *rows]
@@ -39,7 +39,8 @@ def markdown_section(fields: Sequence[str], runs: SizingByVariant) -> list[str]:
 
 def csv_columns(sizing: RunSizing) -> dict[str, str]:
     """Return the CSV columns of one run."""
-    return {**{name: format_csv_number(sizing.get(name)) for _, name, _ in COLUMNS}, "caps_fixed": str(sizing.get("fixed", "")).lower()}
+    names = ["steady_end_s", *(name for _, name, _ in COLUMNS)]
+    return {**{name: format_csv_number(sizing.get(name)) for name in names}, "caps_fixed": str(sizing.get("fixed", "")).lower()}
 
 
 def _describe_caps(runs: Sequence[RunSizing]) -> str:

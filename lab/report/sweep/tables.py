@@ -9,7 +9,6 @@ from lab.core.spreadsheet import csv_text
 from lab.report.sweep import cluster_table, link_table, pool_table, shipper_table, sizing_table
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.sizing_table import RunSizing, SizingByVariant
-from lab.sim.chain.plan import STEADY_START_S
 
 SIMULATED_NOTICE = "SIMULATED: all figures are from a model, no containers ran."
 
@@ -51,7 +50,7 @@ def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVa
 
 def simulated_runs_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return the Markdown table for simulated runs, marked as simulated."""
-    verdicts = {values: [link_table.shift_link_times(run.verdict, STEADY_START_S) for run in arm] for values, arm in runs.items()}
+    verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
     return "\n".join(
         [*link_table.markdown_table(fields, verdicts), "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", *_conclusion_lines(verdicts), ""]
     )

@@ -15,6 +15,7 @@ from urllib.parse import quote
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import LabError
 from lab.core.formatting import pluralize
+from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
@@ -166,8 +167,7 @@ def search_on_containers(
     stored = {}
     for folder in sorted(study.folder.glob("[0-9]*-*")):
         if verdict := completed_verdict(folder):
-            value = field_value(json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), spec.field)
-            stored[folder.name] = Trial(value, verdict, f"{quote(folder.name)}/report.html")
+            stored[folder.name] = Trial(_stored_value(folder, spec.field), verdict, f"{quote(folder.name)}/report.html")
     if not stored:  # without a finished run the study may have been changed, which outdates its hints
         shutil.rmtree(study.folder / HINTS_FOLDER, ignore_errors=True)
         runner.prepare(most_harmful, RUNS_MAX)  # fail before the minutes of simulation
@@ -175,10 +175,35 @@ def search_on_containers(
     def execute(run: PlannedRun, value: float) -> Trial:
         runner.prepare(most_harmful, RUNS_MAX)
         console.line(f"run {run.round}: {run.variant.title}")
-        verdict = runner.run(run, spec.experiment(run.variant, run.round), 0, [study.folder / name for name in stored])
+        experiment = spec.experiment(run.variant, run.round)
+        verdict = runner.run(run, experiment, _folders_with_caps(spec, study, experiment))
         return Trial(value, verdict, f"{quote(run.folder)}/report.html")
 
     return _continue_search(spec, _simulate_hints(spec, study, console) if spec.plan.world == "kind" else {}, stored, execute, publish)
+
+
+def _folders_with_caps(spec: SearchSpec, study: Study, experiment: Experiment) -> list[Path] | None:
+    """Return the runs whose caps this experiment keeps, newest first, or None if it sizes its own nodes.
+
+    If the search varies the load, none of its runs has the unchanged one. The list is then empty, so the nodes are sized in a separate run.
+    """
+    from lab.studies.shared_caps import keeps_caps  # noqa: PLC0415  # A simulated search needs no clients for containers.
+
+    first = spec.experiments_at(spec.axis.harmful)[0]
+    if keeps_caps(spec.experiments_at(spec.axis.harmless)[0], first):
+        return []
+    if not keeps_caps(first, experiment):
+        return None
+    numbered = [(int(folder.name.partition("-")[0]), folder) for folder in study.folder.glob("[0-9]*-*") if completed_verdict(folder)]
+    return [
+        folder
+        for number, folder in sorted(numbered, reverse=True)
+        if spec.planned_run(spec.arms[0], number, _stored_value(folder, spec.field)).folder == folder.name
+    ]
+
+
+def _stored_value(folder: Path, field: str) -> float:
+    return field_value(json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), field)
 
 
 def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> HintsByArm:

@@ -19,8 +19,10 @@ from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.report.sweep.conclusion import Conclusion
+from lab.report.sweep.link_table import shift_link_times
 from lab.report.sweep.page import PlottedRun
 from lab.report.sweep.tables import SimulatedRun, simulated_runs_csv, simulated_runs_markdown
+from lab.sim.chain.plan import Scenario
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, StudyPlan
 from lab.studies.sweep.results import describe_early_stop, format_table_and_paths, write_results
@@ -149,9 +151,14 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRu
     """Write the tables and the page, and return the finished runs."""
     finished = _read_runs(study, runs)
     plotted = {values: [PlottedRun(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
+    steady_end_s = {variant.values: Scenario(experiment).outage for variant, experiment in study.experiments.items()}
+    shifted = {
+        values: [run.model_copy(update={"verdict": shift_link_times(run.verdict, steady_end_s[values])}) for run in row]
+        for values, row in finished.items()
+    }
     write_results(
         study,
-        simulated_runs_markdown(study.plan.variant_columns, finished),
+        simulated_runs_markdown(study.plan.variant_columns, shifted),
         simulated_runs_csv(study.plan.variant_columns, finished),
         plotted,
     )

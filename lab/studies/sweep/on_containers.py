@@ -19,6 +19,7 @@ from lab.report.sweep.sizing_table import RunSizing
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
 from lab.studies.containers import ContainerRunner, has_conclusive_run
+from lab.studies.shared_caps import keeps_caps
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, shuffled_runs
 from lab.studies.sweep.results import describe_early_stop, format_table_and_paths, write_results
@@ -34,6 +35,11 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
         LabError: a run was refused, interrupted or not healed, which ends the sweep.
     """
     runs = list(shuffled_runs(list(study.experiments), rounds, study.plan.seed))
+    first, *others = study.experiments
+    with_first_caps = {variant for variant in others if keeps_caps(study.experiments[first], study.experiments[variant])}
+    if with_first_caps and study.plan.world == "kind":
+        runs.sort(key=lambda run: (run.round, run.variant != first))
+        _warn_of_larger_pools(study, console)
     pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
     if pending:
         runner.prepare(list(study.experiments.values()), rounds)
@@ -46,10 +52,11 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
             break
         remaining = f", about {(clock.now_s() - started_s) / done * (len(pending) - done) / 60:.0f} min left" if done else ""
         console.line(f"run {len(runs) - len(pending) + done + 1} of {len(runs)}: {run.variant.title}{remaining}")
-        same_round = [study.folder / other.folder for other in runs if other.round == run.round]
+        first_runs = [study.folder / PlannedRun(number, first).folder for number in range(run.round, 0, -1)]
+        caps_of = first_runs if run.variant in with_first_caps else None
         try:
             for _ in range(RUN_ATTEMPTS_MAX):
-                if runner.run(run, study.experiments[run.variant], run.round, same_round).verdict != "unknown":
+                if runner.run(run, study.experiments[run.variant], caps_of).verdict != "unknown":
                     break
         except LabError as error:
             if isinstance(error, NotHealed | Refused) or isinstance(error.__cause__, Interrupted):
@@ -64,6 +71,15 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
             "finish the sweep", f"{failed} of {pluralize(len(pending), 'run')} failed", "run the same command again to retry them"
         )
     return sum(not has_conclusive_run(study.folder / run.folder) for run in pending)
+
+
+def _warn_of_larger_pools(study: Study, console: LabConsole) -> None:
+    agents = {variant: experiment.workload.pods * experiment.workload.agents_per_pod for variant, experiment in study.experiments.items()}
+    first, largest = next(iter(agents)), max(agents, key=agents.__getitem__)
+    if largest != first:
+        console.line(
+            f"warning: {largest.title} has more pods or agents than {first.title}, whose caps it keeps; if it cannot start, put it first"
+        )
 
 
 def _stored_verdicts(study: Study, runs: Sequence[PlannedRun]) -> dict[tuple[str, ...], dict[PlannedRun, Verdict]]:
@@ -90,20 +106,17 @@ def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
 
 
 def _plotted_run(study: Study, run: PlannedRun, verdict: Verdict) -> PlottedRun:
-    sizing, steady_start_s = _read_sizing_and_steady_start(study.folder / run.folder)
-    return PlottedRun(f"round {run.round}", shift_link_times(verdict, steady_start_s), f"{quote(run.folder)}/report.html", sizing)
+    sizing = _read_sizing(study.folder / run.folder)
+    return PlottedRun(f"round {run.round}", shift_link_times(verdict, sizing["steady_end_s"]), f"{quote(run.folder)}/report.html", sizing)
 
 
-def _read_sizing_and_steady_start(folder: Path) -> tuple[RunSizing, float]:
-    """Return the sizing of a run and the start of its steady phase, without reading the history beyond that phase."""
+def _read_sizing(folder: Path) -> RunSizing:
+    """Return the sizing of a run and the end of its steady phase, without reading the history beyond that phase."""
     sizing: RunSizing = {}
-    start_s = 0.0
     with open_stored(folder / HISTORY_FILE) as lines:
         for event in (json.loads(line) for line in lines if b'"phase"' in line):
             settings = event.get("settings") or {}
             sizing = settings.get("sizing") or settings.get("caps") or sizing
-            if (event.get("phase"), event.get("state")) == ("steady", "begin"):
-                start_s = event["at_s"]
-            elif event.get("phase") == "steady":
-                break
-    return sizing, start_s
+            if (event.get("phase"), event.get("state")) == ("steady", "end"):
+                return {**sizing, "steady_end_s": event["at_s"]}
+    return {**sizing, "steady_end_s": 0.0}

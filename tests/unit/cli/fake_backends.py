@@ -13,6 +13,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
 from lab.experiments.experiment import Experiment
 from lab.report.sweep.tables import SimulatedRun
+from lab.sizing.loop import SizingMissed
 from tests import histories
 
 LOST = histories.cascade().verdict()
@@ -27,7 +28,7 @@ def unknown(verdict: Verdict) -> Verdict:
 class FakeBackends:
     """Records the runs of all three back ends. `outcome` decides each verdict, and the run with the number `fails_at` raises `error`.
 
-    A sizing is represented by the number of its measurement, counted from 1.
+    The n-th run that sizes its own nodes gets a cap of n tenths of a core, and is added to `sized`. `sizing` of a run is its cap in tenths.
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, outcome: Callable[[str, Experiment], Verdict]) -> None:
@@ -38,9 +39,10 @@ class FakeBackends:
         self.events: list[str] = []
         self.images = {"cascade-lab/workload:1": "sha256:1"}
         self.fails_at = 0
+        self.misses = 0
         self.error: LabError = Aborted("finish the run", "a node is gone", "run it again")
         replacements = {
-            "lab.backends.kind.runner.run": lambda *arguments, sizing: self._run(*arguments, sizing=sizing or self._size(arguments[0])),
+            "lab.backends.kind.runner.run": self._run_on_kind,
             "lab.backends.kind.local_lab.ensure_can_build": lambda _: self.events.append("engine"),
             "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
@@ -52,14 +54,16 @@ class FakeBackends:
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,
             "lab.clusters.kind.engine.find_running_engine": lambda: True,
             "lab.images.containers.image_ids": lambda: self.images,
-            "lab.sizing.record.Sizing.of_run": lambda folder: json.loads((folder / "sizing").read_text()),
         }
         for name, replacement in replacements.items():
             monkeypatch.setattr(name, replacement)
 
-    def _size(self, experiment: Experiment) -> int:
-        self.sized.append(experiment)
-        return len(self.sized)
+    def _run_on_kind(self, experiment: Experiment, *arguments, sizing) -> None:
+        if sizing is None:
+            self.sized.append(experiment)
+        self._run(
+            experiment, *arguments, sizing=round(10 * sizing.caps.app_cap_cores, 3) if sizing else len(self.sized), fixed=bool(sizing)
+        )
 
     @contextlib.contextmanager
     def _deployed(self, target, *_):
@@ -75,15 +79,17 @@ class FakeBackends:
             settings=settings, seed=job.experiment.seed, history_sha256="0" * 64, verdict=self.outcome("sim", job.experiment)
         )
 
-    def _run(self, experiment: Experiment, folder: Path, command: str, _: object, *, sizing: int | None) -> None:
+    def _run(self, experiment: Experiment, folder: Path, command: str, _: object, *, sizing: float | None, fixed: bool = False) -> None:
         self.events.append("run")
         self.runs.append(SimpleNamespace(folder=folder.name, experiment=experiment, command=command, sizing=sizing))
         folder.mkdir(parents=True)
-        prepared = {"kind": "phase", "phase": "prepare", "settings": {"caps": {"app_cap_cores": sizing / 10}} if sizing else {}}
-        steady = {"kind": "phase", "phase": "steady", "state": "begin", "at_s": 10.0}
-        (folder / "history.jsonl").write_text(f"{json.dumps(prepared)}\n{json.dumps(steady)}\n")
+        caps = {"app_cap_cores": (sizing or 0) / 10, "core_cap_cores": 0.5}
+        settings = {"caps": caps, "sizing": {**caps, "fixed": fixed}} if sizing else {}
+        steady = {"kind": "phase", "phase": "steady", "state": "end", "at_s": 10.0, "settings": settings}
+        (folder / "history.jsonl").write_text(f"{json.dumps(steady)}\n")
+        if len(self.runs) <= self.misses:
+            raise SizingMissed("size the nodes", "the use keeps changing", "run it again")
         if len(self.runs) == self.fails_at:
             raise self.error
-        (folder / "sizing").write_text(json.dumps(sizing))
         (folder / "experiment.json").write_text(experiment.model_dump_json())
         (folder / "verdict.json").write_text(self.outcome("kind", experiment).to_json())

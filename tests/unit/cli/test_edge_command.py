@@ -30,7 +30,8 @@ def edge_s() -> dict[str, float]:
 @pytest.fixture
 def backends(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, edge_s: dict[str, float]) -> FakeBackends:
     def outcome(world: str, experiment: Experiment) -> Any:
-        return LOST if experiment.faults[0].heal_at_s > edge_s[world] * (2 if experiment.workload.pods < 20 else 1) else HELD
+        outage_s = max((fault.heal_at_s for fault in experiment.faults), default=0)
+        return LOST if outage_s > edge_s[world] * (2 if experiment.workload.pods < 20 else 1) else HELD
 
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     return FakeBackends(monkeypatch, outcome)
@@ -59,13 +60,13 @@ def test_a_search_on_kind_starts_at_the_estimate_of_the_simulator(backends: Fake
     assert "The simulator expects the edge near 1" in Path("here/edge.html").read_text(encoding="utf-8")
 
 
-def test_the_same_command_repeats_only_the_failed_run_and_keeps_the_caps(backends: FakeBackends, lab: Lab) -> None:
+def test_the_same_command_repeats_only_the_failed_run(backends: FakeBackends, lab: Lab) -> None:
     backends.fails_at = 3
     assert lab(*EDGE, *NO_HINTS).code == Aborted.exit_code
     assert lab(*EDGE, *NO_HINTS).code == lab(*EDGE, *NO_HINTS).code == 0
     assert outages(backends)[2] == outages(backends)[3]
     assert len(backends.runs) == len(arms()[0]["runs"]) + 1
-    assert {run.sizing for run in backends.runs} == {1}
+    assert len(backends.sized) == len(backends.runs)
     assert "the folder has a different edge search" in lab(*EDGE, "--vary", "workload.lines_per_request=20..200").text
 
 
@@ -74,6 +75,12 @@ def test_varying_the_load_does_not_resize_the_nodes(backends: FakeBackends, lab:
     assert lab(*EDGE, "--set", "workload.pods=30", *arm, "--vary", "workload.lines_per_request=200..500").code == 0
     assert [(base.workload.pods, base.workload.lines_per_request) for base in backends.sized] == [(30, 150)]
     assert {run.sizing for run in backends.runs} == {1}
+
+
+def test_a_fix_keeps_the_caps_of_the_latest_run_without_it(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*EDGE, *NO_HINTS, "--fix", "vault-raft").code == 0
+    assert {experiment.vault.storage for experiment in backends.sized} == {"consul"}
+    assert [run.sizing for run in backends.runs[:6]] == [1, 1, 2, 2, 3, 3]
 
 
 def test_a_wider_range_keeps_the_runs_of_each_arm(backends: FakeBackends, lab: Lab) -> None:

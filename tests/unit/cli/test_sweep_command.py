@@ -69,14 +69,28 @@ def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBac
     assert "lab run gossip-poison --set workload.agents_per_pod=5 --set consul.version=1.2.3" in [run.command for run in backends.runs]
 
 
-def test_each_arm_has_its_own_settings_and_all_have_the_caps_of_the_largest_pool(backends: FakeBackends, lab: Lab) -> None:
-    arms = ("--arm", "few: workload.pods=10 workload.lines_per_request=500", "--arm", "many: workload.pods=40")
-    answer = lab(*CASCADE, "--set", "workload.pods=30", *arms)
-    assert {run.folder: run.experiment.workload.pods for run in backends.runs} == {"01-few": 10, "01-many": 40}
-    assert [(base.workload.pods, base.workload.lines_per_request) for base in backends.sized] == [(40, 150)]
-    assert "| few | - | 0.1 |" in answer.text
+def test_arms_with_another_load_keep_the_caps_of_the_first_and_others_size_their_own(backends: FakeBackends, lab: Lab) -> None:
+    arms = ("--arm", "few: workload.pods=10", "--arm", "many: workload.pods=40", "--arm", "long: workload.pods=10 outage_s=200")
+    answer = lab(*CASCADE, *arms, "--arm", "roomy: workload.pods=40 shape.cap_multiple=2.5", "--repeat", "2")
+    caps = {run.folder: run.sizing for run in backends.runs}
+    assert (folders(backends)[::4], caps["01-few"], caps["02-few"]) == (["01-few", "02-few"], 1, 3)
+    assert [caps[name] for name in ("01-many", "02-many", "01-long", "02-long", "01-roomy", "02-roomy")] == [1, 3, 2, 4, 2, 6]
+    assert all(text in answer.text for text in ("| few | adjusted | 0.1 to 0.3 |", "| many | fixed | 0.1 to 0.3 |", "many has more pods"))
     assert 'href="01-few/report.html"' in Path("here/sweep.html").read_text(encoding="utf-8")
     assert "the folder has a different sweep" in lab(*CASCADE, *arms[:2]).text
+
+
+@pytest.mark.parametrize(("misses", "code"), [(2, 0), (3, Aborted.exit_code)])
+def test_a_run_that_missed_its_multiple_is_tried_three_times(backends: FakeBackends, lab: Lab, misses: int, code: int) -> None:
+    backends.misses = misses
+    assert (lab(*CASCADE).code, folders(backends)) == (code, ["01"] * 3)
+
+
+def test_without_a_run_of_the_first_arm_its_caps_are_measured_without_faults(backends: FakeBackends, lab: Lab) -> None:
+    backends.fails_at = 1
+    lab(*CASCADE, "--fix", "rsyslog")
+    assert [(run.folder, run.sizing) for run in backends.runs] == [("01-unchanged", 1), ("sizing", 2), ("01-rsyslog", 2)]
+    assert (backends.sized[1].faults, backends.sized[1].workload.shipper) == ([], "kafka-python")
 
 
 def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backends: FakeBackends, lab: Lab) -> None:
@@ -84,7 +98,6 @@ def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backend
     answer = lab(*VERSIONS)
     assert answer.code == Aborted.exit_code
     assert "a node is gone" in answer.text
-    assert "| 0.1 to 0.2 |" in answer.text
     assert lab(*VERSIONS).code == lab(*VERSIONS).code == 0
     assert [(run.folder[:2], run.sizing) for run in backends.runs] == [("01", 1), ("01", 1), ("02", 2), ("02", 2), ("01", 1)]
     assert Path(f"here/broken-1-{folders(backends)[1]}/history.jsonl").exists()

@@ -1,0 +1,36 @@
+"""Decides which runs of a study keep the caps of its first variant. Sizing their own nodes would cancel the change that they test."""
+
+import json
+from collections.abc import Iterable
+from dataclasses import replace
+from pathlib import Path
+
+from lab.experiments.experiment import Experiment
+from lab.runner.folder import EXPERIMENT_FILE
+from lab.sizing.record import Sizing
+
+LOAD_FIELDS = ("workload", "components", "consul", "vault", "neighbour", "clusters")
+LOAD_FIELDS_OF_SHAPE = ("runtime", "kubelet_housekeeping_s")
+"""These fields change what runs on the nodes. Faults, timing, Kubernetes' settings and the other fields of `shape` do not."""
+STEADY_PHASE_ONLY = (
+    *("faults=[]", "remedies=[]", "limits=[]", "expected={verdict: held}"),
+    *("outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0"),
+)
+"""With these changes, a run only sizes its nodes."""
+
+
+def keeps_caps(first: Experiment, other: Experiment) -> bool:
+    """Return whether `other` must keep the caps of `first`, because it changes the load, the shipper or the components."""
+    pairs = [(first, other, LOAD_FIELDS), (first.shape, other.shape, LOAD_FIELDS_OF_SHAPE)]
+    differs = any(getattr(one, name) != getattr(two, name) for one, two, names in pairs for name in names)
+    return differs and first.shape.capped and other.shape.capped
+
+
+def sizing_from(folders: Iterable[Path], experiment: Experiment) -> Sizing | None:
+    """Return the sizing of the first of these runs that has one. Its cap is scaled if the experiment asks for another multiple."""
+    for folder in folders:
+        if sizing := Sizing.of_run(folder):
+            stored_multiple = json.loads((folder / EXPERIMENT_FILE).read_bytes())["shape"]["cap_multiple"]
+            cap_cores = round(sizing.caps.app_cap_cores * experiment.shape.cap_multiple / stored_multiple, 4)
+            return replace(sizing, caps=replace(sizing.caps, app_cap_cores=cap_cores))
+    return None
