@@ -24,6 +24,7 @@ from lab.platform import components
 from lab.platform.overlays import Overlay
 from lab.sizing.loop import SizingMissed
 from lab.sizing.record import Sizing
+from lab.studies.inputs import deployment_digests
 from lab.studies.shared_caps import STEADY_PHASE_ONLY, sizing_from
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun
@@ -137,9 +138,8 @@ class ContainerRunner:
         local = containers.image_ids() if engine.find_running_engine() else {}
         pushed = self._cluster.installation.digests if self._cluster else {}
         sources = {"the image": local, "the pushed image": pushed}
-        self._study.verify_and_record_inputs(
-            {f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids}
-        )
+        images = {f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids}
+        self._study.verify_and_record_inputs(images | deployment_digests(self._study.experiments.values(), self._console))
 
 
 def _rename_earlier_attempt(folder: Path) -> None:

@@ -91,6 +91,8 @@ class FixTest:
         inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
         if experiment != self.unfixed.model_dump(mode="json") or inputs != user_file_digests([self.unfixed]):
             return False
+        if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
+            return False
         verdict = completed_verdict(folder)
         return verdict is not None and verdict.verdict != "unknown"
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from lab.core import paths
+from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.experiments.inputs import digest, user_file_digests
 
@@ -14,6 +15,25 @@ PROJECT_FOLDERS = ("manifests", "loadtests")
 def input_digests(experiments: Iterable[Experiment], *, simulated: bool) -> dict[str, str]:
     """Return a digest for each input of these experiments, keyed by a name that messages can show."""
     return user_file_digests(experiments) | (_simulator_digests() if simulated else _project_digests())
+
+
+def deployment_digests(experiments: Iterable[Experiment], progress: Progress) -> dict[str, str]:
+    """Return a digest for each chart or set of manifests that these experiments deploy, with its values and included files.
+
+    Raises:
+        Refused: a deployment cannot be read.
+    """
+    sources = {source.model_dump_json(): source for experiment in experiments if (source := experiment.workload.deployment).path}
+    if not sources:
+        return {}
+    from lab.images.tools import ensure_helm, ensure_kubectl  # noqa: PLC0415  # A simulated study needs neither.
+    from lab.shippers.load import load_deployment  # noqa: PLC0415
+
+    found: dict[str, list[bytes]] = {}
+    for source in sources.values():
+        deployment = load_deployment(source, helm=lambda: ensure_helm(progress), kubectl=lambda: ensure_kubectl(progress))
+        found.setdefault(f"the shipper {' with '.join([source.path, *source.values])}", []).append(deployment.digest.encode())
+    return {name: digests[0].decode() if len(digests) == 1 else digest(digests) for name, digests in found.items()}
 
 
 def _simulator_digests() -> dict[str, str]:

@@ -14,7 +14,7 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.studies.inputs import input_digests
+from lab.studies.inputs import deployment_digests, input_digests
 from lab.studies.sweep.plan import StudyPlan, Variant
 
 PLAN_FILE = "sweep.json"
@@ -45,16 +45,16 @@ class Study:
 
     def check_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
         """Call `verify_and_record_inputs`, and warn if the stored runs come from a version that did not record their inputs."""
-        if "inputs" not in self.verify_and_record_inputs(dry_run=dry_run):
+        if "inputs" not in self.verify_and_record_inputs(deployment_digests(self.experiments.values(), console), dry_run=dry_run):
             console.line(f"warning: {self.folder} does not record its components, manifests and images; they are assumed to be unchanged")
 
-    def verify_and_record_inputs(self, images: Mapping[str, str] | None = None, *, dry_run: bool = False) -> dict[str, Any]:
+    def verify_and_record_inputs(self, more_inputs: Mapping[str, str] | None = None, *, dry_run: bool = False) -> dict[str, Any]:
         """Check that the stored runs had today's plan and inputs, store these, and return the plan of the stored runs.
 
         A study without a finished run may still be changed. An input that the folder does not know yet is added.
 
         Args:
-            images: the id of each container image, keyed by a name that messages can show.
+            more_inputs: the digest of each container image and deployment, keyed by a name that messages can show.
             dry_run: write nothing.
 
         Raises:
@@ -66,7 +66,7 @@ class Study:
                 "format": PLAN_FORMAT_VERSION,
                 **json.loads(json.dumps(asdict(self.plan))),
                 "experiments": {variant.title: experiment.model_dump(mode="json") for variant, experiment in self.experiments.items()},
-                "inputs": {**input_digests(self.experiments.values(), simulated=self.plan.world == "sim"), **(images or {})},
+                "inputs": {**input_digests(self.experiments.values(), simulated=self.plan.world == "sim"), **(more_inputs or {})},
             }
             if not file.is_file() and self.folder.is_dir() and any(self.folder.iterdir()):
                 raise Refused(action, f"the folder is not empty and contains no {self.kind}", ANOTHER_FOLDER_HINT)

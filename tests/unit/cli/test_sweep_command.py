@@ -187,6 +187,16 @@ def test_an_edit_of_a_shipper_config_is_refused(backends: FakeBackends, lab: Lab
     assert (answer.code, "changed since the sweep started: the shipper config mine.conf" in answer.text) == (2, True)
 
 
+def test_an_edit_of_a_file_that_a_deployment_includes_is_refused(backends: FakeBackends, lab: Lab) -> None:
+    Path("main.conf").write_text("[INPUT]\n    Name tail\n    Path /var/log/containers/*.log\n@INCLUDE out.conf\n")
+    Path("out.conf").write_text(output := "[OUTPUT]\n    Name kafka\n    Match *\n    Brokers kafka:9092\n    Topics logs\n")
+    command = (*CASCADE, "--set", "workload.deployment=main.conf")
+    assert lab(*command).code == lab(*command, "--repeat", "2").code == 0
+    Path("out.conf").write_text(f"{output}    Retry_Limit 5\n")
+    answer = lab(*command, "--repeat", "3")
+    assert (answer.code, "changed since the sweep started: the shipper main.conf" in answer.text) == (2, True)
+
+
 def test_a_sweep_of_a_fix_stops_once_it_has_a_winner_and_stays_stopped(backends: FakeBackends, lab: Lab) -> None:
     backends.outcome = lambda _, experiment: HELD if experiment.workload.shipper == "rsyslog" else LOST
     command = (*CASCADE, "--fix", "rsyslog", "--repeat", "10", "--stop-early")

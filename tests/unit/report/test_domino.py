@@ -133,6 +133,9 @@ def test_an_edge_search_over_falling_caps_counts_only_the_other_nodes():
         )
 
     assert answer_for((1.6, pods_moved), (1.4, domino)) == (
-        "Your other nodes survive shape.cap_multiple = 1.6. With 1.4, 1 other node was lost after the injected loss."
+        "Your other nodes survive shape.cap_multiple = 1.6. With 1.4, 1 other node was lost after the injected loss. "
+        "The runs that lost other nodes were 0 of 1 (0 to 98 %) with 1.6 and 1 of 1 (2 to 100 %) with 1.4."
     )
-    assert answer_for((1.6, pods_moved)).endswith("1.6, the least that was tried.")
+    assert answer_for((1.6, pods_moved)).endswith(
+        "the least that was tried. The runs that lost other nodes were 0 of 1 (0 to 98 %) with 1.6."
+    )
