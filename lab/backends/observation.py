@@ -17,12 +17,13 @@ from lab.probes.table import ProbeContext
 from lab.shippers.accounting import account_for_lines
 from lab.shippers.arrivals import LineArrivals, TopicFollower
 from lab.shippers.counter import count_acknowledged, count_arrived
-from lab.shippers.no_lines import FIRST_LINE_TIMEOUT_S, nothing_shipped_error
-from lab.shippers.table import DEFAULT_SHIPPER
+from lab.shippers.deployment import Deployment
+from lab.shippers.no_lines import FIRST_LINE_TIMEOUT_S, nothing_delivered_error, nothing_shipped_error
+from lab.shippers.table import DEFAULT_SHIPPER, DEPLOYED_SHIPPER, OWN_SHIPPER
 from lab.shippers.tally import parse_tallies
 
 
-def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) -> ProbeContext:
+def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube, deployment: Deployment | None = None) -> ProbeContext:
     """Return what the standard probes of this experiment need."""
     workload = experiment.workload
     running_agents, _ = split_agents_by_pool(cluster.nodes.consul_agents, experiment)
@@ -35,7 +36,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
         deployer=_deployer_credentials(cluster),
         logging=workload.logging,
         consul_and_vault=workload.consul_and_vault,
-        topics=topics_to_follow(experiment, cluster),
+        topics=topics_to_follow(experiment, cluster, deployment),
         storage=experiment.vault.storage,
         runtime=runtime_for(experiment.shape.runtime, workload.shipper),
         running_agents=running_agents,
@@ -44,7 +45,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube) 
     )
 
 
-def topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower | None:
+def topics_to_follow(experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None) -> TopicFollower | None:
     """Return the follower that measures the shippers from outside, or None if a tally does the job without load on Kafka.
 
     The lab's own logger keeps a tally. A component may have replaced it with a program that does not.
@@ -57,19 +58,22 @@ def topics_to_follow(experiment: Experiment, cluster: PlatformCluster) -> TopicF
         counted = parse_tallies(cluster.nodes.read_counter_files()).values() if experiment.components else None
         if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
             return None
-    return _topic_follower(experiment, cluster)
+    return _topic_follower(experiment, cluster, deployment)
 
 
-def _topic_follower(experiment: Experiment, cluster: PlatformCluster) -> TopicFollower:
-    return TopicFollower(experiment.workload.shippers, TopicReader(cluster.clock, port=cluster.endpoints.kafka), cluster.clock)
+def _topic_follower(experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None) -> TopicFollower:
+    topics = {OWN_SHIPPER: [f"(?!{DEPLOYED_SHIPPER.topic}-)(?:{topic})" for topic in deployment.topics]} if deployment else None
+    return TopicFollower(experiment.workload.shippers, TopicReader(cluster.clock, port=cluster.endpoints.kafka), cluster.clock, topics)
 
 
-def logs_arrive(context: ProbeContext, waited_s: float) -> bool:
+def logs_arrive(context: ProbeContext, waited_s: float, deployment: Deployment | None = None) -> bool:
     """Implement `World.logs_arrive`."""
     if (topics := context.topics) is None:
         return True
     silent = [shipper for shipper in topics.shippers if not topics.arrivals[shipper.name].seen]
     if silent and waited_s >= FIRST_LINE_TIMEOUT_S:
+        if deployment and silent[0].deployed:
+            raise nothing_delivered_error(context.kube, deployment, topics.arrivals[silent[0].name], waited_s)
         raise nothing_shipped_error(context.kube, silent[0], topics.arrivals[silent[0].name], waited_s)
     return not silent
 

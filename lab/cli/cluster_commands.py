@@ -134,8 +134,8 @@ def _remove_images_and_cache(console: LabConsole) -> None:
 def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
-    Also removes the shippers and neighbour clusters that it left. Every run does this at its start. The command is refused while a run is
-    active, because that run heals its own faults.
+    Also removes the shippers, components and neighbour clusters that it left. Every run does this at its start. The command is refused
+    while a run is active, because that run heals its own faults.
     """
     console = terminal()
     if there := resolve_context_options(context, kubeconfig):
@@ -145,7 +145,7 @@ def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> 
         clusters = open_all()
         ledger = Ledger(paths.FAULT_LEDGER_FILE)
         healed = healing.claim_and_heal(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
-        removed = deployments.uninstall(console, clusters[0])
+        removed = deployments.uninstall_after_run(console, clusters[0])
         alone = not prepare.remove_temporary_clusters(console, clusters) and not removed
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 

@@ -6,18 +6,18 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from lab.adapters import shell
 from lab.adapters.balancer import CANARY_ADDRESS, Balancer
 from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube
+from lab.adapters.kubectl import apply_kustomization
 from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.core.files import write_atomically
 from lab.core.nodes import CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
-from lab.core.paths import STATE, VAULT_KEYS, cache
+from lab.core.paths import STATE, VAULT_KEYS
 from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
 from lab.experiments.vault import Storage
@@ -28,8 +28,6 @@ from lab.platform.weights import CPU_WEIGHTS, cpu_weights
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 
 Role = Literal["control-plane", "core", "app"]
-APPLY_TIMEOUT_S = 60.0
-"""kubectl takes 1 to 2 s for all objects on an idle machine."""
 PRISTINE_MARKER_FILE = "pristine"
 """This file holds the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
 SYSTEMD_TIMEOUT_S = 30.0
@@ -98,11 +96,7 @@ class PlatformCluster(Cluster):
         Raises:
             LabError: the API server rejects them.
         """
-        kubectl = [str(cache() / "bin" / "kubectl"), "--kubeconfig", str(self.kubeconfig)]
-        shell.run(
-            [*kubectl, "apply", "--server-side", "--force-conflicts", "-k", str(overlays.write_kustomization(overlay, pods=0))],
-            timeout_s=APPLY_TIMEOUT_S,
-        )
+        apply_kustomization(self.kubeconfig, overlays.write_kustomization(overlay, pods=0))
 
     def kube(self) -> Kube:
         """Open a client of the Kubernetes API. The caller closes it."""

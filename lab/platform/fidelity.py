@@ -149,7 +149,7 @@ def notes_for_kind(experiment: Experiment) -> list[str]:
     values = {
         "consul": consul,
         "which": _CONSUL_NOTES[consul],
-        "shipper": workload.shipper,
+        "shipper": "your own" if workload.deployment.path else workload.shipper,
         "vault": _VAULT_NOTES[storage],
         "runtime": "containerd" if runtime == CONTAINERD else f"{runtime.display_name} on the app nodes",
         "not_theirs": "containerd instead of dockerd, " if runtime == CONTAINERD else "",

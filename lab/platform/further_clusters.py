@@ -13,11 +13,11 @@ from typing import Any
 
 from ruamel.yaml import YAML
 
-from lab.adapters import shell
 from lab.adapters.kube import NAME_LABEL, NAMESPACE
+from lab.adapters.kubectl import apply_kustomization, run_kubectl
 from lab.core import paths
 from lab.experiments.neighbour import NAME_PREFIX
-from lab.platform.cluster import APPLY_TIMEOUT_S, PlatformCluster
+from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import env_patch, spec_patch
 
 DEPLOYMENT = f"{NAME_PREFIX}-app"
@@ -77,16 +77,12 @@ def write_workload_manifests(cluster_name: str, lines_per_request: int, consul_a
 
 def apply_manifests(cluster: PlatformCluster, folder: Path) -> None:
     """Apply the kustomization in this folder to the cluster."""
-    _run_kubectl(cluster, "apply", "--server-side", "-k", str(folder))
+    apply_kustomization(cluster.kubeconfig, folder)
 
 
 def stop_coredns(cluster: PlatformCluster) -> None:
     """Scale CoreDNS to 0 to save CPU, because the pods of further clusters resolve no names."""
-    _run_kubectl(cluster, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0")
-
-
-def _run_kubectl(cluster: PlatformCluster, *arguments: str) -> None:
-    shell.run([str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(cluster.kubeconfig), *arguments], timeout_s=APPLY_TIMEOUT_S)
+    run_kubectl(cluster.kubeconfig, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0")
 
 
 def _relative_path(name: str, folder: Path) -> str:

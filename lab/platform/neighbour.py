@@ -10,13 +10,13 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-from lab.adapters import shell
 from lab.adapters.consul import Consul
+from lab.adapters.kubectl import apply_kustomization, run_kubectl
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.progress import Progress
 from lab.experiments.neighbour import Neighbour, is_neighbour
-from lab.platform.cluster import APPLY_TIMEOUT_S, PlatformCluster
+from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import env_patch, spec_patch
 from lab.platform.wait import wait_until
 
@@ -39,10 +39,9 @@ def apply_neighbour_manifests(cluster: PlatformCluster, wanted: Neighbour, consu
     folder.mkdir(parents=True, exist_ok=True)
     text = json.dumps(kustomization(wanted, consul, services, paths.project() / "manifests", folder), indent=1)
     (folder / "kustomization.yaml").write_text(text, encoding="utf-8")  # JSON is YAML
-    kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(cluster.kubeconfig)]
     # Nothing there uses DNS, so save the CPU.
-    shell.run([*kubectl, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0"], timeout_s=APPLY_TIMEOUT_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(folder)], timeout_s=APPLY_TIMEOUT_S)
+    run_kubectl(cluster.kubeconfig, "scale", "deployment/coredns", "--namespace", "kube-system", "--replicas=0")
+    apply_kustomization(cluster.kubeconfig, folder)
 
 
 def kustomization(wanted: Neighbour, consul: str, services: str, manifests: Path, folder: Path) -> dict[str, Any]:

@@ -101,6 +101,10 @@ class Overlay:
         """Return whether one of these containers runs the user's config, image or command."""
         return any(shipper.name == OWN_SHIPPER for shipper in self.shipper_pods)
 
+    def without_users_objects(self) -> "Overlay":
+        """Return the overlay for a new cluster. What the user adds is applied later, once it is recorded and the egress is blocked."""
+        return replace(self, components=(), shippers=_DEFAULT_SHIPPERS if self.has_own_shipper_pods else self.shippers)
+
     @property
     def has_log_collectors(self) -> bool:
         """Return whether each app node has a pod that collects logs."""

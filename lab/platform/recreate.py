@@ -32,7 +32,7 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
     """
     cluster.remove_cpu_limits()
     try:
-        if why := _why_unrecoverable(cluster, kube):
+        if why := why_unrecoverable(cluster, kube):
             return why
         if not keep and _unready_pods(kube, cluster.clock.utc()):
             delete_workload_pods(cluster, kube)
@@ -56,11 +56,11 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
 def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
     """Pause the app nodes of a cluster that the next run will recreate anyway, to free their CPU."""
     with suppress(Unavailable):  # An API server that does not answer may still recover.
-        if _why_unrecoverable(cluster, kube):
+        if why_unrecoverable(cluster, kube):
             cluster.freeze(cluster.app_nodes)
 
 
-def _why_unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
+def why_unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
     """Return why the cluster cannot recover quickly, or None if it can."""
     lost, orphans = unready_nodes(kube), _count_orphans(cluster, kube)
     if lost and orphans:

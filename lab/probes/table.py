@@ -74,7 +74,9 @@ class ProbeContext:
         self.pods = PodWatch(self.kube.pods_collection())
         self.ready = NodeWatch(self.kube.nodes_collection())
         self.leases = [LeaseWatch(source) for source in self.kube.lease_collections()]
-        self.shippers = ShipperWatch(KubeCollection(self.kube, PODS, {"labelSelector": SHIPPER_POD_SELECTOR}))
+        in_lab = KubeCollection(self.kube, PODS, {"labelSelector": SHIPPER_POD_SELECTOR})
+        is_deployed = self.topics and any(shipper.deployed for shipper in self.topics.shippers)  # A deployment has its own namespace.
+        self.shippers = ShipperWatch(KubeCollection(self.kube, "/api/v1/pods") if is_deployed else in_lab)
         self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.running_agents)
 
 

@@ -75,7 +75,7 @@ def install(progress: Progress, cluster: Target, deployments: Sequence[Deploymen
         progress: shows the steps.
         cluster: a cluster without an installation.
         deployments: the shippers. Without any, only the egress is blocked.
-        meanwhile: loads the images before the pods are created. If it replaces Kafka's pod, Kafka is not restarted again.
+        meanwhile: runs while Kafka restarts, and must load the images. It may restart Kafka again.
 
     Raises:
         Refused: an object exists already or is invalid, or a shipper crashes.
@@ -103,8 +103,9 @@ def install(progress: Progress, cluster: Target, deployments: Sequence[Deploymen
         for namespace in namespaces:
             api.create(namespace)
         outdated = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
+        kube.delete_pods(_KAFKA_PODS)
         meanwhile()
-        _restart_kafka(progress, cluster, kube, outdated)
+        _await_kafka(progress, cluster, kube, outdated)
         _add_users_and_topics(cluster, plan, deployments)
         for deployment in deployments:
             routes = zip(plan.routes, addresses, strict=True)
@@ -156,14 +157,12 @@ def _namespaces(deployments: Sequence[Deployment]) -> list[Object]:
     return [item for name, item in namespaces.items() if name not in _BUILT_IN_NAMESPACES]
 
 
-def _restart_kafka(progress: Progress, cluster: Target, kube: Kube, outdated: set[str]) -> None:
-    """Replace Kafka's pod if its uid is outdated, and wait until the new one answers."""
+def _await_kafka(progress: Progress, cluster: Target, kube: Kube, outdated: set[str]) -> None:
+    """Wait until a pod of Kafka answers whose uid is not outdated."""
     broker = kube.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/kafka")["spec"]
     secrets = [volume.get("secret", {}).get("secretName") for volume in broker["template"]["spec"]["volumes"]]
     if not broker["replicas"] or listeners.SECRET_NAME not in secrets:
         raise Refused("add listeners to Kafka", "the cluster runs no Kafka, or that of an earlier version", "lab down && lab up")
-    if any(pod["metadata"]["uid"] in outdated for pod in kube.pods(_KAFKA_PODS)):
-        kube.delete_pods(_KAFKA_PODS)
 
     def check() -> str | None:
         if not any(_is_ready(pod) and pod["metadata"]["uid"] not in outdated for pod in kube.pods(_KAFKA_PODS)):

@@ -14,10 +14,11 @@ SHIPPER_NAME_VARIABLE = "LAB_SHIPPER"
 COLLECTOR_NAME = "collector"
 """This is the name and label of the DaemonSet."""
 CONFIG_MAP_NAME = "shippers"
+STATE_FOLDER = "/var/lib/shipper"
 CONFIG_BYTES_MAX = 500_000
 """A ConfigMap holds at most 1 MiB."""
 
-_CONFIG_FOLDER, _STATE_FOLDER = "/etc/lab-shipper", "/var/lib/shipper"
+_CONFIG_FOLDER = "/etc/lab-shipper"
 _NODE_LOG_FOLDERS = {"pods": "/var/log/pods", "containers": "/var/log/containers", "docker": "/var/lib/docker/containers"}
 """The files in /var/log/containers are links to /var/log/pods, and with Docker those are links to its own folder."""
 _SIDECAR_LOG_VARIABLES = {"LOG_FILE": "/var/log/app/app.log", "LOG_DIR": "/var/log/app", "LOG_PATTERN": "app.log"}
@@ -79,11 +80,16 @@ def _config_name(shipper: Shipper) -> str:
     return shipper.name + (extension if extension.isascii() and extension[1:].isalnum() else "")
 
 
-def _shipper_container(shipper: Shipper) -> dict[str, Any]:
-    variables = {SHIPPER_NAME_VARIABLE: shipper.name, "KAFKA": "kafka:9092", "KAFKA_TOPIC": shipper.topic, "STATE_DIR": _STATE_FOLDER}
+def shipper_variables(shipper: Shipper) -> dict[str, str]:
+    """Return the variables of the shipper's container that are the same in all pods."""
+    variables = {SHIPPER_NAME_VARIABLE: shipper.name, "KAFKA": "kafka:9092", "KAFKA_TOPIC": shipper.topic, "STATE_DIR": STATE_FOLDER}
     variables |= _STDOUT_LOG_VARIABLES if shipper.per_node else _SIDECAR_LOG_VARIABLES
     if shipper.config:
         variables["CONFIG_FILE"] = f"{_CONFIG_FOLDER}/{_config_name(shipper)}"
+    return variables
+
+
+def _shipper_container(shipper: Shipper) -> dict[str, Any]:
     fields = {"POD_NAME": "metadata.name", "NODE_NAME": "spec.nodeName"}
     logs = _NODE_LOG_FOLDERS if shipper.per_node else {"log": "/var/log/app", "tally": "/var/lib/cascade-lab/tally"}
     return {
@@ -93,7 +99,7 @@ def _shipper_container(shipper: Shipper) -> dict[str, Any]:
         "imagePullPolicy": "Never",
         "command": list(shipper.command) or None,
         "env": [
-            *({"name": name, "value": value} for name, value in variables.items()),
+            *({"name": name, "value": value} for name, value in shipper_variables(shipper).items()),
             *({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()),
         ],
         "resources": _COLLECTOR_RESOURCES if shipper.per_node else _SIDECAR_RESOURCES,
@@ -101,7 +107,7 @@ def _shipper_container(shipper: Shipper) -> dict[str, Any]:
         "volumeMounts": [
             *({"name": name, "mountPath": path, **({"readOnly": True} if shipper.per_node else {})} for name, path in logs.items()),
             {"name": "shipper-configs", "mountPath": _CONFIG_FOLDER},
-            {"name": f"state-{shipper.name}", "mountPath": _STATE_FOLDER},
+            {"name": f"state-{shipper.name}", "mountPath": STATE_FOLDER},
         ],
     }
 

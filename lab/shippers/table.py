@@ -38,6 +38,8 @@ class Shipper:
 _SYSLOG_NG_STATE_OPTIONS = ("--persist-file=$(STATE_DIR)/persist", "--pidfile=$(STATE_DIR)/pid", "--control=$(STATE_DIR)/control")
 _FILEBEAT_OPTIONS = ("-e", "--strict.perms=false", "--path.data=$(STATE_DIR)", "--path.logs=$(STATE_DIR)")
 """Filebeat logs to stderr, accepts a config file of any owner, and writes only to its state folder, so it runs as any user."""
+_OPTIONS_OF_VARIANTS = {"otel-collector-lossless": ("--feature-gates=stanza.synchronousLogEmitter",)}
+"""Without this gate, the Collector saves its offset before the last lines are in its queue, and a kill loses them."""
 
 DEPLOYED_SHIPPER = Shipper(OWN_SHIPPER, per_node=True, topic="lab-compared", deployed=True)
 """This stands for `workload.deployment`. Its topic is only the prefix of the compared shippers' topics, which it must not write to."""
@@ -69,8 +71,10 @@ def _config_and_daemonset_variants(stock: Shipper) -> Iterator[Shipper]:
         folder = f"manifests/shippers/{stock.name}/"
         configs = {"": folder + stock.config, "-lossless": folder + stock.config.replace("default", "lossless")}
     for suffix, config in configs.items():
-        yield replace(stock, name=stock.name + suffix, config=config)
-        yield replace(stock, name=f"{stock.name}{suffix}-daemonset", config=config, per_node=True)
+        name = stock.name + suffix
+        sidecar = replace(stock, name=name, config=config, command=(*stock.command, *_OPTIONS_OF_VARIANTS.get(name, ())))
+        yield sidecar
+        yield replace(sidecar, name=f"{name}-daemonset", per_node=True)
 
 
 SHIPPERS: Mapping[str, Shipper] = {

@@ -1,13 +1,15 @@
 """Installs shippers' deployments on the lab's kind cluster, together with their images. The caller holds the run lock."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.node_images import EngineImage
 from lab.core.progress import Progress
 from lab.images.containers import image_id
 from lab.images.deployment_images import ensure_deployment_images
+from lab.platform import overlay_objects
+from lab.platform.recreate import why_unrecoverable
 from lab.shippers import install as installation
 from lab.shippers.deployment import Deployment
 
@@ -21,36 +23,59 @@ def install(
         progress: shows the steps.
         cluster: the lab's cluster. What an earlier process has left there is removed first.
         deployments: the shippers. Without any, only the egress is blocked.
-        meanwhile: runs before their pods are created. If it replaces Kafka's pod, Kafka is not restarted again.
+        meanwhile: runs while Kafka restarts, before their pods are created. It may restart Kafka again.
 
     Raises:
         Refused: an image cannot be had, an object is invalid, or a shipper crashes.
         TimedOut: Kafka or a shipper did not become ready.
     """
     uninstall(progress, cluster)
-    tags = ensure_deployment_images(progress, (image for deployment in deployments for image in deployment.images))
+    images = _engine_images(progress, deployments)
 
-    def load_images() -> None:
+    def before_pods() -> None:
         if meanwhile:
             meanwhile()
-        cluster.load_images(progress, [EngineImage(tag, image_id(tag) or "", name) for name, tag in tags.items()], ["app"])
+        cluster.load_images(progress, images, ["app"])
 
-    installation.install(progress, cluster, deployments, load_images)
+    installation.install(progress, cluster, deployments, before_pods)
+
+
+def load_images(progress: Progress, cluster: KindCluster, deployments: Sequence[Deployment]) -> None:
+    """Load the deployments' images into the app nodes ahead of `install`."""
+    cluster.load_images(progress, _engine_images(progress, deployments), ["app"])
 
 
 def uninstall(progress: Progress, cluster: KindCluster) -> bool:
-    """Remove what `install` has installed, also in another process, and return whether there was anything. Kafka's topics are deleted.
+    """Remove what `install` and the user's components have added, also in another process, and return whether there was anything.
+
+    After an `install`, Kafka's topics are deleted too.
 
     Raises:
         NotHealed: something remains.
     """
-    if not installation.is_installed(cluster):
-        return False
-    if cluster.exists():
-        installation.uninstall(progress, cluster)
-    else:
+    has_objects, has_installation = overlay_objects.is_recorded(cluster), installation.is_installed(cluster)
+    if (has_objects or has_installation) and not cluster.exists():
+        overlay_objects.forget(cluster)
         installation.forget(cluster)
-    return True
+        return True
+    if has_objects:  # These go first, because a user's sidecars need the egress block until they have exited.
+        overlay_objects.remove(progress, cluster)
+    if has_installation:
+        installation.uninstall(progress, cluster)
+    return has_objects or has_installation
+
+
+def uninstall_after_run(progress: Progress, cluster: KindCluster) -> bool:
+    """Uninstall from a cluster that a run may have overloaded. If its nodes cannot end the shipper's pods, the cluster is removed."""
+    if installation.is_installed(cluster) and cluster.exists():
+        cluster.remove_cpu_limits()
+        with closing(cluster.kube()) as kube:
+            why = why_unrecoverable(cluster, kube)
+        if why:
+            with progress.step("Removing the cluster with the shipper, since the next run needs a new one") as step:
+                step.set_detail(why)
+                cluster.remove()
+    return uninstall(progress, cluster)
 
 
 @contextmanager
@@ -63,3 +88,8 @@ def installed(
         yield
     finally:
         uninstall(progress, cluster)
+
+
+def _engine_images(progress: Progress, deployments: Sequence[Deployment]) -> list[EngineImage]:
+    tags = ensure_deployment_images(progress, (image for deployment in deployments for image in deployment.images))
+    return [EngineImage(tag, image_id(tag) or "", name) for name, tag in tags.items()]

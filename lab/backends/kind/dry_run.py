@@ -11,6 +11,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
 from lab.backends import observation
 from lab.backends.kind import prepare
+from lab.backends.shipper_input import shipper_plan_lines
 from lab.clusters.kind import config
 from lab.core import paths
 from lab.core.errors import LabError
@@ -40,6 +41,7 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     cluster.endpoints = replace(cluster.endpoints, further_apps=further_apps)
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
+    yield from shipper_plan_lines(experiment)
     yield from _platform_lines(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
     context = observation.probe_context(unchanged, cluster, Kube(_OfflineTransport()))

@@ -97,7 +97,8 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
         console.line(f"{startup_notice()}. To remove it later: lab down")
     elif not images.missing_image_share() and not bring_up.why_unusable(open_all()[0]):
         return
-    bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=Overlay.from_experiment(experiment))
+    first = Overlay.from_experiment(experiment).without_users_objects()
+    bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=first)
 
 
 def ensure_can_build(console: LabConsole) -> None:

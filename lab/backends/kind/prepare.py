@@ -9,6 +9,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.consul import Consul
+from lab.backends.kind import deployments
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster, open_all
 from lab.clusters.kind.group import ClusterGroup, remove_group
@@ -23,12 +24,12 @@ from lab.images.build import build_missing, parts_on_request
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
 from lab.images.table import image_of_part
-from lab.platform import components, evictions, reset
+from lab.platform import components, evictions, overlay_objects, reset
 from lab.platform import neighbour as neighbour_platform
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.runner.lock import run_lock
-from lab.shippers.egress import block_egress
+from lab.shippers.deployment import Deployment
 from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 
@@ -80,6 +81,7 @@ class Preparation:
     experiment: Experiment
     overlay: Overlay
     neighbours: Sequence[KindCluster] = ()
+    deployment: Deployment | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +89,7 @@ class PreparationStep:
     """Describes one step before a run. `applies` tells whether an experiment needs it."""
 
     title: str
-    act: Callable[[Preparation], None]
+    act: Callable[[Preparation], object]
     applies: Callable[[Experiment], object] = lambda _: True
 
 
@@ -98,14 +100,20 @@ def steps_for(experiment: Experiment) -> list[PreparationStep]:
 
 @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
 def reset_cluster(
-    progress: Progress, cluster: KindCluster, experiment: Experiment, overlay: Overlay, neighbours: Sequence[KindCluster] = ()
+    progress: Progress,
+    cluster: KindCluster,
+    experiment: Experiment,
+    overlay: Overlay,
+    neighbours: Sequence[KindCluster] = (),
+    *,
+    deployment: Deployment | None = None,
 ) -> None:
     """Take the experiment's steps, so that its pods run with this overlay, on unused services and without CPU caps.
 
     If the services do not become ready, all steps are taken once more.
     """
     for step in steps_for(experiment):
-        step.act(Preparation(progress, cluster, experiment, overlay, neighbours))
+        step.act(Preparation(progress, cluster, experiment, overlay, neighbours, deployment))
 
 
 def _create_group(run: Preparation) -> None:
@@ -118,7 +126,7 @@ def _recreate_if_damaged(run: Preparation) -> None:
     with contextlib.closing(run.cluster.kube()) as kube:
         why = bring_up.runtime_mismatch(run.cluster, runtime) or needs_recreate(run.cluster, kube, run.progress, keep=False)
     if why:
-        bring_up.recreate(run.progress, run.cluster, why, runtime, run.overlay)
+        bring_up.recreate(run.progress, run.cluster, why, runtime, run.overlay.without_users_objects())
 
 
 def _create_neighbours(run: Preparation) -> None:
@@ -146,7 +154,18 @@ def _start_pods(run: Preparation) -> None:
         return
     with contextlib.closing(cluster.kube()) as kube:
         overlay = evictions.with_cpu_request(run.overlay, kube, cluster.app_nodes, pods)
+    overlay_objects.record(cluster, overlay)
     bring_up.start_pods(run.progress, cluster, pods, overlay)
+
+
+def _start_pods_with_own_shipper(run: Preparation) -> None:
+    deployed = [run.deployment] if run.deployment else []
+    if deployed:
+        if run.cluster.pristine_pods() != 0:
+            with contextlib.closing(run.cluster.kube()) as kube:
+                reset.remove_workload(run.cluster, kube, run.progress)  # A busy gossip pool leaves the nodes no CPU to load images.
+        deployments.load_images(run.progress, run.cluster, deployed)
+    deployments.install(run.progress, run.cluster, deployed, lambda: _start_pods(run))
 
 
 def _start_neighbours(run: Preparation) -> None:
@@ -163,6 +182,10 @@ def _start_neighbours(run: Preparation) -> None:
             other.cap(dict.fromkeys(other.app_nodes, wanted.cap_cores))
 
 
+def _has_own_shipper(experiment: Experiment) -> bool:
+    return experiment.workload.shippers[0].name == OWN_SHIPPER
+
+
 def _is_single(experiment: Experiment) -> bool:
     return experiment.clusters.count == 1
 
@@ -170,13 +193,9 @@ def _is_single(experiment: Experiment) -> bool:
 STEPS = (
     PreparationStep("create the clusters in place of the lab's", _create_group, lambda experiment: not _is_single(experiment)),
     PreparationStep("recreate the cluster if it is damaged or has another container runtime", _recreate_if_damaged, _is_single),
+    PreparationStep("remove what a killed run has installed", lambda run: deployments.uninstall(run.progress, run.cluster), _is_single),
     PreparationStep("create the neighbour clusters", _create_neighbours, lambda experiment: experiment.neighbour.pods),
     PreparationStep("load the images that the nodes lack", _load_images, _is_single),
-    PreparationStep(
-        "block the pods' connections to addresses outside the lab",
-        lambda run: block_egress(run.cluster.nodes, run.cluster.app_nodes),
-        lambda experiment: experiment.workload.shippers[0].name == OWN_SHIPPER,
-    ),
     PreparationStep(
         "set the kubelets' housekeeping interval", lambda run: run.cluster.set_housekeeping(run.experiment.shape.kubelet_housekeeping_s)
     ),
@@ -185,7 +204,12 @@ STEPS = (
         lambda run: evictions.set_eviction_flags(run.progress, run.cluster, run.experiment.kubernetes),
         _is_single,
     ),
-    PreparationStep("restart the services unless they are new, and start the pods", _start_pods),
+    PreparationStep("restart the services unless they are new, and start the pods", _start_pods, lambda one: not _has_own_shipper(one)),
+    PreparationStep(
+        "block all connections that leave the lab, restart the services, and start the pods and your shipper",
+        _start_pods_with_own_shipper,
+        _has_own_shipper,
+    ),
     PreparationStep("start the neighbours' pods", _start_neighbours, lambda experiment: experiment.neighbour.pods),
     PreparationStep(
         "set the CPU weights of the app nodes",

@@ -31,5 +31,5 @@ def versions_of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
         **{name: version(name) for name in PACKAGES},
         "runtime of the app nodes": runtime,
         **({"rsyslog": versions.RSYSLOG} if any("rsyslog" in shipper.image for shipper in shippers) else {}),
-        **{shipper.name: shipper.image for shipper in shippers if shipper.config or shipper.name == OWN_SHIPPER},
+        **{shipper.name: shipper.image for shipper in shippers if shipper.image and (shipper.config or shipper.name == OWN_SHIPPER)},
     }

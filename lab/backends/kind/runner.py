@@ -6,11 +6,12 @@ from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
-from lab.backends import judging, provenance
-from lab.backends.kind import local_lab, prepare
+from lab.backends import judging, provenance, shipper_input
+from lab.backends.kind import deployments, local_lab, prepare
 from lab.backends.kind.world import KindWorld
 from lab.checkers.links import nodes_not_ready
 from lab.clusters.kind import bring_up
+from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.errors import LabError, Refused
 from lab.core.ledger import Ledger
@@ -21,6 +22,9 @@ from lab.runner.folder import choose_folder
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
+from lab.shippers.deployment import Deployment
+from lab.shippers.plan import plan_lines
+from lab.shippers.table import OWN_SHIPPER
 from lab.sizing.caps import DoesNotFit
 from lab.sizing.record import Sizing
 
@@ -44,8 +48,9 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     """
     clock = SystemClock()
     choose_folder(experiment.name, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
+    deployment = _check_shipper(experiment, console)
     local_lab.ensure_up(console, experiment)
-    world = KindWorld(console, experiment, given=sizing)
+    world = KindWorld(console, experiment, given=sizing, deployment=deployment)
     guard = Watchdog(WATCHDOG, clock)
     request = Request(experiment, command=command, git=provenance.git_state(), out=out)
     priority = at_niceness(NICENESS, world.cluster.nodes.transport)
@@ -53,6 +58,8 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
         with live_view(console.rich) as view:
             outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, priority))
     finally:
+        if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:
+            _uninstall(console, world.cluster)
         if experiment.neighbour.pods or experiment.clusters.count > 1:
             _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
     if isinstance(outcome.error, DoesNotFit) and world.lower_pods(outcome.error):
@@ -86,6 +93,26 @@ def _report_incomplete(console: LabConsole, folder: Path) -> None:
         console.line(f"the incomplete run is in {folder}, but cannot be judged: {type(error).__name__}: {error}")
     else:
         console.line(f"report of the incomplete run: {folder / 'report.html'}")
+
+
+def _check_shipper(experiment: Experiment, console: LabConsole) -> Deployment | None:
+    """Show what the user's shipper gets from the lab, and return its deployment, if it is one."""
+    for sentence in shipper_input.config_warnings(experiment):
+        console.line(f"warning: {sentence}")
+    if deployment := shipper_input.deployment_of(experiment, console):
+        deployment = shipper_input.with_checked_images(deployment)
+        console.line(*plan_lines(deployment))
+    return deployment
+
+
+def _uninstall(console: LabConsole, cluster: KindCluster) -> None:
+    """Remove the user's shipper and components, unless another run has started, which then does. Errors must not hide the run's result."""
+    try:
+        with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
+            if not Ledger(paths.FAULT_LEDGER_FILE).open_entries():  # `lab heal` removes them once it has healed the faults.
+                deployments.uninstall_after_run(console, cluster)
+    except LabError as error:
+        console.line(f"your shipper or component is not removed: {error.cause or error.tried}; try: lab heal")
 
 
 def _clean_up_clusters(console: LabConsole, *, is_group: bool) -> None:

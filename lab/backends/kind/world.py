@@ -10,6 +10,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import observation
 from lab.backends.kind import prepare, program_versions
+from lab.backends.shipper_input import deployment_facts
 from lab.checkers import trust
 from lab.checkers.links import nodes_not_ready
 from lab.clusters.kind import doctor
@@ -26,6 +27,7 @@ from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
+from lab.shippers.deployment import Deployment
 from lab.sizing import check, corrections
 from lab.sizing.caps import CpuCaps, DoesNotFit
 from lab.sizing.corrections import Corrections
@@ -43,14 +45,21 @@ class KindWorld:
         experiment: the experiment to run.
         clusters: the main cluster and its possible neighbours, or None for those of this machine.
         given: the caps and corrections of a run to compare with, or None to size the nodes in this run.
+        deployment: the loaded `workload.deployment`, if the experiment has one.
     """
 
     def __init__(
-        self, console: LabConsole, experiment: Experiment, clusters: Sequence[KindCluster] | None = None, given: Sizing | None = None
+        self,
+        console: LabConsole,
+        experiment: Experiment,
+        clusters: Sequence[KindCluster] | None = None,
+        given: Sizing | None = None,
+        deployment: Deployment | None = None,
     ) -> None:
         self._console = console
         self._requested = self._experiment = experiment
         self._given = given
+        self._deployment = deployment
         self._clusters = clusters or open_all()
         self.cluster = prepare.cluster_for(experiment, self._clusters)
         self._group = self.cluster if isinstance(self.cluster, ClusterGroup) else None
@@ -87,7 +96,9 @@ class KindWorld:
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
         """Take the steps of the preparation."""
         experiment = self._experiment
-        prepare.reset_cluster(self._console, self.cluster, experiment, Overlay.from_experiment(experiment), self._neighbours)
+        prepare.reset_cluster(
+            self._console, self.cluster, experiment, Overlay.from_experiment(experiment), self._neighbours, deployment=self._deployment
+        )
         self._checked = evictions.read_kubernetes_settings(self.cluster, experiment.kubernetes)
 
     def size_nodes(self, wait: Wait, record: Callable[..., object]) -> None:
@@ -152,12 +163,13 @@ class KindWorld:
             "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
             "versions": program_versions.versions_of_run(experiment, runtime.display_name),
             "settings": settings,
+            **({"deployment": deployment_facts(self._deployment)} if self._deployment else {}),
             "fidelity": fidelity.notes_for_kind(experiment),
         }
 
     def logs_arrive(self, waited_s: float) -> bool:
         """Return whether each shipper has delivered a line."""
-        return observation.logs_arrive(self._context, waited_s)
+        return observation.logs_arrive(self._context, waited_s, self._deployment)
 
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""
@@ -166,7 +178,7 @@ class KindWorld:
 
     @cached_property
     def _context(self) -> ProbeContext:
-        return observation.probe_context(self._experiment, self.cluster, self.cluster.kube())
+        return observation.probe_context(self._experiment, self.cluster, self.cluster.kube(), self._deployment)
 
     @cached_property
     def _further_contexts(self) -> list[ProbeContext]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from lab.adapters import kube as api
 from lab.adapters import shell
 from lab.adapters.docker import DEFAULT_CPU_SHARES, Docker
+from lab.adapters.kubectl import apply_kustomization, run_kubectl
 from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -210,7 +211,6 @@ def _apply_manifests_early(cluster: KindCluster, first: overlays.Overlay) -> boo
 def _apply_manifests(kubeconfig: Path, first: overlays.Overlay) -> None:
     """Apply the lab's manifests and its change to CoreDNS."""
     manifests = paths.project() / "manifests"
-    kubectl = [str(paths.cache() / "bin" / "kubectl"), "--kubeconfig", str(kubeconfig)]
     patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
-    shell.run([*kubectl, *patch], timeout_s=READY_TIMEOUT_S)
-    shell.run([*kubectl, "apply", "--server-side", "-k", str(overlays.write_kustomization(first, pods=0))], timeout_s=READY_TIMEOUT_S)
+    run_kubectl(kubeconfig, *patch)
+    apply_kustomization(kubeconfig, overlays.write_kustomization(first, pods=0))

@@ -128,6 +128,8 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
     draft.file_labels = {each.path: each.label for each in inspected.files}
     own = {"CONFIG_FILE": main_path} | ({"FLUENTD_CONF": posixpath.basename(main_path)} if config_format.name == "fluentd" else {})
     spec = _container_spec(config_format, variables | own) | {"workingDir": posixpath.dirname(main_path)}
+    if (variant := SHIPPERS.get(name)) and variant.config == file.label:  # A stock config may need its own options.
+        spec["command"] = list(variant.command)
     daemon_set = _daemon_set(namespace, name, spec)
     keys = {each.path: f"{index}-{dns_label(posixpath.basename(each.path))}" for index, each in enumerate(inspected.files)}
     config_map = new_object("ConfigMap", namespace, name) | {"data": {keys[each.path]: each.text for each in inspected.files}}

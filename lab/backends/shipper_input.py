@@ -1,0 +1,94 @@
+"""Checks and describes the `workload.deployment` or `workload.shipper_config` of an experiment. This needs no cluster."""
+
+import copy
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from lab.core.errors import Refused
+from lab.core.progress import Progress
+from lab.experiments.experiment import Experiment
+from lab.images.deployment_images import require_obtainable
+from lab.images.tools import ensure_helm, ensure_kubectl
+from lab.live.console import terminal
+from lab.shippers.config_check import check_config
+from lab.shippers.deployment import Deployment
+from lab.shippers.install import require_compatible
+from lab.shippers.load import load_deployment
+from lab.shippers.objects import SHIPPER_NAME_VARIABLE
+from lab.shippers.plan import plan_lines
+from lab.shippers.pod_specs import pod_specs
+from lab.shippers.table import OWN_SHIPPER, STOCK_SHIPPERS
+
+
+def deployment_of(experiment: Experiment, progress: Progress | None = None) -> Deployment | None:
+    """Return the experiment's deployment, if it has one. The probes and the verdict know its shipper as `own`.
+
+    Args:
+        experiment: a validated experiment.
+        progress: shows the download of helm or kubectl, if one is missing. The default is the terminal.
+
+    Raises:
+        Refused: the input has a mistake, or a secret would be stored with the run.
+    """
+    source = experiment.workload.deployment
+    if not source.path:
+        return None
+    shown = progress or terminal()
+    deployment = load_deployment(source, helm=lambda: ensure_helm(shown), kubectl=lambda: ensure_kubectl(shown))
+    for key, _, value in (setting.partition("=") for setting in source.set_values):
+        if deployment.redact(value) != value:
+            cause = "its value is a secret, and the run's folder stores every field of the experiment"
+            raise Refused(f"use {key} of workload.deployment.set_values", cause, "leave it out, or move it to a values file")
+    require_compatible([deployment])
+    objects = copy.deepcopy(deployment.objects)
+    for container in (container for pod in pod_specs(objects) for container in pod["containers"]):
+        for variable in container.get("env") or ():
+            if variable["name"] == SHIPPER_NAME_VARIABLE:
+                variable["value"] = OWN_SHIPPER
+    return replace(deployment, objects=objects)
+
+
+def with_checked_images(deployment: Deployment) -> Deployment:
+    """Return the deployment with a substitution for each image that the lab replaces.
+
+    Raises:
+        Refused: an image cannot be had.
+    """
+    return replace(deployment, substitutions=(*deployment.substitutions, *require_obtainable(deployment.images, deployment.components)))
+
+
+def config_warnings(experiment: Experiment) -> list[str]:
+    """Check `workload.shipper_config`, and return what it expects in vain. An own image or command may supply anything, so it is trusted.
+
+    Raises:
+        Refused: the config has a mistake, or cannot deliver a line.
+    """
+    workload = experiment.workload
+    if not workload.shipper_config or workload.shipper_image or workload.shipper_command:
+        return []
+    shipper = workload.shippers[0]
+    program = next(stock.name for stock in STOCK_SHIPPERS if stock.image == shipper.image)
+    return check_config(shipper, program)
+
+
+def shipper_plan_lines(experiment: Experiment) -> Iterator[str]:
+    """Yield the lines of a plan that describe the user's shipper, if there is one.
+
+    Raises:
+        Refused: an image cannot be had. This comes after the lines.
+    """
+    workload = experiment.workload
+    if workload.shipper_config:
+        yield f"shipper config {workload.shippers[0].config}, read by {workload.shippers[0].image}"
+        yield from (f"    warning: {sentence}" for sentence in config_warnings(experiment))
+    if deployment := deployment_of(experiment):
+        yield "install this deployment in place of the logging sidecars, and remove it after the run:"
+        yield from (f"    {line}" for line in plan_lines(deployment))
+        yield from (f"    {sentence}" for sentence in with_checked_images(deployment).substitutions[len(deployment.substitutions) :])
+
+
+def deployment_facts(deployment: Deployment) -> dict[str, Any]:
+    """Return what a run's history records about its deployment. It has no secret."""
+    fields = ("name", "program", "kind", "digest", "images", "substitutions", "left_out", "filters", "warnings")
+    return {name: getattr(deployment, name) for name in fields}

@@ -1,0 +1,92 @@
+import json
+
+import pytest
+
+from lab.backends import shipper_input
+from lab.core.errors import Refused
+from lab.experiments.load import load_experiment
+from lab.shippers.containers import shipper_containers
+from lab.shippers.pod_specs import pod_specs
+from lab.studies.inputs import input_digests
+
+CONFIG = """pipeline:
+  inputs:
+    - {name: tail, path: "${LOG_FILE}", db: "${STATE_DIR}/tail.db"}
+  outputs:
+    - {name: kafka, match: "*", brokers: "${KAFKA}", topics: "${KAFKA_TOPIC}"}
+"""
+LOGIN = '"rdkafka.security.protocol": SASL_PLAINTEXT, "rdkafka.sasl.mechanism": PLAIN, "rdkafka.sasl.username": me, "rdkafka.sasl.password"'
+
+
+@pytest.fixture
+def config(tmp_path):
+    (tmp_path / "mine.yaml").write_text(CONFIG)
+    return tmp_path / "mine.yaml"
+
+
+def with_config(path, shipper="fluent-bit"):
+    return load_experiment("log-loss", [f"workload.shipper={shipper}", f"workload.shipper_config={path}"])
+
+
+def test_the_probes_find_a_deployments_container_as_the_own_shipper(config):
+    experiment = load_experiment("cascade", [f"workload.deployment={config}"])
+    (spec,) = pod_specs(shipper_input.deployment_of(experiment).objects)
+    status = {"containerStatuses": [{"name": container["name"], "state": {}} for container in spec["containers"]]}
+    found = shipper_containers([{"metadata": {"name": "pod"}, "spec": spec, "status": status}])
+    assert [container.shipper for container in found] == [shipper.name for shipper in experiment.workload.shippers]
+
+
+def test_no_password_is_stored_with_a_run(config):
+    config.write_text(CONFIG.replace("name: kafka,", f"name: kafka, {LOGIN}: planted-password,"))
+    facts = json.dumps(
+        shipper_input.deployment_facts(shipper_input.deployment_of(load_experiment("cascade", [f"workload.deployment={config}"])))
+    )
+    assert "accepts the user and the password" in facts
+    assert "planted" not in facts
+
+    config.write_text(CONFIG.replace("name: kafka,", f'name: kafka, {LOGIN}: "${{PASSWORD}}",'))
+    experiment = load_experiment("cascade", [f"workload.deployment={config}", "workload.deployment.set_values=[PASSWORD=planted-password]"])
+    with pytest.raises(Refused, match="its value is a secret") as refusal:
+        shipper_input.deployment_of(experiment)
+    assert "planted" not in str(refusal.value)
+
+
+def test_a_study_notices_an_edited_deployment(config):
+    experiments = [load_experiment("cascade", [f"workload.deployment={config}"])]
+    before = input_digests(experiments, simulated=False)
+    config.write_text(CONFIG.replace("tail.db", "other.db"))
+    assert [name for name, digest in input_digests(experiments, simulated=False).items() if digest != before[name]] == [
+        f"the deployment {config}"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cause"),
+    [
+        ("${KAFKA}", "kafka-0.events.svc:9092", r"does not connect to \$KAFKA"),
+        ("${KAFKA_TOPIC}", "shop.logs", r"does not write to \$KAFKA_TOPIC"),
+        ("pipeline:", "includes: [more.yaml]\npipeline:", "more.yaml, but only the file itself is copied"),
+        ("  outputs:", " outputs:", "line"),
+    ],
+)
+def test_a_config_that_cannot_deliver_is_refused(config, old, new, cause):
+    config.with_name("more.yaml").write_text("service: {flush: 1}\n")
+    config.write_text(CONFIG.replace(old, new))
+    with pytest.raises(Refused, match=cause):
+        shipper_input.config_warnings(with_config(config))
+
+
+def test_the_plan_names_the_config_and_state_that_a_restart_deletes(config):
+    assert shipper_input.config_warnings(with_config(config)) == []
+    config.write_text(CONFIG.replace("${STATE_DIR}", "/state"))
+    named, *warnings = shipper_input.shipper_plan_lines(with_config(config))
+    assert str(config) in named
+    assert "/state/tail.db is outside $STATE_DIR" in warnings[0]
+
+
+@pytest.mark.parametrize("form", ["", "-daemonset"])
+@pytest.mark.parametrize("name", ["filebeat", "fluent-bit", "otel-collector", "syslog-ng"])
+def test_a_copy_of_a_stock_config_is_accepted(name, form):
+    for variant in (name, f"{name}-lossless"):
+        stock = load_experiment("cascade", [f"workload.shipper={variant}"]).workload.shippers[0]
+        assert shipper_input.config_warnings(with_config(stock.config, name + form)) == []
