@@ -5,6 +5,7 @@ exit code of the command line in `exit_code`.
 """
 
 import json
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
@@ -21,12 +22,14 @@ from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command
 from lab.history.history import History
 from lab.live.console import terminal
+from lab.shippers.deployment import ShipperInput
 from lab.studies.single_run import RunRequest
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
+    from lab.backends.scorecard import JudgedShipperTest
 
-__all__ = ["LabError", "LinkResult", "Run", "Series", "Verdict", "judge", "open_run", "run"]
+__all__ = ["LabError", "LinkResult", "Run", "Series", "ShipperInput", "Verdict", "judge", "open_run", "run", "run_shipper_test"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +170,49 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
         validate_run_request(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret), fixes),
         out,
     )
+
+
+def run_shipper_test(
+    *inputs: str | Path | ShipperInput,
+    scenarios: Sequence[str] = (),
+    quick: bool = False,
+    accept: Sequence[str] = (),
+    wait_s: float | None = None,
+    out: str | Path | None = None,
+) -> "JudgedShipperTest":
+    """Test log shippers side by side, like `lab shipper test`, and return `folder`, the counts in `test`, and the verdict in `scorecard`.
+
+    For example, `run_shipper_test(ShipperInput(path="./chart", values=["values.yaml"]), quick=True).scorecard.exit_code` is 0 without loss.
+
+    Args:
+        inputs: charts, manifests, config files or names of stock shippers. A `ShipperInput` has its own values and options.
+        scenarios: the scenarios to run; default: all.
+        quick: runs the short selection.
+        accept: the scenarios whose losses do not fail the test.
+        wait_s: how long to wait for missing lines after each round; default: 30 to 100.
+        out: folder of the run; default: runs/UTC-shipper-test.
+
+    Raises:
+        LabError: the test was refused, aborted or not healed.
+        KeyboardInterrupt: Ctrl-C; everything is removed first.
+    """
+    from lab.backends.kind import shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
+    from lab.backends.scorecard import judge_folder  # noqa: PLC0415
+    from lab.backends.shipper_plan import ShipperTestOptions, plan_shipper_test  # noqa: PLC0415
+
+    console = terminal(on_stderr=True)
+    sources = [one if isinstance(one, ShipperInput) else ShipperInput(path=str(one)) for one in inputs]
+    scenarios, accept = ([names] if isinstance(names, str) else names for names in (scenarios, accept))
+    test = plan_shipper_test(sources, ShipperTestOptions(scenarios, quick, accept, wait_s), console)
+    console.line(*test.lines())
+    command = shlex.join(["lab", "shipper", "test", *test.sources])
+    try:
+        folder, _ = shipper_test.run(test.with_checked_images(console.line), None if out is None else expand_user(out), command, console)
+    except LabError as error:
+        if isinstance(error.__cause__, KeyboardInterrupt):
+            raise KeyboardInterrupt(str(error)) from error
+        raise
+    return judge_folder(folder)
 
 
 def remote_target(

@@ -32,6 +32,9 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
         "serve": ("reading_commands", "Show stored, live or replayed runs in the browser."),
         "experiments": ("experiment_commands", "List, show, create and check experiments."),
     },
+    "Log shippers": {
+        "shipper": ("shipper_commands", "Find out when a log shipper loses lines."),
+    },
     "Cluster": {
         "status": ("status_command", "Show what the lab has on this machine."),
         "heal": ("cluster_commands", "Heal the faults that a killed run left, and confirm it."),

@@ -137,7 +137,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     if repeat > 1:
         verdicts = request.simulate_seeds(out, console, repeat)
     else:
-        with _serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
+        with serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
             if request.experiment.hold:
                 console.line("This run is held. In another terminal: lab act ACTION, lab act --open for buttons, lab act end")
             done = request.execute(out, console)
@@ -189,7 +189,7 @@ def exit_unless_as_expected(*verdicts: Verdict) -> None:
 
 
 @contextmanager
-def _serve_and_announce_live_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
+def serve_and_announce_live_page(console: LabConsole, *, open_page: bool) -> Iterator[None]:
     """Serve the live page while the block runs, and print its address."""
     with serve_live_page() as address:
         console.line(f"watch it in the browser: {address}" if address else "no port is free for the live page; the run goes on without it")

@@ -9,6 +9,7 @@ from lab.faults.fault import Action, Fault, Remedy
 from lab.faults.flap_broker import FlapBroker
 from lab.faults.kill_agents import KillAgents
 from lab.faults.kill_shipper import KillShipper
+from lab.faults.line_writers import LineWriters
 from lab.faults.operator_action import OperatorAction
 from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_agents import PauseAgents
@@ -17,6 +18,7 @@ from lab.faults.pause_shippers import PauseShippers
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.faults.scale_app import ScaleApp
 from lab.faults.shed_queries import ShedQueries
+from lab.faults.small_log_files import SmallLogFiles
 from lab.faults.stop_broker import StopBroker
 from lab.faults.stop_evictions import StopEvictions
 from lab.faults.stress_node import StressNode
@@ -33,4 +35,6 @@ def _classes_by_name(union: Any, field: str) -> dict[str, Any]:
 FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
 ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
+SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(LineWriters | SmallLogFiles, "fault")
+"""Only a shipper test injects these. They are in the ledger like the others, but an experiment cannot name them."""
 OPERATOR_ACTIONS: dict[str, type[OperatorAction]] = _classes_by_name(AnyOperatorAction, "action")

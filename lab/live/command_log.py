@@ -54,7 +54,8 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     command = next((word for word in arguments if re.fullmatch("[a-z][a-z-]*", word)), "lab")
     path = log_folder() / f"{command}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
     context = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
-    preamble = f"{shlex.join(['lab', *arguments])}\n{context}\n"
+    shown = _without_set_values(arguments) if command == "shipper" else arguments
+    preamble = f"{shlex.join(['lab', *shown])}\n{context}\n"
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         _delete_old_logs(command)
@@ -66,6 +67,14 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     log.setLevel(logging.INFO)
     log.propagate = False
     return path
+
+
+def _without_set_values(arguments: Sequence[str]) -> list[str]:
+    """Hide the values of `--set`, because a shipper's values can be passwords."""
+    return [
+        re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", word) if before == "--set" or word.startswith("--set=") else word
+        for before, word in zip(["", *arguments], arguments, strict=False)
+    ]
 
 
 def close_log(code: int) -> None:

@@ -9,7 +9,7 @@ from lab.core.errors import LabError, NotHealed
 from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
 from lab.faults.operator_action import Targets
-from lab.faults.table import ACTIONS, OPERATOR_ACTIONS
+from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
 
 HEAL_TIMEOUT_S = 30.0
 """Resuming the broker takes milliseconds, but a starved Docker daemon needs seconds to answer."""
@@ -30,7 +30,7 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
 
     Only the run's own process has `targets`, with the clients that an action may have shed.
     """
-    if entry.fault not in ACTIONS and entry.fault not in OPERATOR_ACTIONS:
+    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS}:
         return f"unknown fault {entry.fault!r}"
     heal, is_active = _heal_and_check(entry, targets or Targets(cluster))
 
@@ -58,7 +58,7 @@ def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None],
     if entry.fault in OPERATOR_ACTIONS:
         action, baseline = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"]), entry.record["baseline"]
         return partial(action.undo, targets, baseline), partial(action.is_active, targets, baseline)
-    fault = ACTIONS[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
+    fault = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
     return partial(fault.heal, targets.cluster), partial(fault.is_active, targets.cluster)
 
 

@@ -197,22 +197,22 @@ class _Run:
             failed = self._phases.heal()
             step.set_detail("not healed" if failed else "all faults healed")
         problems = self._phases.finish_recording(completed=status == "completed")
-        failure = not_healed_error(failed) if failed else _as_lab_error(status, error)
+        failure = not_healed_error(failed) if failed else as_lab_error(status, error)
         if failed and status == "completed":
             status = "aborted"
-        reason = "; ".join([*([_describe_failure(failure)] if failure else []), *problems])
+        reason = "; ".join([*([describe_failure(failure)] if failure else []), *problems])
         if (requests := requests_for_history(self._folder)) is not None:
             self._phases.record_if_possible("requests", rows=requests)
         self._phases.record_if_possible("end", sync=True, status=status, reason=reason)
         try:
             self._history.close()
         except OSError as full:
-            failure = failure or _as_lab_error("aborted", full)
+            failure = failure or as_lab_error("aborted", full)
         self._context.watchdog.end()
         return RunOutcome(self._folder, status, reason, failure)
 
 
-def _as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
+def as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
     """Return the error, if any, of a run that ended with all faults healed."""
     if isinstance(error, NotHealed):
         aborted = Aborted("heal a fault on time", f"{error.cause}; it was healed late", "run it again")
@@ -226,5 +226,6 @@ def _as_lab_error(status: Status, error: BaseException | None) -> LabError | Non
     return aborted
 
 
-def _describe_failure(error: LabError) -> str:
+def describe_failure(error: LabError) -> str:
+    """Return the failure and its cause in one line, for the history."""
     return f"{error.failure}: {error.cause}" if error.cause else error.failure

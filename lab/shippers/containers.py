@@ -115,6 +115,12 @@ def log_tail(kube: Kube, deployment: Deployment) -> str:
     return indented(deployment.redact(next(filter(None, logs), "")))
 
 
+def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
+    """Return the last lines of the shipper's log in one pod, shortened and without secrets, or "" if it cannot be read."""
+    log = deployment.redact(_request_log(kube, deployment.workload.namespace, pod, deployment.workload.container) or "")
+    return "\n".join(line[:500] for line in log.strip().splitlines()[-LOG_TAIL_LINES:])
+
+
 def read_log(kube: Kube, container: ShipperContainer) -> str:
     """Return the last lines of the log of a shipper in the lab's namespace, or else the command that prints them."""
     command = f"kubectl --namespace {NAMESPACE} logs {container.pod} --container {container.name}"

@@ -35,13 +35,13 @@ note() {{
   fi
 }}
 """
-_REMOVE_SCRIPT = f"""
+_EMPTY_SCRIPT = f"""
 cd {RECORD_FOLDER} 2>/dev/null || exit 0
 touch absent present folders
 while IFS= read -r folder; do find "$folder" -mindepth 1 -maxdepth 1; done <folders | grep -vxFf present >>absent || true
 xargs -r -d '\\n' rm -rf --one-file-system -- <absent
-rm -r {RECORD_FOLDER}
 """
+_REMOVE_SCRIPT = f"{_EMPTY_SCRIPT}rm -r {RECORD_FOLDER}"
 
 
 def record_host_paths(nodes: Nodes, names: Sequence[str], deployments: Iterable[Deployment]) -> None:
@@ -54,6 +54,11 @@ def record_host_paths(nodes: Nodes, names: Sequence[str], deployments: Iterable[
 def remove_new_host_paths(nodes: Nodes, names: Sequence[str]) -> None:
     """Delete what has appeared at the recorded paths. This is idempotent."""
     in_parallel(names, lambda node: nodes.shell(node, _REMOVE_SCRIPT, timeout_s=TIMEOUT_S))
+
+
+def empty_host_paths(nodes: Nodes, node: str) -> None:
+    """Delete what has appeared at the recorded paths of one node, and keep the record, so that a new shipper starts without state."""
+    nodes.shell(node, _EMPTY_SCRIPT, timeout_s=TIMEOUT_S)
 
 
 def _host_path_uses(deployment: Deployment) -> Iterator[tuple[str, str]]:

@@ -1,0 +1,105 @@
+"""Runs a shipper test on the lab's kind cluster."""
+
+import contextlib
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from lab.adapters.clock import SystemClock
+from lab.adapters.kafka_topic import TopicReader
+from lab.adapters.kube import Kube, label_selector
+from lab.backends.kind import deployments, local_lab, prepare
+from lab.backends.kind.runner import WATCHDOG
+from lab.backends.scorecard import finish_shipper_test
+from lab.backends.shipper_plan import PlannedTest
+from lab.clusters.kind.cluster import open_all
+from lab.core.errors import LabError
+from lab.experiments.experiment import Experiment
+from lab.experiments.load import load_experiment
+from lab.live.console import LabConsole
+from lab.live.monitor import monitor_run
+from lab.platform import overlays, reset
+from lab.runner.folder import choose_folder
+from lab.runner.shipper_test import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
+from lab.runner.watchdog_client import Watchdog
+from lab.shippers.deployment import Deployment
+from lab.shippers.testbed import Testbed
+
+
+class _KindLab:
+    """Implements `lab.runner.shipper_test.ShipperLab`. `resources` closes what it opens."""
+
+    def __init__(self, console: LabConsole, shippers: Sequence[Deployment], resources: contextlib.ExitStack, *, live_page: bool) -> None:
+        self.cluster = open_all()[0]
+        self._console = console
+        self._shippers = shippers
+        self._resources = resources
+        self._live_page = live_page
+
+    def prepare(self) -> Testbed:
+        cluster, experiment = self.cluster, _kafka_only()
+        overlay = overlays.Overlay.from_experiment(experiment)
+        deployments.uninstall(self._console, cluster)
+        with contextlib.closing(cluster.kube()) as kube:
+            is_prepared = _is_prepared(kube, overlay)
+        if not is_prepared:
+            prepare.remove_temporary_clusters(self._console)
+            prepare.reset_cluster(self._console, cluster, experiment, overlay)
+        cluster.mark_dirty()
+        kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
+        reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
+        return Testbed(cluster, kube, reader, self._shippers)
+
+    def opened(self, folder: Path) -> None:
+        if self._live_page:
+            with contextlib.suppress(LabError):  # The test goes on without its live page.
+                self._resources.enter_context(monitor_run(folder, lambda _: None))
+
+    def install(self, meanwhile: Callable[[], None]) -> None:
+        deployments.install(self._console, self.cluster, self._shippers, meanwhile)
+
+    def uninstall(self) -> None:
+        deployments.uninstall(self._console, self.cluster)
+
+
+def run(test: PlannedTest, out: Path | None, command: str, console: LabConsole, *, live_page: bool = False) -> tuple[Path, int]:
+    """Start the lab if needed, run the test, write its files and print its scorecard. Return its folder and its exit code.
+
+    Args:
+        test: the checked inputs.
+        out: the folder of the run, or None for `runs/UTC-shipper-test`.
+        command: the command that repeats the test, for the history.
+        console: shows the test.
+        live_page: whether the caller is inside `serve_live_page`.
+
+    Raises:
+        LabError: the test was refused, aborted or not healed.
+    """
+    clock = SystemClock()
+    choose_folder(FOLDER_NAME, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
+    local_lab.ensure_up(console, _kafka_only())
+    with contextlib.ExitStack() as resources:
+        lab = _KindLab(console, test.deployments, resources, live_page=live_page)
+        engine = lab.cluster.docker.info()
+        host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
+        request = ShipperTestRequest(test.stored_plan(command).model_copy(update={"host": host}), test.rounds, test.wait_s, out)
+        outcome = execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
+    if outcome.error is None:
+        return outcome.folder, finish_shipper_test(outcome.folder, console)
+    with contextlib.suppress(LabError):  # This must not hide the test's own error.
+        finish_shipper_test(outcome.folder, console)
+    raise outcome.error
+
+
+def _kafka_only() -> Experiment:
+    """Return an experiment whose cluster runs Kafka and nothing else. It is only used to start and to reset the lab."""
+    experiment = load_experiment("baseline")
+    workload = experiment.workload.model_copy(update={"pods": 0, "consul_and_vault": False})
+    return experiment.model_copy(update={"workload": workload, "shape": experiment.shape.model_copy(update={"capped": False})})
+
+
+def _is_prepared(kube: Kube, overlay: overlays.Overlay) -> bool:
+    """Return whether the cluster is as a shipper test leaves it. An experiment leaves its pods, so it is always followed by a reset."""
+    try:
+        return overlays.is_applied(kube, overlay) and not kube.pods(label_selector("app")) and not reset.unready_nodes(kube)
+    except LabError:
+        return False

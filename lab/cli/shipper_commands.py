@@ -1,0 +1,114 @@
+"""Defines `lab shipper test` and `lab shipper scenarios`."""
+
+import shlex
+import sys
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
+from lab.cli.output import path_option
+from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
+from lab.live.console import terminal
+from lab.shippers.deployment import ShipperInput
+from lab.shippers.scenarios.table import SCENARIOS
+
+EXIT_CODES = (
+    "0 no line is lost, 1 lines are lost or the shipper is stuck, 2 usage or refused, 3 verdict unknown, 4 aborted or interrupted, "
+    "5 not healed"
+)
+
+shipper_app = typer.Typer(
+    no_args_is_help=True,
+    help="Find out when a log shipper loses lines.",
+    epilog=help_epilog("lab shipper test fluent-bit --quick", "lab shipper scenarios", exits=""),
+)
+LOADED_COMMANDS.add_typer(shipper_app, name="shipper")
+register_subcommand = partial(register_command, group=shipper_app)
+
+
+def _complete_scenario(typed: str) -> list[str]:
+    return [scenario.name for scenario in SCENARIOS if scenario.name.startswith(typed)]
+
+
+def _scenario_option(name: str, meaning: str) -> object:
+    return typer.Option(name, metavar="SCENARIO", help=f"{meaning}; can be repeated", autocompletion=_complete_scenario)
+
+
+@register_subcommand(
+    "lab shipper test fluent-bit --quick",
+    "lab shipper test ./chart -f values.yaml",
+    "lab shipper test daemonset.yaml --dry-run",
+    "lab shipper test fluent-bit.conf --scenario outage --scenario backlog",
+    "lab shipper test collector.yaml --accept short-lived-pods --out result",
+    "lab shipper test filebeat filebeat-lossless --open",
+    exits=EXIT_CODES,
+    see=("lab shipper scenarios", "lab report", "lab down"),
+    name="test",
+)
+def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
+    inputs: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="INPUT...",
+            help="a Helm chart, manifests (file, folder, kustomization, or - for standard input), a config file, or a stock shipper's name",
+            show_default=False,
+        ),
+    ],
+    values: Annotated[list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="a chart's values; can be repeated")] = None,
+    set_values: Annotated[
+        list[str] | None,
+        typer.Option("--set", metavar="KEY=VALUE", help="a chart's value, or else a variable of the shipper; can be repeated"),
+    ] = None,
+    version: Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)] = "",
+    namespace: Annotated[str, typer.Option("--namespace", "-n", help="namespace of the objects that name none", show_default=False)] = "",
+    program: Annotated[str, typer.Option(help="program that reads the config, if the lab does not recognise it", show_default=False)] = "",
+    image: Annotated[str, typer.Option(help="image to run instead of the input's own", show_default=False)] = "",
+    scenarios: Annotated[list[str] | None, _scenario_option("--scenario", "run only this scenario")] = None,
+    quick: Annotated[bool, typer.Option("--quick", help="run only the control, the updates and the kill")] = False,
+    accept: Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")] = None,
+    wait_s: Annotated[
+        float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines after each round; default: 30 to 100")
+    ] = None,
+    out: Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster")] = False,
+    open_page: OpenBrowserOption = False,
+) -> None:
+    """Test a log shipper as it is deployed, and count the lines that it loses.
+
+    Give it what your team has in git, unchanged: the lab supplies the brokers, secrets and certificates, and blocks all other addresses.
+    It starts its cluster if needed, runs pods that write numbered lines, and counts them in Kafka while things go wrong. The scorecard
+    says where lines were lost, whether the shipper's own metrics showed it, and what to change. All scenarios take about 12 minutes, and
+    `--quick` about 4. The run's folder has report.html, junit.xml, summary.md and verdict.json. Ctrl-C removes everything, then stops.
+
+    Several inputs run side by side if they write to different topics. The options apply to each of them.
+    """
+    from lab.backends.kind import shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
+    from lab.backends.shipper_plan import ShipperTestOptions, plan_shipper_test  # noqa: PLC0415
+
+    console = terminal()
+    shared = {"values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}
+    sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
+    test = plan_shipper_test(sources, ShipperTestOptions(scenarios or (), quick, accept or (), wait_s), console)
+    console.line(*test.lines())
+    test = test.with_checked_images(console.line)
+    if dry_run:
+        return
+    with serve_and_announce_live_page(console, open_page=open_page):
+        _, exit_code = shipper_test.run(test, out, shlex.join(["lab", *sys.argv[1:]]), console, live_page=True)
+    raise typer.Exit(exit_code)
+
+
+@register_subcommand("lab shipper scenarios", see=("lab shipper test",), name="scenarios")
+def list_scenarios() -> None:
+    """List the scenarios of a shipper test.
+
+    Each is a way to lose log lines. `lab shipper test` takes their names with `--scenario` and `--accept`.
+    """
+    width = max(len(scenario.name) for scenario in SCENARIOS)
+    terminal().line(
+        f"{'SCENARIO':<{width}}  SECONDS  QUICK  WHAT HAPPENS",
+        *(f"{one.name:<{width}}  {one.duration_s:>7g}  {'yes' if one.quick else '':<5}  {one.title}." for one in SCENARIOS),
+    )

@@ -1,0 +1,44 @@
+"""Stands for the pods that write the lines of a shipper test, so that they are removed like a fault, whatever happens to the test."""
+
+from typing import Literal
+
+from lab.core.cluster import Cluster
+from lab.faults.churn_pods import KUBECTL
+from lab.faults.fault import Fault
+
+WRITER_NAME = "line-writer"
+"""The pods and their ConfigMap have this name as a label."""
+ORDERS_FOLDER = "/run/lab-line-writers"
+"""Each app node has this folder, with a file for each pod that tells it what to write."""
+KUBECTL_TIMEOUT_S = 25.0
+_OBJECTS = f"pods,configmaps --selector app.kubernetes.io/name={WRITER_NAME}"
+
+
+class LineWriters(Fault):
+    """Allow the test to create writers. Healing silences and deletes all of them."""
+
+    fault: Literal["line-writers"]
+    target = "workload"
+    title = "Pods write lines"
+    only_on_kind = "it acts as the cluster's administrator"
+
+    @property
+    def blast_radius(self) -> str:
+        return "a few pods on each app node, and their logs"
+
+    def inject(self, cluster: Cluster) -> None:
+        for node in cluster.app_nodes:
+            cluster.nodes.shell(node, f"mkdir -p {ORDERS_FOLDER}")
+
+    def heal(self, cluster: Cluster) -> None:
+        cluster.nodes.shell(cluster.control, f"{KUBECTL} delete {_OBJECTS} --wait=false", timeout_s=KUBECTL_TIMEOUT_S)
+        for node in cluster.app_nodes:
+            cluster.nodes.shell(node, f"rm -rf {ORDERS_FOLDER}")
+
+    def is_active(self, cluster: Cluster) -> bool:
+        if any(cluster.nodes.run(node, ["test", "-d", ORDERS_FOLDER]).code == 0 for node in cluster.app_nodes):
+            return True
+        return bool(cluster.nodes.shell(cluster.control, f"{KUBECTL} get {_OBJECTS} --output=name", timeout_s=KUBECTL_TIMEOUT_S))
+
+    def has_effect(self, cluster: Cluster) -> bool:
+        return self.is_active(cluster)

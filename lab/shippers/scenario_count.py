@@ -1,0 +1,115 @@
+"""Counts the lines of one scenario and one shipper, and decides how long to wait for late ones."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from lab.shippers.arrivals import LineArrivals
+from lab.shippers.filtering import Baseline
+from lab.shippers.results import Count
+from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
+
+QUIET_S = 10.0
+"""Lines are still coming if one has arrived within this time, plus the shipper's flush interval."""
+STUCK_S = 45.0
+"""A shipper that sends nothing for this long, plus its flush interval, is stuck. This is the Collector's longest pause between retries."""
+
+
+@dataclass(slots=True)
+class ScenarioCount:
+    """Follows what arrives from one shipper in one scenario. Call `update` after each poll of the topics.
+
+    Args:
+        arrivals: the shipper's lines.
+        pods: the scenario's pods. Only the first one is not deleted, and its heartbeats show whether the shipper still sends.
+        oversized: the numbers of the first pod's lines that Kafka cannot take.
+        flush_s: the longest time for which the shipper's config holds a line back.
+    """
+
+    arrivals: LineArrivals
+    pods: Sequence[str]
+    oversized: Collection[int] = ()
+    flush_s: float = 0.0
+    _written: dict[str, int] = field(default_factory=dict)
+    _last_heartbeat: int = 0
+    _heartbeats: int = 0
+    _lines: int = 0
+    _line_arrived_s: float = 0.0
+    _anything_arrived_s: float = 0.0
+
+    @property
+    def written(self) -> int:
+        """Return the lines that the pods have written."""
+        return sum(self._written.values())
+
+    @property
+    def arrived(self) -> int:
+        """Return the distinct lines that have arrived."""
+        return sum(self.arrivals.distinct[pod] for pod in self.pods)
+
+    @property
+    def has_caught_up(self) -> bool:
+        """Return whether a heartbeat has arrived that was written after all counted lines."""
+        return self.arrivals.highest_number(self._heartbeat) > self._last_heartbeat
+
+    @property
+    def _heartbeat(self) -> str:
+        return self.pods[0] + HEARTBEAT_SUFFIX
+
+    def update(self, tallies: Mapping[str, int], now_s: float) -> None:
+        """Note what has been written and what has arrived by now."""
+        if (written := {pod: tallies.get(pod, 0) for pod in self.pods}) != self._written:
+            self._written, self._last_heartbeat = written, tallies.get(self._heartbeat, 0)
+        lines, heartbeats = self.arrived, self.arrivals.distinct[self._heartbeat]
+        if lines > self._lines:
+            self._line_arrived_s = now_s
+        if lines > self._lines or heartbeats > self._heartbeats:
+            self._anything_arrived_s = now_s
+        self._lines, self._heartbeats = lines, heartbeats
+
+    def begin_wait(self, tallies: Mapping[str, int], now_s: float) -> None:
+        """Note that the scenario and its fault are over. Silence counts from now, and only a later heartbeat shows a recovery."""
+        self._last_heartbeat = tallies.get(self._heartbeat, 0)
+        self._anything_arrived_s = now_s
+
+    def baseline(self) -> Baseline:
+        """Return what the shipper has left out in this scenario, once it has caught up."""
+        return Baseline(self.written, max(0, self.written - self.arrived)) if self.has_caught_up else Baseline()
+
+    def count(self, baseline: Baseline, now_s: float, wait_s: float) -> Count:
+        """Return the count as it stands. `baseline` is what the config drops on purpose, and `wait_s` the planned wait for late lines."""
+        first = self.pods[0]
+        whole = cut = absent = excused = 0
+        for pod, written in self._written.items():
+            seen, cut_lines = self.arrivals.seen.get(pod, bytearray(b"\1")), self.arrivals.cut[pod]
+            too_large = {number for number in self.oversized if pod == first and number <= written}
+            arrived = seen.count(1, 1, written + 1)
+            cut_here = {number for number in cut_lines if number <= written}
+            absent_too_large = sum(seen[number : number + 1] != b"\1" for number in too_large)
+            whole += arrived - len(cut_here)
+            cut += len(cut_here - too_large)
+            absent += written - arrived - absent_too_large
+            excused += absent_too_large + len(cut_here & too_large)
+        stuck = now_s - self._anything_arrived_s >= min(wait_s, STUCK_S + self.flush_s)
+        filtered = baseline.filtered(self.written, absent)
+        never_arrived = min(absent - filtered, round(self._unpassed_lines() * (1 - filtered / max(1, self.written))))
+        missing = absent - filtered + cut
+        is_coming = now_s - self._line_arrived_s < QUIET_S + self.flush_s
+        return Count(
+            written=self.written,
+            whole=whole,
+            cut=cut,
+            filtered=filtered,
+            lost=absent - filtered - never_arrived,
+            never_arrived=never_arrived,
+            excused=excused,
+            duplicates=sum(self.arrivals.repeated[pod] for pod in self.pods),
+            stuck=stuck,
+            still_arriving=not stuck and (not self.has_caught_up or (missing > 0 and is_coming)),
+        )
+
+    def _unpassed_lines(self) -> int:
+        """Return the lines of the remaining pod after the last one that arrived, unless a later heartbeat shows that they were skipped."""
+        if self.has_caught_up:
+            return 0
+        written, highest = self._written.get(self.pods[0], 0), self.arrivals.highest_number(self.pods[0])
+        return max(0, written - highest) - sum(highest < number <= written for number in self.oversized)

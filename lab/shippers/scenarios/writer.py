@@ -1,0 +1,77 @@
+"""Writes numbered log lines to stdout, in a pod of a shipper test. It runs on the workload's image and needs only the standard library.
+
+The lab controls it through a JSON file on the node (`lab.shippers.testbed.Order`). Besides the counted lines it writes heartbeats, which
+have their own numbers and show whether the shipper still sends. Each of the two has a tally (`lab.shippers.tally`).
+"""
+
+# ruff: noqa: PTH123  # pathlib costs as much to import as the rest of this program.
+
+import json
+import mmap
+import os
+import signal
+import sys
+import time
+from typing import Any
+
+HEARTBEAT_SUFFIX = ".heartbeat"
+INTERVAL_S = 0.2
+FIRST_HEARTBEATS = 10
+"""Filebeat ignores a file until it has 1,024 bytes."""
+TEXT = "served from memory with the upstreams catalog and cart and price in less time than the budget allows for this page."
+_LETTERS = bytes(b"abcdefghijklmnopqrstuvwxyz"[byte % 26] for byte in range(256))
+
+
+class Stream:
+    """Writes the lines with one name, and counts them in a tally."""
+
+    def __init__(self, name: str, folder: str) -> None:
+        self._name = name
+        self._due = 0.0
+        file = os.open(f"{folder}/{name}", os.O_RDWR | os.O_CREAT, 0o644)
+        os.ftruncate(file, 64)
+        self._tally = memoryview(mmap.mmap(file, 64)).cast("Q")
+
+    def write(self, lines: float, order: dict[str, Any]) -> None:
+        """Write this many lines. A fraction is carried over to the next call."""
+        self._due += lines
+        first = self._tally[0] + 1
+        last = min(first + int(self._due) - 1, order.get("lines_max") or sys.maxsize)
+        self._due %= 1
+        sizes = order.get("sizes") or {}
+        sys.stdout.write("".join(self._line(number, sizes.get(str(number))) for number in range(first, last + 1)))
+        sys.stdout.flush()
+        self._tally[0] = max(last, first - 1)
+
+    def _line(self, number: int, size: int | None) -> str:
+        # A long line is random, because Kafka's limit applies after compression.
+        text = os.urandom(size - 1).translate(_LETTERS).decode() + "." if size else TEXT
+        return f'{{"level": "info", "seq": {number}, "message": "line:{self._name}:{number}:{len(text)}:{text}"}}\n'
+
+
+def read_order(path: str) -> dict[str, Any]:
+    """Return the current order. Without one, nothing is written."""
+    try:
+        with open(path, encoding="utf-8") as file:
+            return dict(json.load(file))
+    except (OSError, ValueError):
+        return {}
+
+
+def main(pod: str, orders: str, tallies: str) -> None:
+    """Write until SIGTERM, which takes effect between two writes so that the tally is exact."""
+    stopped: list[int] = []
+    signal.signal(signal.SIGTERM, lambda number, _: stopped.append(number))
+    counted, heartbeats = Stream(pod, tallies), Stream(pod + HEARTBEAT_SUFFIX, tallies)
+    heartbeats.write(FIRST_HEARTBEATS, {})
+    last_s = time.monotonic() - INTERVAL_S
+    while not stopped:
+        order, now_s = read_order(f"{orders}/{pod}"), time.monotonic()
+        elapsed_s, last_s = now_s - last_s, now_s
+        counted.write(order.get("lines_per_s", 0) * elapsed_s, order)
+        heartbeats.write(order.get("heartbeats_per_s", 0) * elapsed_s, {})
+        time.sleep(INTERVAL_S)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

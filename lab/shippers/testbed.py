@@ -1,0 +1,269 @@
+"""Acts on the cluster for the scenarios of a shipper test: it runs the pods that write lines, and restarts and observes the shippers."""
+
+import contextlib
+import json
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from importlib import resources
+
+from tenacity import retry, retry_if_exception_type, stop_after_attempt
+
+from lab.adapters.kafka_topic import FETCH_TIMEOUT_S, TopicReader
+from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, PODS, Kube, Object
+from lab.core.cluster import Cluster
+from lab.core.errors import Aborted, LabError, Unavailable
+from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
+from lab.shippers import containers, host_paths
+from lab.shippers.arrivals import TopicFollower
+from lab.shippers.deployment import OWNER_LABEL, Deployment
+from lab.shippers.metrics import metrics_path, parse_metrics
+from lab.shippers.no_lines import nothing_delivered_error
+from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, Shipper
+from lab.shippers.tally import parse_tallies
+
+PODS_CACHE_S = 1.0
+"""Scenarios ask for the shippers' pods twice a second, and each list costs the API server CPU."""
+SCRAPE_TIMEOUT_S = 2.0
+SHELL_TIMEOUT_S = 30.0
+"""A short script takes 0.1 s in an idle node, and many seconds on a saturated machine."""
+_TALLY_FOLDER = "/var/lib/cascade-lab/tally"
+_SCRIPT_FOLDER = "/etc/line-writer"
+_retried = retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """Tells a writer what to write. `sizes` has the bytes of single lines by their number, and a `lines_max` of 0 is no limit."""
+
+    lines_per_s: float = 0.0
+    heartbeats_per_s: float = 0.0
+    sizes: Mapping[int, int] = field(default_factory=dict)
+    lines_max: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ShipperPod:
+    """Describes a shipper's pod and its container. `container_id` is empty until the container has started once."""
+
+    name: str
+    uid: str
+    container_id: str = ""
+    ready: bool = False
+    restarts: int = 0
+    last_exit_code: int | None = None
+    oom_killed: bool = False
+    grace_s: int = 30
+
+
+class Testbed:
+    """Holds the connections of a shipper test. Its methods raise `LabError` if the cluster does not answer.
+
+    Attributes:
+        deployments: the installed shippers, by name.
+        topics: counts what arrives from each of them.
+    """
+
+    __test__ = False  # pytest collects classes by this name.
+
+    def __init__(self, cluster: Cluster, kube: Kube, reader: TopicReader, deployments: Sequence[Deployment]) -> None:
+        self.deployments = {deployment.name: deployment for deployment in deployments}
+        patterns = {deployment.name: deployment.topics for deployment in deployments}
+        self.topics = TopicFollower([Shipper(name) for name in patterns], reader, cluster.clock, patterns, sized=True)
+        self._cluster = cluster
+        self._kube = kube
+        self._reader = reader
+        self._pods: dict[str, tuple[float, list[Object]]] = {}
+
+    # These methods concern the pods that write lines.
+
+    def install_writer_script(self) -> None:
+        """Store the writers' program in a ConfigMap, and delete the tallies of earlier pods."""
+        self._cluster.nodes.delete_counters()
+        script = resources.files("lab.shippers.scenarios").joinpath("writer.py").read_text(encoding="utf-8")
+        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata(WRITER_NAME), "data": {"writer.py": script}}
+        self._kube.create(f"{NAMESPACES}/{NAMESPACE}/configmaps", config_map)
+
+    def create_writer(self, node: str, pod: str) -> None:
+        """Create a pod that writes what `order` tells it."""
+        self._kube.create(PODS, _writer_pod(node, pod))
+
+    @_retried
+    def order(self, node: str, pod: str, order: Order) -> None:
+        """Tell a pod what to write from now on."""
+        self._cluster.nodes.write(node, f"{ORDERS_FOLDER}/{pod}", json.dumps(asdict(order)))
+
+    @_retried
+    def delete_writer(self, pod: str) -> None:
+        """Delete a pod, if it exists. The kubelet then removes its logs."""
+        self._kube.delete(f"{PODS}/{pod}")
+
+    @_retried
+    def written(self) -> dict[str, int]:
+        """Return the lines that each pod has written, and its heartbeats under their own name."""
+        return {name: tally.written_lines for name, tally in parse_tallies(self._cluster.nodes.read_counter_files()).items()}
+
+    def log_files(self, node: str, pod: str) -> list[str]:
+        """Return the names of a pod's log files."""
+        return self._shell(node, f"ls {_log_folder(pod)} 2>/dev/null || true").split()
+
+    def count_partial_lines(self, node: str, pod: str) -> int:
+        """Return how many entries in a pod's log are pieces of a line that continues in the next entry."""
+        return int(self._shell(node, f"cat {_log_folder(pod)}/*.log | grep -c '^[^ ]* stdout P ' || true"))
+
+    def remove_logs(self, node: str, pods: Sequence[str]) -> None:
+        """Remove the logs of deleted pods at once, so that no later shipper reads them."""
+        self._shell(node, "rm -f " + " ".join(f"{_log_folder(pod)}/*" for pod in pods))
+
+    # These methods concern the shippers.
+
+    def shipper_pods(self, node: str) -> dict[str, list[ShipperPod]]:
+        """Return the pods of each shipper on a node, oldest first. There are two or none during an update."""
+        now_s = self._cluster.clock.now_s()
+        if node not in self._pods or now_s - self._pods[node][0] >= PODS_CACHE_S:
+            self._pods[node] = now_s, self._list_pods(node)
+        return {
+            name: [_shipper_pod(pod, deployment.workload.container) for pod in self._pods[node][1] if _belongs_to(pod, deployment)]
+            for name, deployment in self.deployments.items()
+        }
+
+    def shippers_are_ready(self, node: str) -> bool:
+        """Return whether each shipper has one pod on the node, which is ready."""
+        return all(len(pods) == 1 and pods[0].ready for pods in self.shipper_pods(node).values())
+
+    def surges(self, name: str) -> bool:
+        """Return whether an update starts the shipper's new pod before it ends the old one."""
+        workload = self.deployments[name].workload
+        spec = next(
+            item["spec"]
+            for item in self.deployments[name].objects
+            if (item["kind"], item["metadata"]["name"]) == (workload.kind, workload.name)
+        )
+        strategy = spec.get("updateStrategy") or {}
+        return strategy.get("type") != "OnDelete" and (strategy.get("rollingUpdate") or {}).get("maxSurge") not in (None, 0, "0%")
+
+    @_retried
+    def update_shipper(self, name: str, pod: ShipperPod) -> None:
+        """Start the update of one pod. Without a surge, an update deletes the pod; with one, the controller replaces an outdated pod."""
+        if self.surges(name):
+            outdated = {"controller-revision-hash": "outdated", "pod-template-generation": None}
+            self._kube.merge(self._pod_path(name, pod), {"metadata": {"labels": outdated}})
+        else:
+            self._kube.delete(self._pod_path(name, pod))
+
+    def kill_shippers(self, node: str) -> None:
+        """Send SIGKILL to the processes of all shippers on a node."""
+        self._cluster.nodes.kill_shippers([node])
+
+    def discard_shippers(self, node: str) -> set[str]:
+        """End the shippers' pods on a node at once, delete what they have stored there, and return the uids of these pods."""
+        old = [(name, pod) for name, pods in self.shipper_pods(node).items() for pod in pods]
+        for name, pod in old:
+            self._kube.delete(self._pod_path(name, pod))
+        self.kill_shippers(node)
+        host_paths.empty_host_paths(self._cluster.nodes, node)
+        return {pod.uid for _, pod in old}
+
+    def scrape(self, name: str, node: str, pod: ShipperPod) -> dict[str, float]:
+        """Return a shipper's own metrics, or nothing if it has none or does not answer."""
+        deployment = self.deployments[name]
+        port, path = deployment.metrics_port, metrics_path(deployment.program)
+        if port is None or path is None or not pod.container_id:
+            return {}
+        with contextlib.suppress(LabError):
+            text = self._kube.text(f"{self._pod_path(name, pod)}:{port}/proxy{path}", timeout_s=SCRAPE_TIMEOUT_S)
+            return parse_metrics(deployment.program, text)
+        # Filebeat and the Collector listen only on the pod's loopback address by default.
+        process = f"$(grep -ls {shlex.quote(pod.container_id)} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)"
+        curl = f"curl --silent --noproxy '*' --max-time {SCRAPE_TIMEOUT_S:g} {shlex.quote(f'http://localhost:{port}{path}')}"
+        with contextlib.suppress(LabError):
+            return parse_metrics(deployment.program, self._cluster.nodes.shell(node, f"nsenter --net=/proc/{process}/ns/net {curl}"))
+        return {}
+
+    def log_tail(self, name: str, pod: ShipperPod) -> str:
+        """Return the end of the log of a shipper's pod, without secrets."""
+        return containers.pod_log_tail(self._kube, self.deployments[name], pod.name)
+
+    def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
+        """Return the error for a shipper from which no line has arrived."""
+        return nothing_delivered_error(self._kube, self.deployments[name], self.topics.arrivals[name], waited_s)
+
+    # These methods concern Kafka.
+
+    @_retried
+    def topic_ids(self) -> dict[str, str]:
+        """Return the id of each of the shippers' topics that exists."""
+        return {partition.topic: partition.topic_id for _, partition in self.topics.partitions()}
+
+    def delete_topics(self, names: Sequence[str]) -> None:
+        """Delete these topics."""
+        self._reader.delete_topics(names)
+
+    @_retried
+    def create_topics(self, names: Sequence[str]) -> None:
+        """Create these topics, unless a shipper has already made Kafka do so."""
+        self._reader.create_topics(names, FETCH_TIMEOUT_S)
+
+    @_retried
+    def _list_pods(self, node: str) -> list[Object]:
+        pods = self._kube.get("/api/v1/pods", {"labelSelector": OWNER_LABEL, "fieldSelector": f"spec.nodeName={node}"})["items"]
+        return sorted(pods, key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
+
+    def _pod_path(self, name: str, pod: ShipperPod) -> str:
+        return f"{NAMESPACES}/{self.deployments[name].workload.namespace}/pods/{pod.name}"
+
+    @_retried
+    def _shell(self, node: str, script: str) -> str:
+        return self._cluster.nodes.shell(node, script, timeout_s=SHELL_TIMEOUT_S)
+
+
+def _belongs_to(pod: Object, deployment: Deployment) -> bool:
+    labels = pod["metadata"]["labels"]
+    return bool(labels[OWNER_LABEL] == deployment.name and deployment.workload.selector.items() <= labels.items())
+
+
+def _shipper_pod(pod: Object, container: str) -> ShipperPod:
+    status = next((status for status in pod.get("status", {}).get("containerStatuses", ()) if status["name"] == container), {})
+    last_exit = status.get("lastState", {}).get("terminated") or {}
+    return ShipperPod(
+        name=pod["metadata"]["name"],
+        uid=pod["metadata"]["uid"],
+        container_id=status.get("containerID", "").rpartition("//")[2],
+        ready=bool(status.get("ready")) and "deletionTimestamp" not in pod["metadata"],
+        restarts=status.get("restartCount", 0),
+        last_exit_code=last_exit.get("exitCode"),
+        oom_killed=last_exit.get("reason") == "OOMKilled",
+        grace_s=pod["spec"].get("terminationGracePeriodSeconds", 30),
+    )
+
+
+def _log_folder(pod: str) -> str:
+    return f"/var/log/pods/{NAMESPACE}_{pod}_*/app"
+
+
+def _metadata(name: str) -> Object:
+    return {"name": name, "labels": {NAME_LABEL: WRITER_NAME, "app.kubernetes.io/part-of": "cascade-lab"}}
+
+
+def _writer_pod(node: str, pod: str) -> Object:
+    """Return a pod whose log has the same path as that of a workload pod."""
+    folders = {"orders": ORDERS_FOLDER, "tally": _TALLY_FOLDER}
+    container = {
+        "name": "app",
+        "image": SHIPPERS[DEFAULT_SHIPPER].image,
+        "imagePullPolicy": "Never",
+        "command": ["python3", "-S", f"{_SCRIPT_FOLDER}/writer.py", pod, ORDERS_FOLDER, _TALLY_FOLDER],
+        "resources": {"requests": {"cpu": "20m", "memory": "16Mi"}},
+        "volumeMounts": [{"name": name, "mountPath": path} for name, path in {**folders, "script": _SCRIPT_FOLDER}.items()],
+    }
+    volumes = [{"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}} for name, path in folders.items()]
+    spec = {
+        "nodeName": node,
+        "restartPolicy": "Never",
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "terminationGracePeriodSeconds": 5,
+        "containers": [container],
+        "volumes": [*volumes, {"name": "script", "configMap": {"name": WRITER_NAME}}],
+    }
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": _metadata(pod), "spec": spec}
