@@ -134,5 +134,6 @@ def _planned_shipper(deployment: Deployment, source: str) -> PlannedShipper:
         filters=deployment.filters,
         substitutions=deployment.substitutions,
         left_out=deployment.left_out,
+        warnings=deployment.warnings,
         **describe_config(deployment),
     )

@@ -4,7 +4,8 @@ The lab controls it through a JSON file on the node (`lab.shippers.testbed.Order
 have their own numbers and show whether the shipper still sends. Each of the two has a tally (`lab.shippers.tally`).
 """
 
-# ruff: noqa: PTH123  # pathlib costs as much to import as the rest of this program.
+# pathlib costs as much to import as the rest of this program, and the pod has no Clock.
+# ruff: noqa: PTH123, TID251
 
 import json
 import mmap

@@ -1,0 +1,168 @@
+"""Fakes the cluster of a shipper test: pods that follow their orders, shippers with simple habits, and a topic for each shipper."""
+
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
+
+from lab.adapters.kafka_topic import Partition
+from lab.core.errors import Aborted
+from lab.shippers.arrivals import TopicFollower
+from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
+from lab.shippers.table import Shipper
+from lab.shippers.testbed import Order, ShipperPod
+from tests.topics import batch
+
+
+@dataclass
+class Habits:
+    """Describes a shipper. By default it delivers every line as soon as Kafka takes it.
+
+    Args:
+        timeout_s: it drops a line that has waited this long.
+        late_s: it sends the lines of an outage this long after Kafka's return, and new ones at once.
+        lines_per_s: it sends no more than this from one node.
+        hangs_after_outage: a process that has seen Kafka away never sends again.
+        queue_in_memory: a restart loses what it holds.
+        line_bytes_max: it cuts longer lines.
+        keeps: it keeps only the lines whose number passes this test.
+    """
+
+    timeout_s: float = 1e9
+    late_s: float = 0.0
+    lines_per_s: float = 1e9
+    hangs_after_outage: bool = False
+    queue_in_memory: bool = False
+    line_bytes_max: int = 1_000_000
+    keeps: object = lambda number: True
+    filters: tuple = ()
+    flush_s: float = 0.0
+
+
+@dataclass
+class Process:
+    pod: ShipperPod
+    queue: list = field(default_factory=list)
+    hangs: bool = False
+
+
+class FakeTestbed:
+    def __init__(self, cluster, habits):
+        self.cluster, self.clock, self.habits = cluster, cluster.clock, habits
+        self.deployments = {
+            name: SimpleNamespace(filters=one.filters, flush_s=one.flush_s, discovery_s=0.0) for name, one in habits.items()
+        }
+        self.topics = TopicFollower([Shipper(name, topic=name) for name in habits], self, self.clock, sized=True)
+        self.log = {name: [] for name in habits}
+        self.ids = dict.fromkeys(habits, "old")
+        self.writers, self.orders, self.counts, self.due = {}, {}, Counter(), defaultdict(float)
+        self.processes = {
+            (name, node): Process(ShipperPod(name, f"{name}-{node}", "id", True)) for name in habits for node in cluster.app_nodes
+        }
+        self.discarded = []
+        self.stepped_s, self.away_s = self.clock.now_s(), -1e9
+
+    def written(self):
+        now_s = self.clock.now_s()
+        elapsed_s, self.stepped_s = now_s - self.stepped_s, now_s
+        for pod, node in self.writers.items():
+            order = self.orders.get(pod, Order())
+            self._write(node, pod, order.lines_per_s * elapsed_s, order)
+            self._write(node, pod + HEARTBEAT_SUFFIX, order.heartbeats_per_s * elapsed_s, Order())
+        is_away = not self.cluster.broker_answers(0)
+        self.away_s = now_s if is_away else self.away_s
+        for (name, _), process in self.processes.items():
+            habits = self.habits[name]
+            process.hangs |= is_away and habits.hangs_after_outage
+            if not is_away and not process.hangs and now_s % max(habits.flush_s, 1e-9) < max(elapsed_s, 1e-9):
+                self._ship(name, process, habits, int(habits.lines_per_s * elapsed_s))
+        return dict(self.counts)
+
+    def _write(self, node, stream, lines, order):
+        self.due[stream] += lines
+        first = self.counts[stream] + 1
+        self.counts[stream] = min(int(self.due[stream]), order.lines_max or 10**9)
+        for name, habits in self.habits.items():
+            numbers = filter(habits.keeps, range(first, self.counts[stream] + 1))
+            self.processes[name, node].queue += [(self.clock.now_s(), stream, number, order.sizes.get(number, 2)) for number in numbers]
+
+    def _ship(self, name, process, habits, lines_max):
+        now_s = self.clock.now_s()
+        waiting = [line for line in process.queue if now_s - line[0] < habits.timeout_s]
+        held = sum(line[0] <= self.away_s for line in waiting) if now_s < self.away_s + habits.late_s else 0
+        sent, process.queue = waiting[held : held + lines_max], waiting[:held] + waiting[held + lines_max :]
+        texts = [f"line:{pod}:{number}:2:{'a.' if size <= habits.line_bytes_max else 'a'}" for _, pod, number, size in sent]
+        if texts:
+            self.log[name].append("\n".join(texts).encode())
+
+    def partitions(self):
+        return [Partition(name, 0, topic_id) for name, topic_id in self.ids.items()]
+
+    def fetch(self, partition, offset):
+        records = self.log[partition.topic]
+        return batch(records[offset:], offset) if records[offset:] else b"", len(records)
+
+    def install_writer_script(self):
+        pass
+
+    def create_writer(self, node, pod):
+        self.writers[pod] = node
+
+    def order(self, node, pod, order):
+        self.orders[pod] = order
+
+    def delete_writer(self, pod):
+        self.writers.pop(pod, None)
+
+    def log_files(self, node, pod):
+        return ["0.log", f"0.log.{self.clock.now_s() // 20}"] if pod in self.writers else []
+
+    def count_partial_lines(self, node, pod):
+        return sum(size // 16384 for size in self.orders[pod].sizes.values())
+
+    def remove_logs(self, node, pods):
+        pass
+
+    def shipper_pods(self, node):
+        return {name: [self.processes[name, node].pod] for name in self.habits}
+
+    def shippers_are_ready(self, node):
+        return True
+
+    def surges(self, name):
+        return False
+
+    def update_shipper(self, name, pod):
+        node = next(node for (_, node), process in self.processes.items() if process.pod == pod)
+        self._restart(name, node, uid=pod.uid + "+")
+
+    def kill_shippers(self, node):
+        for name in self.habits:
+            self._restart(name, node, restarts=1, last_exit_code=137)
+
+    def discard_shippers(self, node):
+        self.discarded.append(node)
+        old = {name: pods[0] for name, pods in self.shipper_pods(node).items()}
+        self.processes |= {(name, node): Process(replace(pod, uid=pod.uid + "+")) for name, pod in old.items()}
+        return {pod.uid for pod in old.values()}
+
+    def _restart(self, name, node, **changes):
+        old = self.processes[name, node]
+        self.processes[name, node] = Process(replace(old.pod, **changes), [] if self.habits[name].queue_in_memory else old.queue)
+
+    def scrape(self, name, node, pod):
+        return {"dropped_total": 0.0}
+
+    def log_tail(self, name, pod):
+        return f"the log of {pod.uid}"
+
+    def nothing_delivered_error(self, name, waited_s):
+        return Aborted(f"get log lines from the shipper {name}")
+
+    def topic_ids(self):
+        return dict(self.ids)
+
+    def delete_topics(self, names):
+        self.ids, self.log = {}, {name: [] for name in self.habits}
+
+    def create_topics(self, names):
+        self.ids = dict.fromkeys(names, "new")
