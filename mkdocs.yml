@@ -74,6 +74,7 @@ nav:
       - reference/existing-cluster.md
       - reference/files.md
       - reference/exports.md
+      - reference/scenarios.md
       - reference/shipper-options.md
       - reference/parts.md
       - reference/gossip.md
