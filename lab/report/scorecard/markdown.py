@@ -58,7 +58,7 @@ def _admitted_cell(shipper: ShipperVerdict) -> str:
 
 def _detail_lines(shipper: ShipperVerdict) -> Iterator[str]:
     for verdict in shipper.scenarios:
-        if verdict.outcome != "passed" or verdict.notes:
+        if verdict.count and (verdict.outcome != "passed" or verdict.notes):
             yield f"- **{escape(verdict.scenario)}** ({verdict.outcome}): {escape(' '.join(explain(verdict)))}"
     for advice in shipper.advice:  # The lab wrote the advice, and its code spans are Markdown.
         yield from ("", f"**For {escape(join_with_and(advice.scenarios))}:** {advice.cause} {advice.instruction} {advice.note}".rstrip())

@@ -54,7 +54,7 @@
   note: A log that exists for less than a second can still be missed.
 
 - name: join-long-lines
-  scenarios: [long-lines, oversized-line]
+  scenarios: [long-lines]
   cause: The runtime splits a line every 16 KB, and only the `cri` parser joins the pieces.
   config: |
     pipeline:
@@ -62,3 +62,13 @@
         - name: tail
           multiline.parser: docker, cri
           skip_long_lines: on
+
+- name: let-the-broker-refuse
+  scenarios: [oversized-line]
+  cause: When librdkafka refuses a line as too large, Fluent Bit drops the rest of that line's chunk.
+  config: |
+    pipeline:
+      outputs:
+        - name: kafka
+          rdkafka.message.max.bytes: 50000000
+  note: The broker then refuses only that line, and no metric counts it.

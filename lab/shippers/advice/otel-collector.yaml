@@ -30,7 +30,8 @@
           block_on_overflow: true
           queue_size: 100000
     service:
-      extensions: [file_storage]
+      extensions:
+        - file_storage
   values: |
     command:
       extraArgs: [--feature-gates=stanza.synchronousLogEmitter]

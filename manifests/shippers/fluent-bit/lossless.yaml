@@ -1,20 +1,32 @@
-# This config survives an outage of Kafka. A kill still loses the lines that librdkafka holds in memory.
+# This config buffers on disk and never gives a line up. Fluent Bit counts a line as sent once librdkafka has it, so a stored offset
+# (`db`) would skip the lines that a restart finds in memory. Without one, every restart sends the current files again.
 service:
   storage.path: ${STATE_DIR}/buffer
+  storage.max_chunks_up: 32
+  scheduler.base: 1
+  scheduler.cap: 10
+  http_server: on
+  # The usual port stays free for another Fluent Bit in the same pod.
+  http_port: 12020
 pipeline:
   inputs:
     - name: tail
       path: ${LOG_FILE}
       read_from_head: true
       refresh_interval: 1
-      db: ${STATE_DIR}/tail.db
-      storage.type: filesystem
       rotate_wait: 60
+      multiline.parser: docker, cri
+      skip_long_lines: on
+      storage.type: filesystem
   outputs:
     - name: kafka
       match: "*"
       brokers: ${KAFKA}
       topics: ${KAFKA_TOPIC}
       retry_limit: no_limits
-      # By default, librdkafka drops a line after 300 s, and Fluent Bit does not send it again.
+      queue_full_retries: 0
       rdkafka.message.timeout.ms: 0
+      # If the client refuses a line, Fluent Bit drops the rest of its chunk. If the broker does, only that line is lost.
+      rdkafka.message.max.bytes: 50000000
+      # A restart can still lose this many lines, if their file has been rotated in the meantime.
+      rdkafka.queue.buffering.max.messages: 10000

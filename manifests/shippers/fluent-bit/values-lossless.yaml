@@ -31,6 +31,7 @@ config:
         Retry_Limit no_limits
         queue_full_retries 0
         rdkafka.message.timeout.ms 0
+        rdkafka.message.max.bytes 50000000
         rdkafka.queue.buffering.max.messages 10000
 extraVolumes:
   - {name: state, hostPath: {path: /var/lib/fluent-bit, type: DirectoryOrCreate}}

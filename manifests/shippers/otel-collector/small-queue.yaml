@@ -1,4 +1,4 @@
-# This config equals lossless.yaml except for its small queue, so the Collector stops reading a few seconds into an outage.
+# This config keeps offsets and a small queue on disk, so the Collector stops reading a few seconds into an outage.
 extensions:
   file_storage: {directory: "${env:STATE_DIR}"}
 receivers:
