@@ -9,7 +9,7 @@ import pytest
 
 from lab.platform.weights import CPU_WEIGHTS
 from tests.cluster import cgroup2
-from tests.cluster.command import CALIBRATION, lab, verdict
+from tests.cluster.command import lab, verdict
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 LAB = f"{sys.executable} -m lab.cli"
@@ -20,7 +20,7 @@ def test_the_cascade_happens_on_cgroup_2(tmp_path, before):
         pytest.skip("mounting control groups takes root")
     assert lab("down").code == 0
     runs = [tmp_path / "run", tmp_path / "again"]  # Only a run with the verdict unknown is repeated.
-    first, second = (f"(rm -f {CALIBRATION}; {LAB} run cascade --out {run})" for run in runs)
+    first, second = (f"{LAB} run cascade --out {run}" for run in runs)
     cascades = f'{first} || (grep -q \'"verdict": "unknown"\' {runs[0]}/verdict.json && {second})'
     try:
         code = cgroup2.run(["sh", "-c", f"{cascades}; code=$?; {LAB} down; exit $code"])
