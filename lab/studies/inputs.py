@@ -14,19 +14,7 @@ PROJECT_FOLDERS = ("manifests", "loadtests")
 
 def input_digests(experiments: Iterable[Experiment], *, simulated: bool) -> dict[str, str]:
     """Return a digest for each input of these experiments, keyed by a name that messages can show."""
-    experiments = list(experiments)
-    return user_file_digests(experiments) | _deployment_digests(experiments) | (_simulator_digests() if simulated else _project_digests())
-
-
-def _deployment_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
-    digests = {}
-    for experiment in {repr(one.workload.deployment): one for one in experiments if one.workload.deployment.path}.values():
-        from lab.backends.shipper_input import deployment_of  # noqa: PLC0415  # It loads the Kubernetes client.
-
-        if deployment := deployment_of(experiment):
-            name = " ".join(["the deployment", experiment.workload.deployment.path, *experiment.workload.deployment.values])
-            digests[name] = digest([digests.get(name, "").encode(), deployment.digest.encode()])
-    return digests
+    return user_file_digests(experiments) | (_simulator_digests() if simulated else _project_digests())
 
 
 def deployment_digests(experiments: Iterable[Experiment], progress: Progress) -> dict[str, str]:

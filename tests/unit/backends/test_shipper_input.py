@@ -7,7 +7,6 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.shippers.containers import shipper_containers
 from lab.shippers.pod_specs import pod_specs
-from lab.studies.inputs import input_digests
 
 CONFIG = """pipeline:
   inputs:
@@ -49,15 +48,6 @@ def test_no_password_is_stored_with_a_run(config):
     with pytest.raises(Refused, match="its value is a secret") as refusal:
         shipper_input.deployment_of(experiment)
     assert "planted" not in str(refusal.value)
-
-
-def test_a_study_notices_an_edited_deployment(config):
-    experiments = [load_experiment("cascade", [f"workload.deployment={config}"])]
-    before = input_digests(experiments, simulated=False)
-    config.write_text(CONFIG.replace("tail.db", "other.db"))
-    assert [name for name, digest in input_digests(experiments, simulated=False).items() if digest != before[name]] == [
-        f"the deployment {config}"
-    ]
 
 
 @pytest.mark.parametrize(
