@@ -12,7 +12,7 @@ from lab.core.image_names import split_image_name, with_default_tag
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import containers, pull, shippers, target
-from lab.images.auto import REGISTRY_TIMEOUT_S
+from lab.images.auto import REGISTRY_LONG_TIMEOUT_S, REGISTRY_TIMEOUT_S
 from lab.images.components import missing_components
 from lab.images.parts import read_json
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image, image_of_part
@@ -57,7 +57,7 @@ def require_obtainable(images: Iterable[str], components: Collection[str] = ()) 
     Raises:
         Refused: an image cannot be had, or only as a build that lacks one of the components.
     """
-    sources = _find_sources(images)
+    sources = _find_sources(images, has_engine=ping(address().unencrypted_host) in ("answers", "silent"))
     for image, source in sources.items():
         if source.built and (missing := missing_components(source.built.part, components)):
             makers = image if source.way == "stand-in" else source.built.pulled_from
@@ -77,19 +77,18 @@ def ensure_deployment_images(progress: Progress, images: Iterable[str]) -> dict[
         LabError: a pull or a build failed.
     """
     tags = {}
-    for image, source in _find_sources(images).items():
+    for image, source in _find_sources(images, has_engine=True).items():
         tags[image] = with_default_tag(image) if source.way == "registry" else source.name
         if source.way == "registry":
             with progress.step(f"Pulling {source.name}", pull.PULL_TIMEOUT_S):
                 pull.pull_as(source.name, tags[image])
-        elif source.way in ("lab", "stand-in") and (own := _lab_image(source.name)) in ON_REQUEST_IMAGES and own:
+        elif (own := _lab_image(source.name)) and own in ON_REQUEST_IMAGES:
             shippers.ensure_image(progress, own)
     return tags
 
 
-def _find_sources(images: Iterable[str]) -> dict[str, _Source]:
+def _find_sources(images: Iterable[str], *, has_engine: bool) -> dict[str, _Source]:
     names = list(dict.fromkeys(images))
-    has_engine = ping(address().unencrypted_host, REGISTRY_TIMEOUT_S) == "answers"
     with ThreadPoolExecutor() as pool:
         return dict(zip(names, pool.map(lambda name: _find_source(with_default_tag(name), has_engine=has_engine), names), strict=True))
 
@@ -101,8 +100,10 @@ def _find_source(image: str, *, has_engine: bool) -> _Source:
     local = containers.image_architecture(image) if has_engine else architecture if _is_in_stopped_engine(image) else None
     if local == architecture:
         return _Source("engine", image)
+    # Where a registry has served the lab before, a late answer is more likely than a firewall.
+    timeout_s = REGISTRY_LONG_TIMEOUT_S if pull.pulled_parts() else REGISTRY_TIMEOUT_S
     for name in pull.names_to_pull(image):
-        answer = registries.look_up(name, architecture, REGISTRY_TIMEOUT_S, through_engine=has_engine)
+        answer = registries.look_up(name, architecture, timeout_s, through_engine=has_engine)
         if answer.outcome == "found":
             return _Source("registry", name)
     if answer.outcome == "login" and not has_engine:
@@ -122,7 +123,7 @@ def _find_source(image: str, *, has_engine: bool) -> _Source:
 def _refusal(image: str, here: str, answer: registries.Answer) -> LabError:
     advice = {
         "login": f"docker login {split_image_name(image)[0]}, and check the image's name",
-        "missing": "correct the image's name and tag, or name another image with --image",
+        "missing": "correct the image's name and tag, or name another image with --image; a private image needs docker login",
         "other architecture": "name an image for this architecture with --image",
     }.get(answer.outcome, f"bring it into Docker (docker pull {image}, or docker load), or set {pull.REGISTRY_VARIABLE} to a mirror")
     registry = f"its registry does not answer ({answer.cause})" if answer.outcome == "no answer" else answer.cause
