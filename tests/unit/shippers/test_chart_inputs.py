@@ -15,7 +15,7 @@ from lab.shippers.inputs.detect import chart_reference
 from lab.shippers.load import load_deployment
 from tests.shipper_inputs import PASSWORD, container_of, fluent_bit, kubernetes_object, manifests, write
 
-HELM = shutil.which("helm", path=str(paths.cache() / "bin")) or shutil.which("helm")
+HELM = shutil.which("helm") or next(paths.cache().glob("tools/helm-*/helm"), None)
 needs_helm = pytest.mark.skipif(not HELM, reason="helm is not installed")
 
 _HOOK = kubernetes_object("Job", "migrate", "")
