@@ -117,6 +117,9 @@ def _refuse_to_simulate(experiment: Experiment) -> None:
     Raises:
         Refused: some need containers.
     """
+    if experiment.runbook:
+        what = f"simulate the action {experiment.runbook[0].action}"
+        raise Refused(what, "the simulator has no model of an operator's actions", "run the same command without --world sim")
     unsupported = [setting.path for setting in iter_settings(experiment) if not (setting.traits.simulated or setting.is_default)]
     if any(sidecar_limit_cores(component) is None for component in experiment.components):
         unsupported.append("components")

@@ -34,3 +34,12 @@ def check_steps(steps: Sequence[OperatorAction], links: Collection[int] | None) 
 def is_possible(action: OperatorAction | type[OperatorAction], experiment: BaseModel) -> bool:
     """Return whether the experiment has what the action needs, such as blocking queries to shed."""
     return not action.needs or bool(reduce(getattr, action.needs.split("."), experiment))
+
+
+def describe_trigger(step: OperatorAction, number: int) -> str:
+    """Name the moment from which the step at this place in the runbook waits."""
+    if step.after_link is not None:
+        return f"link {step.after_link} fires"
+    if step.after_end_of:
+        return f"{step.after_end_of} has ended"
+    return f"{step.after_action or 'the previous step'} starts" if number else "the steady phase"

@@ -36,6 +36,11 @@ def _describe_pod_event(event: Event) -> str:
     return f"pod {event['pod']}{place}: {event['change']}{reason}"
 
 
+def _describe_action(event: Event) -> str:
+    detail = event.get("evidence") or event.get("reason")
+    return f"action {event['action']}: {event['change']}{f' ({detail})' if detail else ''}"
+
+
 def _describe_sample(event: Event) -> str:
     target = short_node(str(event["target"]))
     if event["value"] is None:
@@ -48,7 +53,7 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "phase": lambda event: f"phase {event['phase']} {'begins' if event['state'] == 'begin' else 'ends'}",
     "step": lambda event: f"timeline step {event['step']} {'begins' if event['state'] == 'begin' else 'has been carried out'}",
     "fault": "fault {0[fault]} on {0[target]}: {0[change]}".format,
-    "action": "action {0[action]}: {0[change]}".format,
+    "action": _describe_action,
     "recovery": "recovery: {0[state]}".format,
     "sample": _describe_sample,
     "node": lambda event: f"node {short_node(event['node'])} {_READY_CHANGE_TEXTS.get(event['ready'], event['ready'])}",

@@ -17,6 +17,7 @@ from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
+from lab.experiments.runbook import describe_trigger
 from lab.faults.fault import Fault
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
@@ -127,6 +128,9 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
             if isinstance(action, Fault):
                 yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest:"
                 yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
+    for place, planned in enumerate(experiment.runbook):
+        lasting = "at the end of the run" if planned.for_s is None else f"from {planned.for_s:g} s later"
+        yield f"{planned.wait_s:g} s after {describe_trigger(planned, place)}: {planned.action}, which is undone {lasting}"
 
 
 def _load_command(experiment: Experiment, cluster: PlatformCluster, profile: str, duration_s: float) -> str:

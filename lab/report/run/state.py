@@ -20,6 +20,8 @@ P99_WINDOW_S = 60.0
 """A minute has 120 reads, which is enough for a p99."""
 CONSUL_READS_KEPT_MAX = 4000
 """This many reads cover a steady phase of half an hour."""
+STEADY_STEP_S, STEADY_GRACE_S = 60.0, 2.0
+"""Sizing lengthens the steady phase. Once the phase is overdue by the second time, its plan grows by the first."""
 HOLD_STEP_S = 300.0
 """A held run has no planned end, so its time axis grows by this much whenever it is full."""
 TIMED_PHASES = ("steady", "outage", "flood", "recovery")
@@ -103,7 +105,9 @@ class RunState:
         return self.at_s - self.begun.get(self.phase, 0.0)
 
     def planned_s(self, phase: str) -> float | None:
-        """Return the planned length of a phase, or None if it has none. The recovery of a held run is extended in steps."""
+        """Return the planned length of a phase, or None if it has none. A phase whose end is open is extended in steps."""
+        if phase == self.phase == "steady" and (steady_s := self.experiment.get("steady_s")):
+            return float(steady_s + STEADY_STEP_S * max(0, math.ceil((self.phase_elapsed_s - steady_s - STEADY_GRACE_S) / STEADY_STEP_S)))
         if phase == "recovery" and self.experiment.get("hold"):
             return HOLD_STEP_S * (1 + (self.at_s - self.begun.get(phase, self.at_s)) // HOLD_STEP_S)
         return self.experiment.get(f"{phase}_s") if phase in TIMED_PHASES else None
@@ -134,10 +138,11 @@ class RunTracker:
     def __init__(self) -> None:
         self.state = RunState()
         self._reads: deque[Sample] = deque(maxlen=CONSUL_READS_KEPT_MAX)
+        self._sized_at_s = 0.0
         self._opened: Counter[str] = Counter()
         self._lock = threading.Lock()
 
-    def observe(self, event: Event) -> str | None:
+    def observe(self, event: Event) -> str | None:  # noqa: C901  # Each kind of event has a case.
         """Process an event, and return a sentence if the event is worth a line of output."""
         with self._lock:
             state = self.state
@@ -156,13 +161,14 @@ class RunTracker:
                     state.phase, state.begun[event["phase"]] = event["phase"], event.at_s
                     return f"phase {state.phase}" + ("" if (length_s := state.planned_s(state.phase)) is None else f" of {length_s:.0f} s")
                 case "phase" if event["phase"] == "steady":
-                    settled_s = settled_at_s(state.begun.get("steady", 0.0), event.at_s)
+                    settled_s = max(settled_at_s(state.begun.get("steady", 0.0), event.at_s), self._sized_at_s)
                     state.p99_steady_ms = series_percentile(samples_between(self._reads, settled_s, event.at_s), 0.99)
+                case "sizing":
+                    self._sized_at_s = event.at_s
                 case "fault":
                     return self._observe_fault(event["fault"], event["target"], event["change"])
                 case "action" | "recovery":
-                    detail = event.get("evidence") or event.get("reason")
-                    return describe_event(event) + (f" ({detail})" if detail else "")
+                    return describe_event(event)
                 case "end":
                     state.phase, state.begun[event["status"]] = event["status"], event.at_s
                     state.ended = f"{state.phase}: {event['reason']}" if event.get("reason") else state.phase

@@ -68,7 +68,7 @@ def test_an_action_is_refused_where_it_cannot_work():
     steps = runbook_override(load_runbook("add-app-cpu"))
     with pytest.raises(Refused, match=r"needs shape\.capped"):
         load_experiment("cascade", [steps, "shape.capped=false"])
-    with pytest.raises(Refused, match="could not simulate runbook"):
+    with pytest.raises(Refused, match="simulate the action add-app-cpu"):
         refuse_unsupported(load_experiment("cascade", [steps]), "sim")
     with pytest.raises(Refused, match="runbook: actions change the nodes"):
         refuse_unsupported(load_experiment("cascade", [steps]), "kind", existing_cluster=True)

@@ -46,3 +46,15 @@ def test_a_second_shows_its_worst_value_and_no_answer_is_the_slowest() -> None:
     story += [sample(5.2, "members_alive", "pool", value) for value in (50, 41, 50)]
     rows = snapshot_of(story, 6).rows
     assert (rows["p99"], rows["members"]) == ({5: 9.0, 6: 10_000}, {5: 41})
+
+
+def test_a_long_steady_phase_and_a_held_recovery_move_the_planned_end() -> None:
+    steady = [event(0, "run", experiment={**CASCADE, "steady_s": 30, "hold": True}), phase(0, "steady")]
+    assert [snapshot_of(steady, at_s).phase_schedule()[0][1][1] for at_s in (31, 40, 100)] == [30, 90, 150]
+    assert snapshot_of([*steady, phase(200, "recovery")], 510).left_s == 290
+
+
+def test_the_steady_p99_leaves_out_the_time_before_the_last_sizing() -> None:
+    reads = [event(at_s, "sample", series="agent_read_ms", target="agents", value=ms) for at_s, ms in ((30, 900), (70, 2))]
+    story = [RUN, phase(0, "steady"), reads[0], event(60, "sizing"), reads[1], event(90, "phase", phase="steady", state="end")]
+    assert snapshot_of(story, 90).p99_steady_ms == 2

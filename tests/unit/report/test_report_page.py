@@ -263,3 +263,9 @@ def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:
     story = baseline().series("node_cpu_cores", APP_NODES[0], constant(0.1)).during("sidecar_cpu_cores", APP_NODES[0], (99, 100), 0.26, 0)
     loggers = next(panel for panel in build_panels(story.history()) if panel.id == "loggers")
     assert (peak_value(loggers.lines[0].points), "peaks are cut" in loggers.note) == (0.1, True)
+
+
+def test_warnings_stand_in_the_header() -> None:
+    history, verdict = histories.baseline().judged()
+    html = render_report(history, verdict.model_copy(update={"warnings": ["the machine was busy"]}))
+    assert "<li>the machine was busy</li>" in html.partition("</header>")[0]

@@ -4,14 +4,18 @@ import json
 import os
 import re
 import shutil
+import threading
 from pathlib import Path
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from lab.adapters import plain_http
+from lab.adapters.site import LocalSite, host_name, listen
 from lab.checkers.judge import judge
 from lab.history.history import HISTORY_FILE
 from lab.report.serve.live_metrics import LiveMetrics
+from lab.report.serve.live_page import HttpReply
 from lab.report.serve.routes import ReportSite
 from lab.report.serve.run_index import ACTIVE_HISTORY_AGE_S_MAX, RunIndex
 from lab.report.template import TEMPLATE_FOLDER
@@ -210,3 +214,15 @@ def test_a_page_that_cannot_be_made_says_why(site: ReportSite, runs: Path) -> No
     answer = site.answer("/runs/20260111T000000Z-cascade/report.html")
     assert answer.status == 404
     assert b"line 1 is not an event" in answer.body
+
+
+def test_a_further_host_name_is_answered_and_the_refusal_of_others_names_the_option() -> None:
+    site = LocalSite(lambda _: HttpReply(200, "text/plain", b"page"), listen(0), [host_name("https://Lab.Example:8443/")])
+    threading.Thread(target=site.serve, args=(0.01,)).start()
+    try:
+        port = int(site.address.rstrip("/").rpartition(":")[2])
+        replies = [plain_http.request("GET", port, "/", timeout_s=30, headers={"Host": host}) for host in ("lab.example:80", "b.example")]
+    finally:
+        site.close()
+    assert [reply.status for reply in replies] == [200, 403]
+    assert b"lab serve --allow-host NAME" in replies[1].body
