@@ -122,7 +122,7 @@ def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> N
     }
     page = render_page("poison", ["steady_s=20"], ["arm"], runs, simulated=is_simulated)
     assert all(part in page for part in ("poison, 2 variants compared", "steady_s=20", "&lt;new&gt;", '"a.html" title="round 1: not seen"'))
-    assert 'style="--share:1.0">1 of 1<small>2 to 100 %</small></td><td>-</td>' in page
+    assert 'style="--share:1.0">1 of 1<small>2\u2013100 %</small></td><td>-</td>' in page
     assert ("simulated" in page.split("</style>")[1]) == is_simulated
     assert "lab sweep" not in page
 
