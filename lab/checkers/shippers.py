@@ -1,6 +1,6 @@
 """Accounts for the log lines of a run: what each shipper lost, and what the outage cost it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any
 
@@ -30,6 +30,7 @@ class Logs(VerdictPart):
     unaccounted: int
     duplicates: int
     dropped: int = 0
+    filtered: int = 0
 
 
 class ShipperResult(VerdictPart):
@@ -41,7 +42,7 @@ class ShipperResult(VerdictPart):
     lost: int = Field(description="lines that the shipper dropped, or that were deleted with their pod")
     backlog: int = Field(description="lines that were still waiting when the lab stopped counting")
     stuck: bool = Field(False, description="it had stopped delivering, so its backlog counts against a limit on lost lines")
-    missing_before_fault_share: float = Field(0.0, description="share of the lines that was already missing in the steady phase")
+    filtered: int = Field(0, description="lines that it also left out before the fault, as a filter does; an estimate")
     duplicates: int
     memory_bytes_max: float | None = Field(description="peak anonymous memory of one container")
     disk_bytes_max: float | None = Field(description="peak size of one container's $STATE_DIR")
@@ -66,12 +67,17 @@ def count_lost(counts: Mapping[str, Any]) -> int:
     return int(counts["dropped"] + counts["gone_with_pod"] + counts["unaccounted"])
 
 
+def _count_filtered(counts: Mapping[str, Any]) -> int:
+    """Return the lines that a config drops on purpose. Older histories do not count them."""
+    return filtered if isinstance(filtered := counts.get("filtered"), int) else 0
+
+
 def read_log_accounting(history: History) -> Logs | None:
     """Return the log accounting of the run, if it has one."""
     if (event := history.last_event("accounting")) is None:
         return None
     lines = {name: int(event.get(name) or 0) for name in COUNT_FIELDS["accounting"]}
-    return Logs(lost=count_lost(lines), **lines)
+    return Logs(lost=count_lost(lines), filtered=_count_filtered(event.fields), **lines)
 
 
 def accounting_problems(lines: Logs | None) -> list[str]:
@@ -81,7 +87,7 @@ def accounting_problems(lines: Logs | None) -> list[str]:
     reasons = []
     if lines.unaccounted:
         reasons.append(f"{lines.unaccounted:,} log lines are unaccounted for")
-    balance = lines.written - lines.delivered - lines.backlog - lines.lost
+    balance = lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered
     if balance:
         reasons.append(f"the log accounting does not add up by {balance:,} lines")
     return reasons
@@ -126,7 +132,7 @@ def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, 
         lost=count_lost(row),
         backlog=row["backlog"],
         stuck=_is_stuck(row, history, times),
-        missing_before_fault_share=_missing_before_fault_share(periods, history, times),
+        filtered=_count_filtered(row),
         duplicates=row["duplicates"],
         memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
         disk_bytes_max=peak_value(history.samples("shipper_disk_bytes", name)),
@@ -148,18 +154,12 @@ def _is_stuck(row: Mapping[str, Any], history: History, times: RunTimes) -> bool
     return not latest or latest[-1] >= max(latest)
 
 
-def _missing_before_fault_share(periods: Sequence[tuple[float, float, float]], history: History, times: RunTimes) -> float:
-    """Look only at the first half of the steady phase, because a fault can cost the lines that were written shortly before it."""
-    begin_s, end_s = history.origin_s, (history.origin_s + times.steady_end_s) / 2
-    missing_s = sum(share * max(0.0, min(to_s, end_s) - max(from_s, begin_s)) for from_s, to_s, share in periods)
-    return round(missing_s / (end_s - begin_s), 1) if missing_s else 0.0
-
-
 def _catch_up_s(row: Mapping[str, Any], history: History, times: RunTimes, returned_s: float) -> float | None:
     """Return the time until only the dropped lines and the usual lag were undelivered."""
     undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
     written = present_values(steady_samples(history.samples("log_written_lines"), times)) or [0.0]
     lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
-    threshold = row["dropped"] + row["unaccounted"] + (peak_value(steady_samples(undelivered, times)) or 0) + NORMAL_LAG_S * lines_per_s
+    never_coming = row["dropped"] + row["unaccounted"] + _count_filtered(row)
+    threshold = never_coming + (peak_value(steady_samples(undelivered, times)) or 0) + NORMAL_LAG_S * lines_per_s
     later = samples_between(undelivered, returned_s, times.end_s)
     return next((round(point.at_s - returned_s, 1) for point in later if point.value is not None and point.value <= threshold), None)

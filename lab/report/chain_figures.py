@@ -73,7 +73,7 @@ def _logs_behind_s(verdict: Verdict) -> float | None:
 def _undelivered_lines_share(verdict: Verdict) -> float | None:
     """Return the share of the user's own shipper if there is one, because the stock shippers next to it would hide its result."""
     logs = next((result for result in verdict.shippers[:1] if is_users_shipper(result.shipper)), verdict.logs)
-    return (logs.written - logs.delivered) / logs.written if logs and logs.written else None
+    return (logs.written - logs.delivered - logs.filtered) / logs.written if logs and logs.written else None
 
 
 def _system_services_share_min(verdict: Verdict) -> float | None:

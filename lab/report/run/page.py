@@ -206,6 +206,7 @@ def log_accounting_shares(verdict: Verdict) -> list[dict[str, Any]]:
         ("delivered", verdict.logs.delivered, "good"),
         ("in a backlog", verdict.logs.backlog, "wait"),
         *([("dropped by a shipper", verdict.logs.dropped, "n4")] if verdict.shippers else []),
+        *([("filtered on purpose", verdict.logs.filtered, "grey")] if verdict.logs.filtered else []),
         ("gone with a pod", verdict.logs.gone_with_pod, "bad"),
         ("unaccounted", verdict.logs.unaccounted, "ink"),
     )

@@ -50,10 +50,10 @@ def _describe_fate(result: ShipperResult) -> str:
 def missing_line_hints(results: Sequence[ShipperResult]) -> list[str]:
     """Return a sentence for each shipper that missed lines before the fault, and one that says how to get advice."""
     hints = [
-        f"{result.shipper} missed about {number(result.missing_before_fault_share, 'share')} of the lines before any fault, "
-        "as a filter or a second topic would; only a share above that is the cost of the fault."
+        f"{result.shipper} left out about {number(result.filtered / result.written, 'share')} of the lines even before the fault, "
+        "as a filter or a second topic does; these do not count as lost."
         for result in results
-        if result.missing_before_fault_share
+        if result.filtered and result.written
     ]
     if failed := [result for result in results if result.missing]:
         name = failed[0].shipper if is_users_shipper(failed[0].shipper) else max(failed, key=lambda result: result.missing).shipper

@@ -30,7 +30,8 @@ def row(name, dropped=0, backlog=0, **more):
 def run(*rows, limits=()):
     """Return a run in which 100 lines are written per second, and the shippers need 20 s after Kafka's return unless they stall."""
     story = cascade().drop_kind("accounting").asking(limits=list(limits))
-    story.add(END + 4, "accounting", shippers=list(rows), **{name: sum(one[name] for one in rows) for name in COUNT_FIELDS["accounting"]})
+    totals = {name: sum(one.get(name, 0) for one in rows) for name in (*COUNT_FIELDS["accounting"], "filtered")}
+    story.add(END + 4, "accounting", shippers=list(rows), **totals)
     story.series("log_written_lines", "lab", lambda at_s: 100 * at_s)
     for one in rows:
         left = 50 + one["dropped"] + one["backlog"]
@@ -118,9 +119,9 @@ def test_run_with_missing_lines_keeps_its_verdict_but_is_never_green(counts):
 
 
 def test_lines_that_a_config_drops_before_the_fault_are_reported_apart():
-    history, verdict = run(row("own", 27_000, missing_periods=[[END + 4, 0, 0.9]]), row("fluent-bit", 1000))
-    assert [result.missing_before_fault_share for result in verdict.shippers] == [0.9, 0]
-    assert "own missed about 90\u00a0% of the lines before any fault" in "\n".join(result_lines(history, verdict))
+    history, verdict = run(row("own", filtered=27_000, delivered=3000))
+    assert (verdict.as_expected, verdict.has_missing_lines) == (True, False)
+    assert "own left out about 90\u00a0% of the lines even before the fault" in "\n".join(result_lines(history, verdict))
 
 
 def test_sweep_figure_is_that_of_the_users_shipper():
