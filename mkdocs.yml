@@ -75,6 +75,7 @@ nav:
       - reference/files.md
       - reference/exports.md
       - reference/scenarios.md
+      - reference/scorecard.md
       - reference/shipper-inputs.md
       - reference/shipper-options.md
       - reference/parts.md

@@ -72,3 +72,10 @@
         - name: kafka
           rdkafka.message.max.bytes: 50000000
   note: The broker then refuses only that line, and no metric counts it.
+
+- name: unknown-topic
+  scenarios: [topic-recreated]
+  cause: librdkafka discards its queued lines when the topic is gone, and Fluent Bit has already counted them as sent.
+  note: >-
+    Stop the shipper before you delete a topic, or accept the loss. `rdkafka.topic.metadata.propagation.max.ms` only helps in the
+    first hour of a process.

@@ -1,6 +1,8 @@
 - name: commit-before-ack
-  scenarios: [outage, rolling-update, update-in-outage, kill-in-outage]
-  cause: syslog-ng counts a line as sent once librdkafka has it, and librdkafka drops it after 300 s or when the process ends.
+  scenarios: [outage, rolling-update, update-in-outage, kill-in-outage, topic-recreated]
+  cause: >-
+    syslog-ng counts a line as sent once librdkafka has it, and librdkafka drops it after 300 s, when the process ends, or when the
+    topic is gone.
   config: |
     kafka-c(
       sync-send(yes)

@@ -44,6 +44,11 @@ def test_outcome_and_exit_code(tmp_path, result, options, expected):
     assert card.shippers[0].scenarios[0].outcome == "passed"
 
 
+def test_advice_says_where_no_setting_helps(tmp_path):
+    (advice,) = judge(tmp_path, outcome(lost=10), "topic-recreated").shippers[0].advice
+    assert (advice.instruction, advice.lines) == ("No setting prevents this.", "")
+
+
 def test_one_shippers_loss_is_not_charged_to_another(tmp_path):
     shippers = (FLUENT_BIT, PlannedShipper(name="other"))
     card = judge_folder(store(tmp_path, {"outage": [outcome(), outcome(lost=1)]}, shippers=shippers)).scorecard

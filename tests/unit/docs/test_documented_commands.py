@@ -26,7 +26,7 @@ from tests import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
 """These commands only write files below the current folder."""
-OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "chown", "uv"}
+OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "helm", "chown", "uv"}
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
 ALL: dict[str, Any] = dict(all_commands())

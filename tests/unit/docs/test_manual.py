@@ -17,7 +17,7 @@ def test_the_manual_without_the_reference_is_under_64_kb() -> None:
 
 
 def test_the_ci_recipe_requires_a_collapse_before_it_tests_the_fix() -> None:
-    (workflow,) = blocks(DOCS / "ci.md")
+    (workflow,) = (block for block in blocks(DOCS / "ci.md") if block.language == "yaml")
     runs = [shlex.split(command) for command in workflow.commands if command.startswith("lab run")]
     without, fixed = (load_experiment(run[2], [run[at + 1] for at, word in enumerate(run) if word == "--set"]) for run in runs)
     assert (without.expected.verdict, without.components) == ("deviated", [])
