@@ -102,7 +102,7 @@ class Rounds:
             self._replace_disturbed_shippers(runs, title)
             node_faults = [self._inject(fault, TEST_S_MAX) for run in runs for fault in run.scenario.node_faults(run.context.node)]
             self._await_first_lines(runs, title)
-            with self.stage(f"{title}: {', '.join(run.scenario.name for run in runs)}") as step:
+            with self._stage(f"{title}: {', '.join(run.scenario.name for run in runs)}") as step:
                 if runs[0].scenario.kafka == "away":
                     self._run_in_outage(runs, step)
                 else:
@@ -114,7 +114,7 @@ class Rounds:
                 self._heal(fault_number)
 
     @contextlib.contextmanager
-    def stage(self, title: str) -> Iterator[Step]:
+    def _stage(self, title: str) -> Iterator[Step]:
         """Show a step, and record its title for the live page."""
         self._stage_event = self.recorder.record(results.STAGE_EVENT, title=title)
         with self.progress.step(title) as step:
@@ -124,7 +124,7 @@ class Rounds:
         """Give a node new shippers without stored state if an earlier scenario cost lines there, so that none is charged twice."""
         if not (nodes := sorted(self._disturbed_nodes & {run.context.node for run in runs})):
             return
-        with self.stage(f"{title}: replacing the shippers on {len(nodes)} of the nodes, after their losses"):
+        with self._stage(f"{title}: replacing the shippers on {len(nodes)} of the nodes, after their losses"):
             old = {uid for node in nodes for uid in self.testbed.discard_shippers(node)}
 
             def are_new() -> bool:
@@ -139,7 +139,7 @@ class Rounds:
         """Wait until each shipper delivers new heartbeats of each pod, so that no scenario begins with a shipper that is not working."""
         testbed = self.testbed
         streams = {pod + HEARTBEAT_SUFFIX: run for run in runs for pod in run.context.pods}
-        with self.stage(f"{title}: waiting for the first lines") as step:
+        with self._stage(f"{title}: waiting for the first lines") as step:
             if not self._wait_for(lambda: streams.keys() <= self._tallies.keys(), START_TIMEOUT_S):
                 raise Aborted("start the pods that write lines", f"not all run after {START_TIMEOUT_S:g} s", "lab status; then run again")
             before = self._tallies
@@ -191,7 +191,8 @@ class Rounds:
                 if elapsed_s >= delays_s[run]:
                     run.advance()
             state = "Kafka is away; " if self._kafka_is_away else ""
-            step.set_detail(f"{state}about {max(1, duration_s - elapsed_s):.0f} s left")
+            left = f"about {duration_s - elapsed_s:.0f} s left" if elapsed_s < duration_s else f"waiting for {unfinished[0].scenario.name}"
+            step.set_detail(state + left)
             self._tick()
         step.set_detail(f"{sum(run.written for run in runs):,} lines written")
 
@@ -202,7 +203,7 @@ class Rounds:
         begun_s = clock.now_s()
         for run in runs:
             run.begin_wait(self.testbed.written())
-        with self.stage(f"{title}: waiting for late lines") as step:
+        with self._stage(f"{title}: waiting for late lines") as step:
             while True:
                 is_read = self._tick()
                 waited_s = clock.now_s() - begun_s
@@ -212,7 +213,7 @@ class Rounds:
                 counts = self._counts(runs, wait_s)
                 rows = [count for by_shipper in counts.values() for count in by_shipper.values()]
                 missing = sum(count.missing for count in rows)
-                step.set_detail(f"{missing:,} lines are missing after {waited_s:.0f} of {wait_s:.0f} s" if missing else "none is missing")
+                step.set_detail(f"{missing:,} lines are missing; the wait is {wait_s:.0f} s" if missing else "none is missing")
                 is_settled = is_read and not any(count.still_arriving for count in rows)
                 if is_overdue or (is_settled and waited_s >= (wait_s if missing else WAIT_MIN_S)):
                     break

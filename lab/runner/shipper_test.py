@@ -20,7 +20,7 @@ from lab.runner.lock import run_lock
 from lab.runner.run import RunOutcome, Status, as_lab_error, describe_failure
 from lab.runner.shipper_rounds import Rounds
 from lab.runner.watchdog_client import Watchdog
-from lab.shippers.results import PLAN_EVENT, Plan
+from lab.shippers.results import PLAN_EVENT, STAGE_EVENT, Plan
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.testbed import Testbed
 
@@ -99,8 +99,8 @@ def execute_shipper_test(request: ShipperTestRequest, lab: ShipperLab, progress:
             lab.opened(folder)
             watchdog.start()
             rounds = Rounds(cluster, testbed, progress, recorder, injector, check_for_abort, request.wait_s)
-            with rounds.stage("Installing the shippers"):
-                lab.install(lambda: rounds.create_writers(request.rounds))
+            recorder.record(STAGE_EVENT, title="Installing the shippers")
+            lab.install(lambda: rounds.create_writers(request.rounds))
             rounds.run()
 
         status, error = _run_until_end(run, interrupts)

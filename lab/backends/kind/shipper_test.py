@@ -7,8 +7,9 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
+from lab.adapters.niceness import at_niceness
 from lab.backends.kind import deployments, local_lab, prepare
-from lab.backends.kind.runner import WATCHDOG
+from lab.backends.kind.runner import NICENESS, WATCHDOG
 from lab.backends.scorecard import finish_shipper_test
 from lab.backends.shipper_plan import PlannedTest
 from lab.clusters.kind.cluster import open_all
@@ -56,6 +57,8 @@ class _KindLab:
 
     def install(self, meanwhile: Callable[[], None]) -> None:
         deployments.install(self._console, self.cluster, self._shippers, meanwhile)
+        # The scenarios' steps must be on time on a busy machine. The installation may compile an image, so it has the normal priority.
+        self._resources.enter_context(at_niceness(NICENESS, self.cluster.nodes.transport))
 
     def uninstall(self) -> None:
         deployments.uninstall(self._console, self.cluster)

@@ -11,7 +11,7 @@ LINES_PER_S = 200.0
 def _run(context: ScenarioContext) -> Steps:
     context.write(LINES_PER_S)
     yield from context.sleep(DURATION_S)
-    return Proof(happened=context.written() > 0, evidence=f"A pod wrote for {DURATION_S:g} s without a fault.")
+    return Proof(happened=context.written() > 0, evidence="A pod wrote lines, and no fault was injected.")
 
 
 CONTROL = Scenario("control", "Nothing goes wrong", _run, DURATION_S, quick=True)

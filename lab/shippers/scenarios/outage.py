@@ -12,7 +12,7 @@ LINES_PER_S = 20.0
 def _run(context: ScenarioContext) -> Steps:
     context.write(LINES_PER_S)
     yield from context.sleep(DURATION_S)
-    return Proof(happened=context.written() > 0, evidence=f"A pod wrote for {DURATION_S:g} s.")
+    return Proof(happened=context.written() > 0, evidence="A pod wrote lines throughout the outage.")
 
 
 OUTAGE = Scenario("outage", "Kafka is away for more than five minutes", _run, DURATION_S, "away")
