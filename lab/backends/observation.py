@@ -90,7 +90,7 @@ def count_log_lines(
     try:
         if topics is None:
             return count_acknowledged(follower, counted, running, cluster.clock)
-        return count_arrived(follower, counted, running, cluster.clock, experiment.steady_s)
+        return count_arrived(follower, counted, running, cluster.clock, experiment.steady_s, experiment.workload.late_lines_s)
     finally:
         follower.close()
 

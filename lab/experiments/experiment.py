@@ -85,6 +85,9 @@ class Workload(Strict):
     compared_shippers: Annotated[list[ComparedShipper], Traits(simulated=False, calibration=True)] = Field(
         default_factory=list, description="further shippers that ship the same lines, each to its own topic"
     )
+    late_lines_s: Annotated[Seconds, NOT_SIMULATED] = Field(
+        150, description="time that the final count waits for a shipper's missing lines; up to twice as long while they are still coming"
+    )
     consul_and_vault: Annotated[bool, Traits(simulated=False, calibration=True)] = Field(
         default=True, description="run Consul, Vault and the load balancer; without them links 5 to 9 are not measured"
     )

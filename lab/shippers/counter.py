@@ -15,7 +15,7 @@ READ_TIMEOUT_S = 120.0
 SETTLE_S = 60.0
 """Missing lines count as dropped if no gap has opened or closed for this long. The Collector's longest retry interval is 45 s."""
 LATE_LINES_WAIT_S = 150.0
-"""The count waits this long while lines are missing, and up to twice as long while they are still coming."""
+"""This is also the default of `workload.late_lines_s`."""
 IN_FLIGHT_S, IN_FLIGHT_LINES = 5.0, 1000
 """A logger with a tally gets 5 s for at most 1,000 lines that were written just before the count. A flood's backlog is not waited for."""
 
@@ -55,7 +55,7 @@ def count_arrived(
         running: names the pods that still exist.
         clock: for the wait.
         steady_s: the length of the steady phase, whose lines show what a shipper leaves out without a fault.
-        wait_s: how long to wait while lines are missing.
+        wait_s: how long to wait while lines are missing. The wait is up to twice as long while they are still coming.
 
     Raises:
         Unavailable: a topic cannot be read.

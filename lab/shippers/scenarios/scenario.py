@@ -18,6 +18,8 @@ LINES_PER_S = 50.0
 """This is a busy service's rate. A gap of a tenth of a second still shows."""
 HEARTBEATS_PER_S = 10.0
 """A config that keeps one line in ten still delivers a heartbeat each second."""
+LOG_REMOVAL_S = 2.0
+"""The kubelet needs about this long to stop a deleted pod and to remove its container."""
 
 
 @dataclass(slots=True)
@@ -46,13 +48,30 @@ class ScenarioContext:
     oversized: set[int] = field(default_factory=set)
     restarts: int = 0
 
-    def write(self, lines_per_s: float = LINES_PER_S, sizes: Mapping[int, int] | None = None, pod: str = "") -> None:
-        """Make a pod, by default the first, write until the scenario ends. `sizes` has the bytes of single lines, by their number."""
-        self.testbed.order(self.node, pod or self.pods[0], Order(lines_per_s, HEARTBEATS_PER_S, dict(sizes or {})))
+    def write(self, lines_per_s: float = LINES_PER_S, sizes: Mapping[int, int] | None = None) -> None:
+        """Make the first pod write until the scenario ends. `sizes` has the bytes of single lines, by their number."""
+        self.testbed.order(self.node, self.pods[0], Order(lines_per_s, HEARTBEATS_PER_S, dict(sizes or {})))
 
     def written(self, pod: str = "") -> int:
         """Return the lines that a pod, by default the first, has written."""
         return self.testbed.written().get(pod or self.pods[0], 0)
+
+    def delete_pods(self, pods: Sequence[str]) -> Generator[None, None, bool]:
+        """Delete pods that have stopped writing, and return whether their logs are gone.
+
+        The kubelet removes a log either at once or in its next garbage collection, up to a minute later. The lab removes what the kubelet
+        has left, so that every test sees the first case.
+        """
+
+        def are_gone() -> bool:
+            return not any(self.testbed.log_files(self.node, pod) for pod in pods)
+
+        self.mark("Pods deleted" if len(pods) > 1 else "Pod deleted")
+        for pod in pods:
+            self.testbed.delete_writer(pod)
+        if not (yield from self.wait_for(are_gone, LOG_REMOVAL_S)):
+            self.testbed.remove_logs(self.node, pods)
+        return are_gone()
 
     def sleep(self, seconds: float) -> Generator[None, None, None]:
         """Let this time pass."""

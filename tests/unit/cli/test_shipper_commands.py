@@ -1,0 +1,76 @@
+"""Tests `lab shipper`: its plan, the mistakes that it refuses before the cluster starts, and its exit code."""
+
+import pytest
+
+from lab.backends import shipper_plan
+from lab.backends.kind import local_lab, shipper_test
+from lab.live import command_log
+from lab.shippers.scenarios.table import SCENARIOS
+
+CONFIG = """
+[INPUT]
+    Name tail
+    Path /var/log/containers/*.log
+[OUTPUT]
+    Name kafka
+    Match *
+    Brokers kafka.example:9092
+    Topics logs
+"""
+FILTER = "[FILTER]\n    Name grep\n    Match *\n    Exclude log debug\n"
+
+
+@pytest.fixture(autouse=True)
+def _no_cluster(monkeypatch, tmp_path):
+    monkeypatch.setattr(local_lab, "ensure_up", lambda *_: pytest.fail("the lab was started"))
+    monkeypatch.setattr(shipper_plan, "require_obtainable", lambda *_: [])
+    for name in ("one.conf", "two.conf"):
+        (tmp_path / name).write_text(CONFIG)
+
+
+def rounds(answer):
+    return [line[13:].partition(" (")[0] for line in answer.text.splitlines() if line.startswith("Round")]
+
+
+def test_scenarios_are_listed(lab):
+    assert [line.split()[0] for line in lab("shipper", "scenarios").text.splitlines()[1:]] == [one.name for one in SCENARIOS]
+
+
+def test_dry_run_shows_the_shipper_and_the_chosen_rounds(lab):
+    answer = lab("shipper", "test", "one.conf", "--quick", "--scenario", "topic-recreated", "--dry-run")
+    assert (answer.code, "kafka.example:9092" in answer.text) == (0, True)
+    assert rounds(answer) == ["control, rolling-update", "update-in-outage, kill-in-outage", "topic-recreated"]
+
+
+def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
+    (tmp_path / "two.conf").write_text(CONFIG + FILTER)
+    assert rounds(lab("shipper", "test", "one.conf", "--scenario", "outage", "--dry-run")) == ["outage"]
+    assert rounds(lab("shipper", "test", "two.conf", "--scenario", "outage", "--dry-run")) == ["control", "outage"]
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        (["one.conf", "--scenario", "outgae"], "try: outage"),
+        (["one.conf", "--accept", "everything"], "find the scenario 'everything'"),
+        (["one.conf", "--wait", "nan"], "from 10 to 2400 s"),
+        (["one.conf", "two.conf"], "both can write to the topic logs"),
+        (["one.conf", "--out", "."], "it is not empty"),
+        (["missing.conf"], "missing.conf"),
+    ],
+)
+def test_mistake_is_refused_before_the_lab_starts(lab, words, message):
+    answer = lab("shipper", "test", *words)
+    assert (answer.code, message in answer.text) == (2, True), answer.text
+
+
+def test_exit_code_is_that_of_the_scorecard_and_a_password_is_neither_stored_nor_logged(lab, monkeypatch, tmp_path):
+    login = "    rdkafka.security.protocol SASL_PLAINTEXT\n    rdkafka.sasl.mechanism PLAIN\n    rdkafka.sasl.username me\n"
+    (tmp_path / "one.conf").write_text(CONFIG + login + "    rdkafka.sasl.password ${PASSWORD}\n")
+    monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "logs")
+    plans = []
+    monkeypatch.setattr(shipper_test, "run", lambda test, out, command, *_, **__: (plans.append(test.stored_plan(command)), 1))
+    answer = lab("shipper", "test", "one.conf", "--set", "PASSWORD=planted-9731", "--accept", "backlog")
+    logs = "".join(file.read_text() for file in command_log.log_folder().glob("shipper-*"))
+    assert (answer.code, plans[0].accepted, "PASSWORD=***" in logs) == (1, ("backlog",), True)
+    assert "planted-9731" not in answer.text + plans[0].model_dump_json() + logs
