@@ -43,11 +43,16 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
     context_settings={"help_option_names": ["-h", "--help"]},
-    help="Reproduces Target's cascading failure of January 2019 on real containers: Kafka fails and returns, logs flood it, "
-    "nodes starve, pods move, Consul slows down.\n\n"
-    "Start with lab example, a recorded run to read, then lab run cascade.",
+    help="Reproduces a cascading failure on real containers, and tests whether your log shipper loses lines.\n\n"
+    "lab run cascade repeats Target's incident of January 2019: Kafka fails and returns, log shippers starve the nodes, pods move, and "
+    "Consul slows down. lab example shows a recorded run of it, without Docker.\n\n"
+    "lab shipper test takes your Helm chart, manifests or config file, and counts its lost lines in outages, restarts and backlogs. "
+    "lab run log-loss compares the stock shippers in one long outage.",
     epilog="\n\n".join(
-        [*FILES_AND_ENVIRONMENT_HELP, help_epilog("lab doctor", "lab up", "lab run cascade", "lab down", exits=EXIT_CODES_HELP)]
+        [
+            *FILES_AND_ENVIRONMENT_HELP,
+            help_epilog("lab doctor", "lab run cascade", "lab shipper test ./chart -f values.yaml", "lab down", exits=EXIT_CODES_HELP),
+        ]
     ),
 )
 

@@ -66,6 +66,7 @@ WorldOption = Annotated[
     "lab run cascade --fix sidecar-limit",
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
+    "lab run log-loss",
     "lab run ./mine.yaml",
     "lab run rehearsal --hold",
     "lab run rehearsal --runbook shed-and-add-cpu",
@@ -74,7 +75,7 @@ WorldOption = Annotated[
     "lab run cascade --json > result.json",
     "lab run cascade --context staging",
     exits=f"{VERDICT_EXIT_CODES}, 4 aborted or interrupted, 5 not healed",
-    see=("lab experiments", "lab watch", "lab why", "lab sweep", "lab heal"),
+    see=("lab experiments", "lab shipper test", "lab watch", "lab why", "lab sweep", "lab heal"),
 )
 @with_context_options
 def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
@@ -123,6 +124,9 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     requests, verdict.json and report.html. Ctrl-C heals all faults, then stops.
     `--world sim` simulates the run without containers. With `--context` the lab checks that cluster, shows its plan, runs there, and
     leaves again, unless `lab up` has put it there.
+
+    `cascade` reproduces the collapse. `log-loss` counts the lines that the stock log shippers lose in one long outage, and does not fail
+    on a loss; for a verdict on your own shipper, use `lab shipper test`.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
     changes = [*([] if runbook is None else [runbook_override(load_runbook(runbook))]), *changes, *(["hold=true"] if hold else [])]

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../experiment.schema.json
 name: log-loss
-title: Kafka is away for six and a half minutes, and log shippers run side by side
+title: Log shippers run side by side in a long Kafka outage, and their lost lines are counted
 hypothesis: >-
   Nodes stay Ready and pods stay where they are, so every line that goes missing was lost by its shipper.
 hypothesis_links: [3, 4]
 seed: 20190115
 
-# Test your own config next to the stock ones:
-#   --set workload.shipper=fluent-bit --set workload.shipper_config=mine.yaml
+# For a verdict on your own shipper, use lab shipper test. To run it next to the stock ones:
+#   --set workload.deployment.path=fluent-bit.conf
 # Stop Kafka instead of freezing it:
 #   --set faults.0.fault=stop-broker
 steady_s: 30
