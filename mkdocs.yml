@@ -1,6 +1,6 @@
 # `make docs` builds this site into site/. It needs no network.
 site_name: Cascade Lab
-site_description: Target's infrastructure cascade of January 2019 on real containers, measured link by link
+site_description: Reproduces Target's cascading failure of January 2019, and tests whether a log shipper loses lines
 docs_dir: docs
 site_dir: site
 strict: true
@@ -42,19 +42,21 @@ nav:
   - Start:
       - Overview: index.md
       - first-steps.md
-      - cluster.md
-      - chain.md
-      - report.md
       - trouble.md
-  - Use:
-      - your-platform.md
-      - experiments.md
+  - Log shippers:
+      - your-image.md
+      - shippers.md
+  - The cascade:
+      - chain.md
+      - cluster.md
+      - report.md
       - remedies.md
       - recovery.md
-      - shippers.md
-      - your-image.md
-      - Your own cluster: your-cluster.md
+      - your-platform.md
+  - More ways to run:
+      - experiments.md
       - compare.md
+      - Your own cluster: your-cluster.md
       - ci.md
       - simulator.md
   - Background:

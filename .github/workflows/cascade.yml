@@ -1,4 +1,4 @@
-# This workflow runs `cascade` as a user would: on Ubuntu with cgroup v2, a container registry and the runner's own Docker.
+# This workflow runs `cascade` and a shipper test as a user would: on Ubuntu with cgroup v2, a container registry and the runner's own Docker.
 name: cascade
 
 on:
@@ -40,6 +40,9 @@ jobs:
       - name: Start the lab, and require the collapse
         run: sudo --preserve-env=CASCADE_LAB_CACHE make cascade
         timeout-minutes: 75
+      - name: Count the lines that the makers' image of Fluent Bit delivers
+        run: sudo --preserve-env=CASCADE_LAB_CACHE .venv/bin/lab shipper test fluent-bit --scenario control
+        timeout-minutes: 10
       - name: Collect the run and the logs
         if: always()
         run: |
