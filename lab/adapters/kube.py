@@ -20,7 +20,7 @@ from kubernetes.config import load_kube_config
 from kubernetes.config.config_exception import ConfigException
 from pydantic import SecretStr
 from tenacity import RetryCallState, retry, retry_if_exception_type, stop_before_delay
-from yaml import YAMLError  # type: ignore[import-untyped]  # kubernetes reads its configuration with it
+from yaml import YAMLError  # kubernetes reads its configuration with it
 
 from lab.core.errors import Refused, Unavailable
 from lab.core.paths import KUBECONFIG

@@ -223,7 +223,8 @@ def _belongs_to(pod: Object, deployment: Deployment) -> bool:
 
 
 def _shipper_pod(pod: Object, container: str) -> ShipperPod:
-    status = next((status for status in pod.get("status", {}).get("containerStatuses", ()) if status["name"] == container), {})
+    statuses = pod.get("status", {}).get("containerStatuses", ())
+    status: Object = next((status for status in statuses if status["name"] == container), {})
     last_exit = status.get("lastState", {}).get("terminated") or {}
     return ShipperPod(
         name=pod["metadata"]["name"],

@@ -33,8 +33,8 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
             _filter(reader, settings, folder)
         for name in (name for key in _FILE_KEYS for name in listed(settings.get(key))):
             reader.open(name, folder, parsed=False)
-    for name in reader.options("-R", "--parser"):
-        reader.open(name, parsed=False)
+    for parsers in reader.options("-R", "--parser"):
+        reader.open(parsers, parsed=False)
     reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
     reader.keeps_state(folder=service.get("storage.path"))
     if reader.flag(service.get("http_server")):

@@ -41,10 +41,11 @@ def replace_foreign_volumes(container: Container) -> None:
             _adapt_host_path(draft, volume)
         elif kind not in _LOCAL_VOLUMES:
             folder = {"hostPath": {"path": f"{NODE_STATE_FOLDER}/{draft.name}/{name}", "type": "DirectoryOrCreate"}}
-            source, text = {
+            stand_ins: dict[str, tuple[Object, str]] = {
                 "ephemeral": ({"emptyDir": {}}, "an emptyDir"),
                 "csi": ({"secret": {"secretName": f"{draft.name}-{name}"}}, "a Secret"),
-            }.get(kind, (folder, "a folder on each node"))
+            }
+            source, text = stand_ins.get(kind, (folder, "a folder on each node"))
             pod["volumes"][index] = {"name": name, **source}
             draft.substitutions.append(f"The volume {name} ({kind}) is replaced by {text}.")
 
