@@ -134,7 +134,7 @@ def _notes(runs: Sequence[ComparedRun]) -> list[str]:
     stable = " or ".join(f"{stable_s:g}" for stable_s in sorted({run.recovery.stable_s for run in runs}))
     notes = [
         f"Each row is one run, and times count from its first action. Recovered means steady for {stable} s at full load.",
-        "Requests are counted until the recovery or the end of the run, and lost lines over the whole run.",
+        "Requests are counted until the recovery or the end of the run, and lost lines over the whole run, however long it was.",
     ]
     if unknown := [run.runbook for run in runs if not run.counts]:
         notes.append(f"These runs are left out, because their verdict is unknown: {', '.join(unknown)}.")

@@ -91,3 +91,20 @@ def test_stored_runs_are_compared_with_their_control(tmp_path):
     rows = [line.split(" | ")[:2] for line in (tmp_path / "out" / "recovery.md").read_text().splitlines()[2:4]]
     assert rows == [["| none (stored)", "not within 160 s"], ["| cpu (stored)", "54 s"]]
     assert (tmp_path / "out" / "recovery.html").read_text().count("<polyline") == 2 * 3  # These runs have no requests to chart.
+
+
+def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued(tmp_path, monkeypatch):
+    ran = []
+
+    def run(_runner, planned, experiment, *_):
+        ran.append(action := experiment.runbook[0].action)
+        story = acted(histories.cascade() if action == "do-nothing" else histories.contained(), action, 130, 140)
+        return judge_and_report(histories.store(story.history(), tmp_path / planned.folder)).verdict
+
+    for name, fake in (("run", run), ("prepare", lambda *_: None), ("_verify_inputs", lambda _: None)):
+        monkeypatch.setattr(f"lab.studies.containers.ContainerRunner.{name}", fake)
+    for _ in range(2):
+        compare_runbooks(["shed-queries"], tmp_path)
+    assert sorted(ran) == ["do-nothing", "shed-queries"]
+    assert "| shed-queries | 54 s |" in (tmp_path / "recovery.md").read_text()
+    assert 'href="01-do-nothing/report.html"' in (tmp_path / "recovery.html").read_text()
