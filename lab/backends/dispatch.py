@@ -144,10 +144,10 @@ def _refuse_on_existing_cluster(experiment: Experiment) -> None:
 
 
 def _refuse_on_containers(experiment: Experiment) -> None:
-    """Check that containers support the settings, and that the components are valid.
+    """Check that containers support the settings, and that the shipper and the components are valid.
 
     Raises:
-        Refused: `agents` is set, or a component is missing, invalid or has no effect.
+        Refused: `agents` is set, the shipper has a mistake, or a component is missing, invalid or has no effect.
     """
     if experiment.agents is not None:
         raise Refused(
@@ -155,6 +155,11 @@ def _refuse_on_containers(experiment: Experiment) -> None:
             "`agents` only works in the simulator",
             "add --world sim, or use --set workload.pods=50",
         )
+    if experiment.workload.deployment.path or experiment.workload.shipper_config:
+        from lab.backends import shipper_input  # noqa: PLC0415  # It loads the Kubernetes client.
+
+        shipper_input.config_warnings(experiment)
+        shipper_input.deployment_of(experiment)
     for component in experiment.components:
         find_kustomization(component)
     if experiment.components:
