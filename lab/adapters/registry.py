@@ -72,7 +72,7 @@ def _platforms_from_registry(image: str, timeout_s: float) -> list[dict[str, Any
     return [entry.get("platform", {}) for entry in response.json().get("manifests", [])]
 
 
-def lookup_error(image: str, timeout_s: float) -> str | None:
+def why_image_unavailable(image: str, timeout_s: float) -> str | None:
     """Return the engine's error message if it cannot find this image in its registry in time, or None if it can.
 
     Args:

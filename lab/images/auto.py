@@ -91,7 +91,7 @@ def _registry_timeout_s() -> float:
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
     """Return the engine's error message for a request to the registry, or None if the registry answers."""
     name = str(image_of_part("python").pulled_from)
-    return registries.lookup_error(f"{registry}/{name}" if registry else name, timeout_s or _registry_timeout_s())
+    return registries.why_image_unavailable(f"{registry}/{name}" if registry else name, timeout_s or _registry_timeout_s())
 
 
 def login_advice(refusal: str | None, registry: str = "") -> str | None:

@@ -71,7 +71,7 @@ def cache_key(part: Part, made: Mapping[str, Mapping[str, Any]]) -> str:
 
 def cached_result(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str, Any] | None:
     """Return the stored result of a part, if it is up to date and still exists."""
-    stamp = read_json(stamp_path(part.stamp or part.name))
+    stamp = read_json(build_record_path(part.stamp or part.name))
     if stamp.get("key") != cache_key(part, made) or not part.present(stamp["made"]):
         return None
     return dict(stamp["made"])
@@ -79,7 +79,7 @@ def cached_result(part: Part, made: Mapping[str, Mapping[str, Any]]) -> dict[str
 
 def last_build_result(stamp: str) -> dict[str, Any]:
     """Return the last stored result of a part, even if it is outdated or gone; empty if it was never built."""
-    return dict(read_json(stamp_path(stamp)).get("made", {}))
+    return dict(read_json(build_record_path(stamp)).get("made", {}))
 
 
 def read_json(path: Path) -> dict[str, Any]:
@@ -92,12 +92,12 @@ def read_json(path: Path) -> dict[str, Any]:
 
 def write_stamp(part: Part, made: Mapping[str, Mapping[str, Any]], result: Mapping[str, Any]) -> None:
     """Write the stamp file, which records that the image or program is built."""
-    path = stamp_path(part.stamp or part.name)
+    path = build_record_path(part.stamp or part.name)
     path.parent.mkdir(parents=True, exist_ok=True)
     write_atomically(path, json.dumps({"key": cache_key(part, made), "made": result}, indent=1))
 
 
-def stamp_path(name: str) -> Path:
+def build_record_path(name: str) -> Path:
     """Return the path of the stamp with this name."""
     return cache() / "stamps" / f"{name}.json"
 

@@ -21,6 +21,6 @@ def test_a_registry_that_refuses_is_quoted(says, login, tmp_path, monkeypatch):
     engine.refusal = says
     with served(engine, tmp_path / "s") as host:
         monkeypatch.setattr(registry, "address", lambda: engine_address.Address(host))
-        refusal = registry.lookup_error("python:3.11", 30) or ""
+        refusal = registry.why_image_unavailable("python:3.11", 30) or ""
     assert says in refusal
     assert (bool(refusal), registry.needs_login(refusal)) == (bool(says), login)

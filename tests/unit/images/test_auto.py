@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.adapters import shell
-from lab.adapters.registry import lookup_error
+from lab.adapters.registry import why_image_unavailable
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.images import auto, build, containers, golang, nodes, parts, pull, shippers, state
 from lab.images.parts import Part
@@ -48,7 +48,7 @@ def images(monkeypatch):
     monkeypatch.setattr(auto, "default_parts", images.parts)
     monkeypatch.setattr(auto.target, "is_native_platform", lambda: True)
     monkeypatch.setattr(auto, "PULLABLE_PARTS", frozenset({"kafka", "vault"}))
-    monkeypatch.setattr(auto.registries, "lookup_error", images.refusal)
+    monkeypatch.setattr(auto.registries, "why_image_unavailable", images.refusal)
     monkeypatch.setattr(auto, "require_disk_space", lambda way, missing: None)
     return images
 
@@ -83,7 +83,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     engine = MockEngine()
     engine.registry_delay_s = 0.2
     monkeypatch.setattr(auto, "REGISTRY_TIMEOUT_S", 0.05)
-    monkeypatch.setattr(auto.registries, "lookup_error", lookup_error)
+    monkeypatch.setattr(auto.registries, "why_image_unavailable", why_image_unavailable)
     monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
     monkeypatch.setattr(auto.target, "is_native_platform", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:

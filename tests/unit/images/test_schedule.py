@@ -4,7 +4,7 @@ import pytest
 
 from lab.core.errors import LabError, Refused
 from lab.images import build, schedule
-from lab.images.parts import Part, cached_result, stamp_path
+from lab.images.parts import Part, build_record_path, cached_result
 from tests.fakes import FakeClock, FakeProgress
 
 
@@ -75,7 +75,7 @@ def test_a_failed_build_resumes_after_the_finished_parts(factory):
 def test_a_broken_stamp_counts_as_none(factory):
     part = factory.part("base")
     make([part])
-    stamp_path("base").write_text('{"key": ')
+    build_record_path("base").write_text('{"key": ')
     assert cached_result(part, {}) is None
 
 
