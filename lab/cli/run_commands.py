@@ -51,6 +51,23 @@ FixArmOption = Annotated[
         autocompletion=completion.complete_fix,
     ),
 ]
+FixOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--fix",
+        metavar="NAME",
+        help=f"apply a fix, expect the platform to hold, and compare with a run without it: {FIX_NAMES_HELP}; can be repeated",
+        autocompletion=completion.complete_fix,
+    ),
+]
+RunbookOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="NAME",
+        help=f"actions to take during the run: a runbook file, one of {', '.join(RUNBOOKS)}, or a single action",
+        autocompletion=runbook_names,
+    ),
+]
 OpenBrowserOption = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
 WorldOption = Annotated[
     Literal["kind", "sim"],
@@ -97,23 +114,8 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     ] = False,
     open_page: OpenBrowserOption = False,
     *,
-    fixes: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--fix",
-            metavar="NAME",
-            help=f"apply a fix, expect the platform to hold, and compare with a run without it: {FIX_NAMES_HELP}; can be repeated",
-            autocompletion=completion.complete_fix,
-        ),
-    ] = None,
-    runbook: Annotated[
-        str | None,
-        typer.Option(
-            metavar="NAME",
-            help=f"actions to take during the run: a runbook file, one of {', '.join(RUNBOOKS)}, or a single action",
-            autocompletion=runbook_names,
-        ),
-    ] = None,
+    fixes: FixOption = None,
+    runbook: RunbookOption = None,
     hold: Annotated[bool, typer.Option("--hold", help="keep the incident going while you act with lab act, until lab act end")] = False,
     target: OptionalRemoteTarget,
 ) -> None:

@@ -130,7 +130,7 @@ wins.
 
 
 def split_statistic(name: str) -> tuple[str, str | None]:
-    """Split a name such as `consul_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample."""
+    """Split a name such as `agent_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample."""
     series, _, statistic = name.rpartition("_")
     return (series, statistic) if name not in SERIES_HELP and statistic in STATISTICS else (name, None)
 
