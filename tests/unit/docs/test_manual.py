@@ -2,25 +2,38 @@
 
 import shlex
 
-from pages import blocks
+import pytest
+from pages import blocks, spans
 
 from lab.core.paths import project
 from lab.experiments.load import load_experiment
 
 MANUAL_BYTES_MAX = 64_000
 DOCS = project() / "docs"
+PAGES = [project() / "README.md", *sorted(DOCS.glob("*.md"))]
 
 
 def test_the_manual_without_the_reference_is_under_64_kb() -> None:
-    sizes = {page.name: page.stat().st_size for page in (project() / "README.md", *DOCS.glob("*.md"))}
+    sizes = {page.name: page.stat().st_size for page in PAGES}
     assert sum(sizes.values()) < MANUAL_BYTES_MAX, sizes
 
 
 def test_the_ci_recipe_requires_a_collapse_before_it_tests_the_fix() -> None:
     (workflow,) = (block for block in blocks(DOCS / "ci.md") if block.language == "yaml")
-    runs = [shlex.split(command) for command in workflow.commands if command.startswith("lab run")]
-    without, fixed = (load_experiment(run[2], [run[at + 1] for at, word in enumerate(run) if word == "--set"]) for run in runs)
-    assert (without.expected.verdict, without.components) == ("deviated", [])
-    assert (fixed.expected.verdict, len(fixed.components)) == ("held", 1)
-    differences = {"expected", "components"}
-    assert without.model_dump(exclude=differences) == fixed.model_dump(exclude=differences)
+    without, fixed = (shlex.split(command) for command in workflow.commands if command.startswith("lab run"))
+    assert (without[2], "--fix" in without, "--fix" in fixed) == (fixed[2], False, True)
+    assert load_experiment(without[2]).expected.verdict == "deviated"
+
+
+@pytest.mark.parametrize("page", [page for page in PAGES if page.name != "results.md"], ids=lambda page: page.name)
+def test_no_command_in_the_readme_or_a_tutorial_has_more_than_one_setting(page) -> None:
+    commands = [*spans(page), *(command for block in blocks(page) for command in block.commands)]
+    assert [command for command in commands if command.count("--set") > 1] == []
+
+
+def test_the_readme_shows_both_jobs_before_its_first_section() -> None:
+    first_screen = (project() / "README.md").read_text(encoding="utf-8").split("\n## ")[0]
+    assert [
+        text for text in ("git clone", "make cascade", "lab shipper test", "Scorecard of", "make test") if text not in first_screen
+    ] == []
+    assert len(first_screen.splitlines()) <= 32
