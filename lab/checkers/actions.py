@@ -1,6 +1,6 @@
 """Reads from a history what became of each step of the runbook, and of each action that was taken by hand."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Literal
 
 from pydantic import Field
@@ -30,10 +30,12 @@ def action_results(history: History, fired_at_s: Mapping[int, float]) -> list[Ac
         if heal is None or event.seq < heal.seq or event["change"] == "witnessed":
             changes.setdefault(event.get("number"), {}).setdefault(event["change"], event)
     results = [_result(events) for events in changes.values() if events.keys() & {"started", "failed"}]
-    attempted = {result.step for result in results}
+    attempted, steps = {result.step for result in results}, history.header["experiment"].get("runbook", [])
     return results + [
-        ActionResult(action=step["action"], step=number, status="not started", reason=_why_not_started(step, fired_at_s))
-        for number, step in enumerate(history.header["experiment"].get("runbook", []))
+        ActionResult(
+            action=step["action"], step=number, status="not started", reason=_why_not_started(steps[: number + 1], attempted, fired_at_s)
+        )
+        for number, step in enumerate(steps)
         if number not in attempted
     ]
 
@@ -65,8 +67,13 @@ def _result(events: Mapping[str, Event]) -> ActionResult:
     return ActionResult(status="no effect" if "started" in events else "failed", reason=problem, **fields)
 
 
-def _why_not_started(step: Mapping[str, Any], fired_at_s: Mapping[int, float]) -> str:
-    link = step.get("after_link")
+def _why_not_started(steps: Sequence[Mapping[str, Any]], attempted: Collection[int | None], fired_at_s: Mapping[int, float]) -> str:
+    """Explain why the last of these steps did not start."""
+    *earlier, step = steps
+    link, name = step.get("after_link"), step.get("after_action") or step.get("after_end_of")
     if link is not None and link not in fired_at_s:
         return f"its trigger, link {link}, never fired"
+    awaited = [number for number, other in enumerate(earlier) if link is None and (not name or other["action"] == name)]
+    if awaited and awaited[-1] not in attempted:
+        return f"it follows {earlier[awaited[-1]]['action']}, which never started"
     return "the run ended before it was due"

@@ -58,7 +58,8 @@ def test_triggered_actions_take_effect_and_are_undone_when_the_run_is_killed(up,
     up()
     run, cluster, log = tmp_path / "run", open_main(), tmp_path / "log"
     (tmp_path / "all.yaml").write_text(RUNBOOK)
-    settings = [*SMALL, "--set", f"workload.pods={PODS}", "--set", f"workload.watches={QUERIES}"]
+    own = (f"workload.pods={PODS}", f"workload.watches={QUERIES}", "steady_s=15", "outage_s=20", "faults.0.heal_at_s=20")
+    settings = [*SMALL, *(word for setting in own for word in ("--set", setting))]
     command = [*LAB, "run", "rehearsal", "--hold", "--runbook", str(tmp_path / "all.yaml"), "--out", str(run), *settings]
 
     def events(kind, change):
@@ -68,8 +69,8 @@ def test_triggered_actions_take_effect_and_are_undone_when_the_run_is_killed(up,
 
     with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT) as runner:
         try:
-            wait_for(lambda: runner.poll() is not None or "action stop-evictions: witnessed" in log.read_text(), 900)
-            wait_for(lambda: len(events("action", "witnessed")) == STEPS, 120)
+            wait_for(lambda: runner.poll() is not None or "phase outage" in log.read_text(), 900)
+            wait_for(lambda: len(events("action", "witnessed")) == STEPS, 180)
             acted = {"replicas": PODS // 2, "shippers paused": {True}, "evictions stopped": [True]}
             wait_for(lambda: ask_machine(cluster) == acted, 60)
             wait_for(lambda: open_queries(runner) == QUERIES // 4, 30)

@@ -51,9 +51,10 @@ def test_a_relapse_moves_the_recovery():
 
 
 def test_a_trigger_that_never_fired_makes_the_verdict_unknown():
-    verdict = histories.baseline().asking(runbook=[{"action": "add-app-cpu", "after_link": 4}]).verdict()
+    verdict = histories.baseline().asking(runbook=[{"action": "add-app-cpu", "after_link": 4}, {"action": "scale-app"}]).verdict()
     assert verdict.verdict == "unknown"
     assert "its trigger, link 4, never fired" in verdict.reasons[0]
+    assert verdict.recovery.actions[1].reason == "it follows add-app-cpu, which never started"
 
 
 def test_the_runner_sees_links_and_the_recovery_only_once_they_have_happened():
