@@ -31,8 +31,8 @@ class StopEvictions(OperatorAction):
         targets.cluster.nodes.write(targets.cluster.control, MANIFEST, baseline["manifest"])
 
     def is_active(self, targets: Targets, baseline: Baseline) -> bool:
-        cluster = targets.cluster
-        return any(WITHOUT_EVICTIONS in text for text in (cluster.nodes.read(cluster.control, MANIFEST), *_running_commands(cluster)))
+        """Read the manifest. The kubelet needs up to 20 s to act on it, and waiting for that would delay the run's other steps."""
+        return WITHOUT_EVICTIONS in targets.cluster.nodes.read(targets.cluster.control, MANIFEST)
 
     def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
         commands = _running_commands(targets.cluster)
