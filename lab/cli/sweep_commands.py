@@ -24,6 +24,22 @@ from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
+StopEarlyOption = Annotated[
+    bool,
+    typer.Option("--stop-early", help="stop before --repeat once one variant wins, or all differ from the first in how often they hold"),
+]
+SeedOption = Annotated[
+    int,
+    typer.Option(min=0, help="kind: random seed for the order of the runs; sim: seed of the first round, increased by one in each round"),
+]
+SchedulerOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="ADDRESS",
+        help="sim: address of your Dask scheduler, such as tcp://10.0.0.5:8786, to use instead of this machine's cores",
+    ),
+]
+
 
 @register_command(
     "lab sweep cascade --fix sidecar-limit --fix rsyslog --repeat 10 --stop-early --out fixes",
@@ -47,25 +63,9 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     changes: SetOption = None,
     world: WorldOption = "kind",
     repeat: Annotated[int, typer.Option(min=1, max=1000, help="runs of each combination; use at least five for a reliable result")] = 5,
-    stop_early: Annotated[
-        bool,
-        typer.Option(
-            "--stop-early", help="stop before --repeat once one variant wins, or all differ from the first in how often they hold"
-        ),
-    ] = False,
-    seed: Annotated[
-        int,
-        typer.Option(
-            min=0, help="kind: random seed for the order of the runs; sim: seed of the first round, increased by one in each round"
-        ),
-    ] = 20190115,
-    scheduler: Annotated[
-        str | None,
-        typer.Option(
-            metavar="ADDRESS",
-            help="sim: address of your Dask scheduler, such as tcp://10.0.0.5:8786, to use instead of this machine's cores",
-        ),
-    ] = None,
+    stop_early: StopEarlyOption = False,
+    seed: SeedOption = 20190115,
+    scheduler: SchedulerOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
     target: OptionalRemoteTarget,
 ) -> None:
