@@ -18,7 +18,12 @@ ON_ANY_CLUSTER = "test_agent"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Move these modules to where the cluster that they need is running. All other tests keep their order."""
+    """Move these modules to where the cluster that they need is running. All other tests keep their order.
+
+    A test here without the mark would remove the user's lab in `make test`, so it stops the session.
+    """
+    if unmarked := [item.nodeid for item in items if item.path.parent == Path(__file__).parent and not item.get_closest_marker("cluster")]:
+        raise pytest.UsageError(f"{unmarked[0]} needs pytest.mark.cluster")
     _move(items, AFTER_BASELINE, behind="test_baseline_")
     _move(items, BEFORE_CASCADE, behind="test_a_killed_runner_")
     _move(items, ON_ANY_CLUSTER, behind="test_a_killed_runner_")

@@ -5,6 +5,7 @@ import json
 import subprocess
 
 import psutil
+import pytest
 
 from lab.clusters.kind.cluster import open_main
 from lab.core.ledger import Ledger
@@ -16,6 +17,8 @@ from lab.history.recorder import Recorder
 from lab.runner.actions import ActionRunner
 from tests.cluster.command import LAB, SMALL, docker, lab, verdict, wait_for
 from tests.fakes import FakeWatchdog
+
+pytestmark = pytest.mark.cluster
 
 PODS, QUERIES, STEPS = 4, 20, 5
 RUNBOOK = """
