@@ -68,6 +68,9 @@ RunbookOption = Annotated[
         autocompletion=runbook_names,
     ),
 ]
+DryRunOption = Annotated[
+    bool, typer.Option("--dry-run", help="print what the run would do and undo, and when; needs no cluster and changes nothing")
+]
 OpenBrowserOption = Annotated[bool, typer.Option("--open", help="open the page in the browser")]
 WorldOption = Annotated[
     Literal["kind", "sim"],
@@ -102,13 +105,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     world: WorldOption = "kind",
     seed: Annotated[int | None, typer.Option(min=0, help="random seed instead of the experiment's")] = None,
     repeat: Annotated[int, typer.Option(min=1, max=1000, help="number of simulated runs, with consecutive seeds")] = 1,
-    dry_run: Annotated[
-        bool,
-        typer.Option(
-            "--dry-run",
-            help="print what the run would do and undo, and when; needs no cluster and changes nothing",
-        ),
-    ] = False,
+    dry_run: DryRunOption = False,
     as_json: Annotated[
         bool, typer.Option("--json", help="print only the result, one line of JSON per run; everything else goes to standard error")
     ] = False,

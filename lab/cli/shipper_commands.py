@@ -76,7 +76,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     dry_run: Annotated[bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster")] = False,
     open_page: OpenBrowserOption = False,
 ) -> None:
-    """Test a log shipper as it is deployed, and count the lines that it loses.
+    """Count the lines that a deployed log shipper loses.
 
     Give it what your team has in git, unchanged: the lab supplies the brokers, secrets and certificates, and blocks all other addresses.
     It starts its cluster if needed, runs pods that write numbered lines, and counts them in Kafka while things go wrong. The scorecard

@@ -110,4 +110,4 @@ def test_report_exports_and_sweep_show_each_cluster():
     assert b'cascade_lab_cluster_pods_down{cluster="2"' in EXPORTERS_BY_FORMAT["openmetrics"](run)["summary.txt"]
     runs = {("small",): [verdict]}
     assert "| small | 1 | 50 % | 33 % | 1 | not seen | 0 | 0 s |" in container_runs_markdown(["arm"], runs).replace("\xa0", " ")
-    assert container_runs_csv(["arm"], runs).endswith(",0.5,0.333333,1,inf,0,0,,,,\n")
+    assert container_runs_csv(["arm"], runs).endswith(",0.5,0.333333,1,inf,0,0,,,," + "," * 6 + "\n")  # The run has no sizing.
