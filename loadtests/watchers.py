@@ -20,10 +20,10 @@ import sys
 import threading
 import time
 
-WAIT_S = 300  # This is Consul's default; shorter waits time out together and slow down idle servers.
+WAIT_S = 600  # This is Consul's maximum; shorter waits time out together during a run, and slow down idle servers.
 RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
 RETRY_DELAY_S = 1.0  # A watcher pauses this long after an error.
-START_INTERVAL_S = 0.05  # The watchers start this far apart, so that they do not load the servers all at once.
+START_INTERVAL_S = 0.01  # The watchers start this far apart, so that they do not load the servers all at once.
 RETURN_INTERVAL_S = 0.01  # Shed watchers return this far apart, so that the listen queue of the servers does not overflow.
 SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
 DISCARD_BUFFER = bytearray(64 * 1024)
