@@ -28,6 +28,8 @@ from lab.shippers.objects import read_shipper_config
 
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
+WATCHES_MAX = 2000
+"""Each blocking query takes a thread and a connection on this machine."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
 _ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 
@@ -94,7 +96,7 @@ class Workload(Strict):
     watches: Annotated[int, SIMULATED] = Field(
         0,
         ge=0,
-        le=2000,
+        le=WATCHES_MAX,
         description="blocking queries on the app's Consul service, from outside the cluster; each change wakes all of them",
     )
     requests_per_s: Annotated[float, Traits(simulated=True, calibration=True)] = Field(

@@ -11,12 +11,12 @@ from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
 from lab.core import paths
 from lab.core.files import write_atomically
-from lab.experiments.experiment import Experiment, Shape
+from lab.experiments.experiment import WATCHES_MAX, Experiment, Shape
 from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key
 
 CACHE_FILE = "corrections.json"
-PODS, REQUESTS = "workload.pods", "workload.requests_per_s"
+PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
 STARVATION_STEPS = ((CAP_PERIOD, 0.75), (HOUSEKEEPING, 2.0), (CAP_PERIOD, 1.0), (HOUSEKEEPING, 1.0))
 """These are tried in order while kubelet and runtime keep too much CPU on a full node. The kernel favours the kubelet once in each period,
@@ -36,11 +36,16 @@ class Corrections(BaseModel):
     starvation_checked: bool = False
 
     def apply(self, experiment: Experiment) -> Experiment:
-        """Return the experiment with those values that the lab may change in it."""
-        for path, value in self.values.items():
-            if may_correct(experiment, path):
-                group, field = path.split(".")
-                experiment = experiment.model_copy(update={group: getattr(experiment, group).model_copy(update={field: value})})
+        """Return the experiment with those values that the lab may change in it.
+
+        Fewer pods get more blocking queries, because Consul's work for each answer grows with the pods.
+        """
+        values = dict(self.values)
+        if PODS in values:
+            values[WATCHES] = min(WATCHES_MAX, round(experiment.workload.watches * experiment.workload.pods / values[PODS]))
+        for path, value in [item for item in values.items() if may_correct(experiment, item[0])]:
+            group, field = path.split(".")
+            experiment = experiment.model_copy(update={group: getattr(experiment, group).model_copy(update={field: value})})
         return experiment
 
     def extended(self, values: Mapping[str, float], reason: str) -> "Corrections":
@@ -72,7 +77,7 @@ def with_fewer_pods(known: Corrections, experiment: Experiment, app_nodes: int, 
     A multiple above that of `cascade` lowers nothing, because all later runs of the workload would get its fewer pods.
     """
     workload = known.apply(experiment).workload
-    pods = app_nodes * math.floor(min(fitting_share * workload.pods / app_nodes + 0.5, workload.pods / app_nodes - 1))
+    pods = app_nodes * math.floor(fitting_share * workload.pods / app_nodes)
     if pods < app_nodes or not may_correct(experiment, PODS) or experiment.shape.cap_multiple > reference_shape().cap_multiple:
         return None
     fewer = {PODS: pods, REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}

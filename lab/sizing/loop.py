@@ -1,5 +1,6 @@
 """Adjusts the nodes' caps under the run's own load until they are the multiple of their use that the experiment asks for."""
 
+import contextlib
 import math
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
@@ -11,7 +12,7 @@ from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment, Shape
 from lab.platform.cluster import ManagedCluster
 from lab.sizing import check, corrections
-from lab.sizing.caps import CpuCaps, cores_for_caps, plan_caps
+from lab.sizing.caps import CpuCaps, DoesNotFit, cores_for_caps, plan_caps
 from lab.sizing.corrections import Corrections
 from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
 
@@ -19,7 +20,7 @@ MULTIPLE_TOLERANCE = 0.05
 """The achieved multiple may differ from the one asked for by this share of it."""
 CORE_CAP_STEP = 1.25
 """A core node that is throttled too often gets this much more."""
-WARM_UP_WINDOWS_MIN, WARM_UP_WINDOWS_MAX = 2, 6
+WARM_UP_WINDOWS_MAX = 6
 ADJUST_TIMEOUT_S = 180.0
 """After the warm-up, the caps are adjusted for at most this long. A slowly falling use needs three adjustments of 20 s."""
 SIZING_S_MAX = 420.0
@@ -88,9 +89,13 @@ class SizingLoop:
         }
 
     def _warm_up(self) -> CpuUse:
-        windows: list[CpuUse] = []
-        while len(windows) < WARM_UP_WINDOWS_MAX and not (len(windows) >= WARM_UP_WINDOWS_MIN and is_level(*windows[-2:])):
+        """Return the use once it is level and its caps fit the machine. For a minute after the start, it can be half too high."""
+        windows = [measure_window(self.cluster, self.wait)]
+        while len(windows) < WARM_UP_WINDOWS_MAX:
             windows.append(measure_window(self.cluster, self.wait))
+            with contextlib.suppress(DoesNotFit):
+                if is_level(*windows[-2:]) and self._plan(windows[-1]):
+                    break
         return windows[-1]
 
     def _check_starvation(self, use: CpuUse, caps: CpuCaps, *, may_correct: bool) -> float:

@@ -191,6 +191,7 @@ def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
 def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_that(start):
     workload = start(machine := Machine(speed=0.55)).experiment.workload
     assert (workload.pods, workload.requests_per_s) == (15, 6)
+    assert workload.watches == round(load_experiment("cascade").workload.watches * 25 / 15)
     before_s = machine.elapsed_s
     assert start(machine, name="baseline").experiment.workload == workload
     assert machine.elapsed_s - before_s == 61
