@@ -14,7 +14,7 @@ AFTER_BASELINE = "test_vault_secrets"
 """This module inspects what baseline has left, so it runs on that cluster."""
 BEFORE_CASCADE = "test_guarded"
 """This module runs a baseline on two pods, like the killed runners before it."""
-ON_ANY_CLUSTER = "test_agent"
+ON_ANY_CLUSTER = ("test_agent", "test_actions", "test_shipper_chart", "test_shipper_scenarios")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -26,7 +26,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         raise pytest.UsageError(f"{unmarked[0]} needs pytest.mark.cluster")
     _move(items, AFTER_BASELINE, behind="test_baseline_")
     _move(items, BEFORE_CASCADE, behind="test_a_killed_runner_")
-    _move(items, ON_ANY_CLUSTER, behind="test_a_killed_runner_")
+    for module in ON_ANY_CLUSTER:
+        _move(items, module, behind="test_a_killed_runner_")
 
 
 def _move(items: list[pytest.Item], module: str, behind: str) -> None:
