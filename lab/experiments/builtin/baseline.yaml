@@ -10,18 +10,18 @@ seed: 20190115
 steady_s: 30
 outage_s: 75
 flood_s: 60
-recovery_s: 90
+recovery_s: 120
 metastable_after_s: 60
 
 workload:
   pods: 25
-  watches: 700
+  watches: 1000
   requests_per_s: 10
   lines_per_request: 150
   through: balancer
 
 shape:
-  cap_multiple: 1.25
+  cap_multiple: 1.5
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3

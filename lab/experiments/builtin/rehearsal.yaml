@@ -17,13 +17,13 @@ metastable_after_s: 60
 
 workload:
   pods: 25                # Two slow cores can run them with some spare CPU.
-  watches: 700            # These blocking queries are harmless in the steady state; with 450, Vault does not always fail.
+  watches: 1000           # These blocking queries are harmless in the steady state.
   requests_per_s: 10
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
   through: balancer
 
 shape:
-  cap_multiple: 1.25    # The nodes are 80 % full.
+  cap_multiple: 1.5     # With 1.25, a slow CPU never ships the backlog, so no node returns and Consul is spared.
   cap_period_s: 0.5     # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true          # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
