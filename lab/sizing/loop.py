@@ -101,10 +101,10 @@ class SizingLoop:
     def _check_starvation(self, use: CpuUse, caps: CpuCaps, *, may_correct: bool) -> float:
         """Return the share of their normal CPU that kubelet and runtime keep on a full node, after correcting a share that is too high.
 
-        Only a run with the shape of `cascade` finds corrections. In any other, they would undo the change that the user is testing.
+        Only the shape of `cascade`, or a tighter one, finds corrections. In any other, they would undo the change that the user is testing.
         """
         reference = corrections.reference_shape()
-        is_reference = (self.shape.cap_multiple, self.shape.pods_weight) == (reference.cap_multiple, reference.pods_weight)
+        is_reference = self.shape.cap_multiple <= reference.cap_multiple and self.shape.pods_weight == reference.pods_weight
         may_correct &= is_reference and all(corrections.may_correct(self.requested, path) for path, _ in corrections.STARVATION_STEPS)
         known, changes = self.corrections, dict[str, float]()
         check.apply_caps(self.cluster, caps, self.shape)

@@ -119,9 +119,9 @@ def test_a_steady_machine_is_not_corrected_and_gets_exact_caps_at_once(start):
     world = start(machine := Machine())
     assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
     check = world.settings["machine_check"]
-    assert check["nodes"][APP] == {"cap_cores": 0.15, "period_s": 0.5, "cpus": (0,)}
-    assert check["system_cpu_share"] == pytest.approx(0.142, abs=0.001)
-    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (1.25, 0.5)
+    assert check["nodes"][APP] == {"cap_cores": 0.18, "period_s": 0.5, "cpus": (0,)}
+    assert check["system_cpu_share"] == pytest.approx(0.16, abs=0.001)
+    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (1.5, 0.5)
     assert (machine.full, machine.elapsed_s) == (set(), 61)
 
 
@@ -132,10 +132,10 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
     noise = 1 + 0.05 * np.random.default_rng(seed).standard_normal(100)
     machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
     world = start(machine)
-    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.25, rel=0.05)
+    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
     assert machine.elapsed_s - world.events[-1][0] >= 30, "the caps were unchanged for steady_s"
     machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
-    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.25, rel=0.1)
+    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.1)
 
 
 def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
@@ -154,8 +154,8 @@ def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
     world = start(machine := Machine(speed=5))
     assert world.settings["corrections"] == {"shape.cap_period_s": 0.75, "shape.kubelet_housekeeping_s": 2}
     assert world.settings["machine_check"]["system_cpu_share"] <= 0.2
-    assert (machine.limits[APP], machine.limits[CORE]) == ((0.036, 0.75), (0.1, 0.1)), "the engine rounds 0.036 up to 0.04"
-    assert "kept 36% of their normal CPU; with shape.cap_period_s=0.75 and shape.kubelet_housekeeping_s=2" in machine.lines[0]
+    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0432, 0.75), (0.1, 0.1)), "the engine rounds 0.0432 up to 0.05"
+    assert "kept 38% of their normal CPU; with shape.cap_period_s=0.75 and shape.kubelet_housekeeping_s=2" in machine.lines[0]
 
 
 @pytest.mark.parametrize(("first", "later"), [(1, 5), (5, 1)])
@@ -189,7 +189,7 @@ def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
 
 
 def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_that(start):
-    workload = start(machine := Machine(speed=0.55)).experiment.workload
+    workload = start(machine := Machine(speed=0.65)).experiment.workload
     assert (workload.pods, workload.requests_per_s) == (15, 6)
     assert workload.watches == round(load_experiment("cascade").workload.watches * 25 / 15)
     before_s = machine.elapsed_s
@@ -200,7 +200,7 @@ def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_th
 @pytest.mark.parametrize("setting", ["workload.pods=25", "shape.cap_multiple=2"])
 def test_a_slow_machine_refuses_what_the_user_asked_for(start, setting):
     with pytest.raises(DoesNotFit, match=r"leave only 1\.60"):
-        start(Machine(speed=0.55), setting)
+        start(Machine(speed=0.65), setting)
 
 
 def test_given_caps_stay_and_their_multiple_is_measured(start):
@@ -218,8 +218,8 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
     ("change", "said"),
     [
         (lambda machine: machine.pinned.pop(APP), "is not pinned: it may use 2 cores"),
-        (lambda machine: machine.cap(APP, 0.151, 0.5), "a CPU cap of 0.160 cores instead of 0.15"),
-        (lambda machine: machine.cap(APP, 0.15, 0.1), "a cap period of 0.1 s instead of 0.5 s"),
+        (lambda machine: machine.cap(APP, 0.181, 0.5), "a CPU cap of 0.190 cores instead of 0.18"),
+        (lambda machine: machine.cap(APP, 0.18, 0.1), "a cap period of 0.1 s instead of 0.5 s"),
         (lambda machine: machine.cap(CORE, 0), "has no CPU cap"),
     ],
 )
