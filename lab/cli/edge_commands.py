@@ -16,7 +16,6 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
 from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_atomically
-from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
 from lab.studies.edge.estimate import RUNS_MAX
@@ -24,6 +23,7 @@ from lab.studies.edge.page import render_edge_page
 from lab.studies.edge.result import SearchResult
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.fix import arms_with_fixes
+from lab.studies.former_values import read_source_of_study
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan
 
@@ -68,7 +68,8 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     search, unless the experiment, a component or an image has changed.
     """
     where = target.context.server if target else world
-    source = read_source(experiment)
+    suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
+    source = read_source_of_study(experiment, out or Path("runs") / f"edge-{experiment}{suffix}")
     all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
     plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, all_arms)
     spec = SearchSpec.parse(plan, source, at_least)
@@ -76,7 +77,6 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
         refuse_unsupported(at_end, world, existing_cluster=target is not None)
     experiments = {arm: spec.experiment(arm) for arm in spec.arms}
     name = next(iter(experiments.values())).name
-    suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
     study = Study("edge search", out or Path("runs") / f"edge-{name}{suffix}", spec.plan, experiments)
     console = terminal(on_stderr=as_json)
 

@@ -15,9 +15,10 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
-from lab.experiments.load import ExperimentSource, load_experiment, parse_location, read_source
+from lab.experiments.load import ExperimentSource, load_experiment, parse_location
 from lab.live.console import LabConsole, terminal
 from lab.studies.fix import arms_with_fixes
+from lab.studies.former_values import read_source_of_study
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 
@@ -76,7 +77,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all faults, then stops.
     `--world sim` uses all cores, or a Dask cluster.
     """
-    source = read_source(experiment)
+    source = read_source_of_study(experiment, out)
     all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
     plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, all_arms)
     variants = parse_variants(plan.varied, plan.arms)

@@ -82,6 +82,8 @@ def test_a_run_whose_caps_do_not_fit_starts_again_once_with_fewer_pods(engine, m
 def test_a_cluster_that_lost_nodes_is_marked_for_recreation(engine, monkeypatch, tmp_path, story, collapsed):
     folder = histories.store(story().history(), tmp_path / "whole")
     monkeypatch.setattr(runner, "run_experiment", lambda *_: RunOutcome(folder, "completed", "", None))
+    for name in ("KUBECONFIG", "CLUSTER_STAMP"):
+        monkeypatch.setattr(paths, name, tmp_path / name)
     paths.KUBECONFIG.touch()
     paths.CLUSTER_STAMP.write_text("")
     api.run("cascade")

@@ -71,7 +71,7 @@ def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBac
 
 def test_arms_with_another_load_keep_the_caps_of_the_first_and_others_size_their_own(backends: FakeBackends, lab: Lab) -> None:
     arms = ("--arm", "few: workload.pods=10", "--arm", "many: workload.pods=40", "--arm", "long: workload.pods=10 outage_s=200")
-    answer = lab(*CASCADE, *arms, "--arm", "roomy: workload.pods=40 shape.cap_multiple=2.5", "--repeat", "2")
+    answer = lab(*CASCADE, *arms, "--arm", "roomy: workload.pods=40 shape.cap_multiple=3", "--repeat", "2")
     caps = {run.folder: run.sizing for run in backends.runs}
     assert (folders(backends)[::4], caps["01-few"], caps["02-few"]) == (["01-few", "02-few"], 1, 3)
     assert [caps[name] for name in ("01-many", "02-many", "01-long", "02-long", "01-roomy", "02-roomy")] == [1, 3, 2, 4, 2, 6]
@@ -179,10 +179,11 @@ def test_an_edit_of_a_component_stops_the_sweep_and_other_files_do_not(backends:
 
 
 def test_an_edit_of_a_shipper_config_is_refused(backends: FakeBackends, lab: Lab) -> None:
-    Path("mine.conf").write_text("[SERVICE]\n")
+    config = "[INPUT]\n    Name tail\n    Path ${LOG_FILE}\n[OUTPUT]\n    Name kafka\n    Match *\n    Brokers ${KAFKA}\n"
+    Path("mine.conf").write_text(config := f"{config}    Topics ${{KAFKA_TOPIC}}\n")
     command = (*CASCADE, "--set", "workload.shipper=fluent-bit", "--set", "workload.shipper_config=mine.conf")
     assert lab(*command).code == 0
-    Path("mine.conf").write_text("[SERVICE]\n    flush 5\n")
+    Path("mine.conf").write_text(f"{config}[SERVICE]\n    flush 5\n")
     answer = lab(*command, "--repeat", "2", "--dry-run")
     assert (answer.code, "changed since the sweep started: the shipper config mine.conf" in answer.text) == (2, True)
 
