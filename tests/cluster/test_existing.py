@@ -23,7 +23,7 @@ from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, v
 from tests.cluster.foreign import APPS, CONTEXT, CORE, REGISTRY, Foreign
 from tests.cluster.machine import machine
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 USER = "system:serviceaccount:default:sam"
 SHORT_RUN = [
@@ -177,7 +177,6 @@ def test_nothing_happens_without_consent(foreign, admin):
     assert re.search(r"(?s)pause-broker for 75 s.*not confirmed", refused(foreign, "run", "cascade", *admin))
 
 
-@pytest.mark.long
 def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
@@ -196,7 +195,6 @@ def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin
     assert all(shell.run_unchecked(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
 
 
-@pytest.mark.long
 def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
     lossless = (paths.project() / "manifests/shippers/syslog-ng/lossless.conf").read_text(encoding="utf-8")
@@ -269,7 +267,6 @@ def measured_baseline(foreign, limited_user, counting, out):
     return costs
 
 
-@pytest.mark.long
 def test_baseline_holds_while_its_login_token_expires_twice(foreign, limited_user, tmp_path):
     foreign.take_issued_tokens()
     answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, f"--out={tmp_path / 'run'}")
@@ -306,7 +303,6 @@ def test_lab_heal_works_after_runner_watchdog_and_agent_were_killed(limited_user
     assert is_healed()
 
 
-@pytest.mark.long
 def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(foreign, limited_user, counting, tmp_path):
     few = measured_baseline(foreign, limited_user, counting, tmp_path / "few")
     foreign.add_fake_nodes(range(3, 1003))
