@@ -21,7 +21,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.5     # With 1.25, a slow CPU never ships the backlog, so no node returns and Consul is spared.
+  cap_multiple: 1.5     # The loggers need this headroom to ship their backlog, so that the nodes return within the run.
   cap_period_s: 0.5     # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true          # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
