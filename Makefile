@@ -76,7 +76,7 @@ judge: .venv/.runtime
 heal: .venv/.runtime
 	@$(LAB) heal
 
-## calibrate: measure a node's CPU use in the steady state, and store the caps
+## calibrate: measure a node's CPU use in the steady state, and find this machine's corrections again
 calibrate: setup
 	@$(LAB) calibrate
 

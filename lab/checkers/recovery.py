@@ -1,6 +1,6 @@
 """Judges whether and when the platform recovered, counted from the first action.
 
-The platform has recovered once all of this has held for `recovery_stable_s`: the faults are healed, all shed load is back, every link
+The platform has recovered once all of this has been true for `recovery_stable_s`: the faults are healed, all shed load is back, every link
 from 3 on is in its steady range, all nodes are Ready, all pods run, none is terminating, and Consul's servers answer.
 """
 

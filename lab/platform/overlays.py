@@ -73,7 +73,6 @@ class Overlay:
             cls.from_workload(experiment.workload),
             consul=experiment.consul.version,
             encryption=experiment.consul.encryption if uses_key else "",
-            shippers=experiment.workload.shippers,
             vault=experiment.vault.storage,
             components=tuple(str(paths.resolve_in_project(component).resolve()) for component in experiment.components),
             stoppable_broker=any(fault.name == "stop-broker" for fault in experiment.faults),
@@ -83,12 +82,8 @@ class Overlay:
 
     @classmethod
     def from_workload(cls, workload: Workload) -> "Overlay":
-        """Return the overlay for calibrating the nodes: this workload with the default Consul and Vault.
-
-        A shipper that is part of the node image is replaced by the default, so that the calibration works with any container runtime.
-        """
-        overlay = cls(**{field.name: getattr(workload, field.name) for field in fields(cls) if hasattr(workload, field.name)})
-        return replace(overlay, shippers=_DEFAULT_SHIPPERS) if overlay.shippers[0].service else overlay
+        """Return the overlay of this workload with the default Consul and Vault."""
+        return cls(**{field.name: getattr(workload, field.name) for field in fields(cls) if hasattr(workload, field.name)})
 
     @property
     def shipper_pods(self) -> tuple[Shipper, ...]:

@@ -23,7 +23,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.5     # The loggers need this headroom to ship their backlog, so that the nodes return within the run.
+  cap_multiple: 1.5     # The nodes are two thirds full. docs/results.md has a run with less headroom.
   cap_period_s: 0.5     # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true          # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3

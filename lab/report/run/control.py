@@ -19,7 +19,7 @@ from lab.report.serve.run_index import display_name, read_header
 TIME_APART_S_MAX = 24 * 3600.0
 """A control must be at most this far away in time, because a machine may be faster or slower on another day."""
 CPU_CAP_TOLERANCE_SHARE = 0.05
-"""The measured CPU caps of a control may differ by this share, because no two calibrations give exactly the same result."""
+"""The measured CPU caps of a control may differ by this share, because each run sizes its own nodes."""
 SHARED_SETTINGS = ("workload", "shape", "kubernetes", "consul", "vault", "neighbour", "clusters", "components")
 """A control must share these settings. A field that only one run has comes from another version of the lab and is ignored."""
 
