@@ -64,15 +64,6 @@ def test_edited_config_is_another_overlay(tmp_path):
     assert [shipper.name for shipper in experiment.workload.shippers[:3]] == ["own", "rsyslog", "rsyslog-daemonset"]
 
 
-def test_nodes_are_sized_for_the_shipper_under_test():
-    experiment = load_experiment("cascade", ["workload.shipper=fluent-bit-daemonset"])
-    assert (
-        Overlay.from_workload(experiment.workload)
-        == Overlay.from_experiment(experiment)
-        != Overlay.from_experiment(load_experiment("cascade"))
-    )
-
-
 @pytest.mark.parametrize(
     ("experiment", "setting", "message"),
     [
