@@ -56,7 +56,15 @@ def call(session, request):
     return json.loads(session.recv(65536))
 
 
-def agent(coordinator, folder, token="secret", silence_s=60.0):
+@pytest.fixture
+def agent(coordinator, tmp_path):
+    """Yield a function that starts an agent and returns its queue. The agent stops before its socket is closed."""
+    with contextlib.ExitStack() as agents:
+        yield lambda **options: agents.enter_context(running_agent(coordinator, tmp_path, **options))
+
+
+@contextlib.contextmanager
+def running_agent(coordinator, folder, token="secret", silence_s=60.0):
     calls = Queue()
 
     class Recording(Handlers):
@@ -74,8 +82,13 @@ def agent(coordinator, folder, token="secret", silence_s=60.0):
 
     connection = coordinator("agent")
     connection.sendall(json.dumps({"node": "one", "token": token}).encode() + b"\n")
-    threading.Thread(target=serve, daemon=True).start()
-    return calls
+    thread = threading.Thread(target=serve, daemon=True)
+    thread.start()
+    yield calls
+    with contextlib.suppress(OSError):  # The agent may have disconnected already.
+        connection.shutdown(socket.SHUT_RDWR)
+    thread.join(20)
+    assert not thread.is_alive()
 
 
 def registered(coordinator):
@@ -84,8 +97,8 @@ def registered(coordinator):
     return session
 
 
-def test_a_fault_is_undone_when_its_session_ends_and_not_when_another_does(coordinator, tmp_path):
-    calls = agent(coordinator, tmp_path)
+def test_a_fault_is_undone_when_its_session_ends_and_not_when_another_does(coordinator, agent):
+    calls = agent()
     session, other = registered(coordinator), coordinator("session")
     call(other, {"id": 1, "to": "one", "order": "save_text", "text": "first"})
     other.close()
@@ -94,12 +107,12 @@ def test_a_fault_is_undone_when_its_session_ends_and_not_when_another_does(coord
     assert [calls.get(timeout=20) for _ in range(3)] == ["first", "second", "undone"]
 
 
-def test_a_fault_is_undone_when_heartbeats_stop_on_an_open_connection(coordinator, tmp_path):
-    calls = agent(coordinator, tmp_path, silence_s=1.0)
+def test_a_fault_is_undone_when_heartbeats_stop_on_an_open_connection(coordinator, agent):
+    calls = agent(silence_s=1.0)
     registered(coordinator)
     assert {calls.get(timeout=20) for _ in range(2)} == {"undone", "disconnected"}
 
 
-def test_an_agent_without_the_token_gets_no_commands(coordinator, tmp_path):
-    assert agent(coordinator, tmp_path, token="guessed").get(timeout=20) == "disconnected"
+def test_an_agent_without_the_token_gets_no_commands(coordinator, agent):
+    assert agent(token="guessed").get(timeout=20) == "disconnected"
     assert call(coordinator("session"), REGISTER_UNDO)["failed"] == ["reach the agent on one", "it is not connected"]
