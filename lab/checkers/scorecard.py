@@ -159,8 +159,9 @@ def _advise(shipper: PlannedShipper, verdicts: Sequence[ScenarioVerdict]) -> lis
             cause = "The config already has the settings that the lab knows against this loss."
             advice.append(Advice(scenarios=scenarios, cause=cause, instruction=f"{volume}The report has the shipper's log.", note=fix.note))
     if rest := [name for name in losses if not any(name in each.scenarios for each in advice)]:
-        cause = "The lab knows no cause of this loss, and no setting that prevents it."
-        advice.append(Advice(scenarios=rest, cause=cause, instruction="The report has the shipper's log."))
+        cause = "The lab knows no cause of this loss, and has measured no setting that prevents it."
+        hardened = f"Compare yours with the hardened config in manifests/shippers/{shipper.program}. " if fixes_for(shipper.program) else ""
+        advice.append(Advice(scenarios=rest, cause=cause, instruction=f"{hardened}The report has the shipper's log."))
     return advice
 
 

@@ -1,6 +1,6 @@
-- name: state-on-node
-  scenarios: [rolling-update, update-in-outage, kill-in-outage, backlog, deleted-pods]
-  cause: Filebeat stops reading at 3,200 queued lines, and the kubelet removes the files that it has not read.
+- name: keep-files-open
+  scenarios: [backlog, deleted-pods]
+  cause: Filebeat stops reading at 3,200 queued lines, and this config closes a file with its unread lines when the kubelet removes it.
   config: |
     queue.disk:
       max_size: 1GB
@@ -22,7 +22,7 @@
   note: A new fingerprint length makes Filebeat send the existing files once more.
 
 - name: join-long-lines
-  scenarios: [long-lines, oversized-line]
+  scenarios: [long-lines]
   cause: The runtime splits a line every 16 KB, and only the `container` parser joins the pieces.
   config: |
     filebeat.inputs:

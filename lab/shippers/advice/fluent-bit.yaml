@@ -22,7 +22,7 @@
     loses up to `rdkafka.queue.buffering.max.messages` lines, because the stored offset is ahead of Kafka.
 
 - name: disk-buffer
-  scenarios: [backlog, deleted-pods]
+  scenarios: [backlog]
   cause: When its queue is full, Fluent Bit drops chunks after one retry, or stops reading until the kubelet has removed the file.
   config: |
     service:

@@ -11,7 +11,7 @@
           queue_size: 100000
 
 - name: state-on-disk
-  scenarios: [rolling-update, update-in-outage, kill-in-outage, backlog, deleted-pods]
+  scenarios: [rolling-update, update-in-outage, kill-in-outage, backlog]
   cause: Offsets and queue are in memory, so a restart empties the queue and skips to the end of each file, and a full queue drops lines.
   config: |
     extensions:

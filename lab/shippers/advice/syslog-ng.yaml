@@ -1,5 +1,5 @@
 - name: commit-before-ack
-  scenarios: [outage, rolling-update, update-in-outage, kill-in-outage, topic-recreated]
+  scenarios: [outage, update-in-outage, kill-in-outage, topic-recreated]
   cause: >-
     syslog-ng counts a line as sent once librdkafka has it, and librdkafka drops it after 300 s, when the process ends, or when the
     topic is gone.
@@ -15,7 +15,7 @@
     `isolation.level=read_committed`. The persist file must be on a hostPath volume.
 
 - name: disk-buffer
-  scenarios: [backlog, deleted-pods]
+  scenarios: [backlog]
   cause: When its queue is full, syslog-ng drops lines, or with flow control stops reading until the kubelet has removed the file.
   config: |
     kafka-c(
@@ -29,7 +29,7 @@
   note: The log path also needs `flags(flow-control)`.
 
 - name: join-long-lines
-  scenarios: [long-lines, oversized-line]
+  scenarios: [long-lines]
   cause: The runtime splits a line every 16 KB, and syslog-ng has no parser that joins the pieces.
   config: |
     wildcard-file(

@@ -89,3 +89,10 @@ def test_advice_fits_the_input(tmp_path, changes, happened, expected):
     (advice,) = card.shippers[0].advice
     assert (advice.lines or advice.cause).startswith(expected)
     assert advice.scenarios == ["outage"]
+
+
+@pytest.mark.parametrize(("program", "names_hardened_config"), [("fluent-bit", True), ("vector", False)])
+def test_loss_without_measured_advice_points_to_the_hardened_config_if_there_is_one(tmp_path, program, names_hardened_config):
+    card = judge(tmp_path, outcome(lost=9), "deleted-pods", shippers=(FLUENT_BIT.model_copy(update={"program": program}),))
+    (advice,) = card.shippers[0].advice
+    assert (advice.lines, f"manifests/shippers/{program}" in advice.instruction) == ("", names_hardened_config)
