@@ -62,6 +62,15 @@ def build_plain_logger(folder):
     subprocess.run(["docker", "build", "--tag", "plain-logger:1", "plain-logger"], check=True, cwd=folder)
 
 
+def lossy_config(folder):
+    """Write a config of syslog-ng that gives a line up after 5 s, and return its path."""
+    default = (project() / "manifests/shippers/syslog-ng/default.conf").read_text(encoding="utf-8")
+    lossy = default.replace('message("$MESSAGE")', 'message("$MESSAGE") config("message.timeout.ms" => "5000")')
+    assert lossy != default
+    (folder / "lossy.conf").write_text(lossy, encoding="utf-8")
+    return folder / "lossy.conf"
+
+
 def cascade_happens(tmp_path):
     """Run `cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
     for run in (tmp_path / "run", tmp_path / "again"):

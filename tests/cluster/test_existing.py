@@ -19,7 +19,7 @@ from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl, resolve_context
 from lab.clusters.existing.manifests import FOLDER
 from lab.core import paths
-from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, verdict, wait_for
+from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, lossy_config, verdict, wait_for
 from tests.cluster.foreign import APPS, CONTEXT, CORE, REGISTRY, Foreign
 from tests.cluster.machine import machine
 
@@ -197,11 +197,9 @@ def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin
 
 def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, tmp_path, monkeypatch):
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
-    lossless = (paths.project() / "manifests/shippers/syslog-ng/lossless.conf").read_text(encoding="utf-8")
-    (tmp_path / "lossy.conf").write_text(lossless.replace('=> "0"', '=> "5000"'), encoding="utf-8")
     settings = (
         *("steady_s=15", "outage_s=20", "recovery_s=20", "metastable_after_s=10", "workload.pods=3", "expected.links=[0]"),
-        *("workload.shipper=syslog-ng", f"workload.shipper_config={tmp_path}/lossy.conf"),
+        *("workload.shipper=syslog-ng", f"workload.shipper_config={lossy_config(tmp_path)}"),
         "workload.compared_shippers=[syslog-ng-lossless-daemonset]",
     )
     objects = foreign.objects()

@@ -6,8 +6,7 @@ from collections import Counter
 import pytest
 from kafka import KafkaConsumer, TopicPartition
 
-from lab.core.paths import project
-from tests.cluster.command import lab, verdict
+from tests.cluster.command import lab, lossy_config, verdict
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
@@ -17,7 +16,8 @@ SHIPPERS = ("workload.shipper=syslog-ng", "workload.compared_shippers=[syslog-ng
 
 def consume(topic):
     """Return how often each pod and sequence number is in a topic, by parsing every record."""
-    consumer, partition = KafkaConsumer(bootstrap_servers="127.0.0.1:19092", consumer_timeout_ms=3000), TopicPartition(topic, 0)
+    consumer = KafkaConsumer(bootstrap_servers="127.0.0.1:19092", consumer_timeout_ms=3000, isolation_level="read_committed")
+    partition = TopicPartition(topic, 0)
     try:
         consumer.assign([partition])
         consumer.seek_to_beginning(partition)
@@ -34,12 +34,10 @@ def running_lab(up):
 
 
 def test_counts_equal_those_of_an_independent_consumer(running_lab, tmp_path):
-    lossless = (project() / "manifests/shippers/syslog-ng/lossless.conf").read_text(encoding="utf-8")
-    (tmp_path / "lossy.conf").write_text(lossless.replace('=> "0"', '=> "5000"'), encoding="utf-8")
     settings = (
         *SHORT,
         *SHIPPERS,
-        f"workload.shipper_config={tmp_path}/lossy.conf",
+        f"workload.shipper_config={lossy_config(tmp_path)}",
         "limits=[{name: loss, series: shipper_lost_lines, max: 0}]",
     )
     answer = lab("run", "log-loss", "--out", str(tmp_path / "run"), *(word for setting in settings for word in ("--set", setting)))
