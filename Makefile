@@ -10,9 +10,12 @@ export EXPERIMENT RUN
 SOURCES      := lab tests images loadtests manifests scripts .ci
 PYTHON_FILES  = $(SOURCES) $(shell grep -rIlE '^.!/usr/bin/env python' scripts)
 SHELL_FILES   = $(shell grep -rIlE '^.!.*[/ ](ba)?sh$$' $(SOURCES) --exclude='*.py' --exclude='*.yaml')
+# pytest gets one process more than there are cores, because some tests wait for a terminal or a browser.
+# Bytecode caching is forced on; otherwise each process would compile all tests again, which takes 7 s.
+PARALLEL_PYTEST = PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile
 
 .DEFAULT_GOAL := help
-.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-cluster timing lint check
+.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster timing lint check
 
 ## help: print this list
 help:
@@ -80,13 +83,16 @@ heal: .venv/.runtime
 calibrate: setup
 	@$(LAB) calibrate
 
-## test: run the tests that need no cluster (performance tests: make timing)
+## test: run the quick tests, which need no cluster and no browser
 test: setup
+	@scripts/readers "$(CACHE)"
+	@$(PARALLEL_PYTEST) -m 'not (cluster or browser or slow or timing or docs)'
+
+## test-slow: test the pages in Chromium, the installed package, and the simulator's accuracy
+test-slow: setup
 	@scripts/programs
 	@scripts/readers "$(CACHE)"
-	@# pytest gets one process more than there are cores, because some tests wait for a terminal or a browser.
-	@# Bytecode caching is forced on; otherwise each process would compile all tests again, which takes 7 s.
-	@PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile -m 'not cluster and not timing and not docs'
+	@$(PARALLEL_PYTEST) -m '(browser or slow) and not (cluster or timing or docs)'
 
 ## test-cluster: start the lab, run the tests on it, and remove it; QUICK=1 skips the long tests
 test-cluster: setup
@@ -117,4 +123,4 @@ check: setup
 	@.venv/bin/mypy --platform darwin
 	@.venv/bin/lint-imports
 	@.venv/bin/shellcheck $(SHELL_FILES)
-	@$(MAKE) --no-print-directory test docs
+	@$(MAKE) --no-print-directory test test-slow docs

@@ -15,6 +15,8 @@ from lab.sim.fit import by_simulation, equations, store
 from lab.sim.fit.equations import fit_costs
 from lab.sim.fit.observed import read_observations
 
+pytestmark = pytest.mark.slow
+
 TRUE = Costs(line_shipped_s=240e-6, pod_cores=0.0066, starved_pod_cores=0.0105, system_share=0.075, call_spread=0.6, starved_read_ms=900.0)
 """These costs differ from the defaults, which exposes a fit that does not move."""
 

@@ -10,6 +10,8 @@ from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
 from lab.sim.gossip.pool import Action, GossipPool, PoolSize, ThinnedPool, create_pool
 
+pytestmark = pytest.mark.slow
+
 MEMBERS, SECONDS = 400, 90
 
 Story = Callable[[np.random.Generator], list[Action]]

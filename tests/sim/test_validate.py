@@ -1,7 +1,11 @@
 """Tests the short rows of the validation table, and one cell of the long experiment. The whole grid takes minutes and is run by hand."""
 
+import pytest
+
 from lab.sim import validate
 from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, BlockingPattern, Tally
+
+pytestmark = pytest.mark.slow
 
 SEEDS = range(5)
 

@@ -11,6 +11,8 @@ from hatchling.builders.wheel import WheelBuilder
 
 from lab.core.paths import project
 
+pytestmark = pytest.mark.slow
+
 BESIDE = ("images", "loadtests", "manifests", "scripts/boundcaps", "kind-config.yaml", "kind-neighbour.yaml")
 """What `lab up` and `lab run` read of a checkout."""
 

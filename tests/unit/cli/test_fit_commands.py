@@ -11,6 +11,8 @@ from lab.sim.fit import store
 from tests.command_line import Lab
 from tests.sim.test_fit import as_real
 
+pytestmark = pytest.mark.slow
+
 SHORT = ["steady_s=30", "outage_s=10", "flood_s=10", "recovery_s=60"]
 
 
