@@ -88,7 +88,7 @@ test: setup
 	@scripts/readers "$(CACHE)"
 	@$(PARALLEL_PYTEST) -m 'not (cluster or browser or slow or timing or docs)'
 
-## test-slow: test the pages in Chromium, the installed package, and the simulator's accuracy
+## test-slow: run the tests that use Chromium, the simulator, a terminal, Locust or the installed package
 test-slow: setup
 	@scripts/programs
 	@scripts/readers "$(CACHE)"

@@ -1,12 +1,15 @@
 """Tests the broadcast queue, message by message."""
 
 import numpy as np
+import pytest
 
 from lab.sim.compiled import compiled_entry_point
 from lab.sim.constants import Rules
 from lab.sim.gossip import broadcasts
 from lab.sim.gossip.pool import GossipPool, PoolSize
 from lab.sim.gossip.state import ALIVE, DEAD, SUSPECT
+
+pytestmark = pytest.mark.slow
 
 ROOM = 1398
 

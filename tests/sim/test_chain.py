@@ -19,6 +19,8 @@ from lab.sim.chain.pods import EVICTED, FREE_ROW, REMOVING, RUNNING, STOPPING, P
 from lab.sim.chain.world import simulate
 from lab.sim.fit.store import BUILTIN_CALIBRATION, load_calibration
 
+pytestmark = pytest.mark.slow
+
 COSTS = Costs()
 
 

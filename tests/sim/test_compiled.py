@@ -10,6 +10,8 @@ from lab.live.console import terminal
 from lab.sim import compiled
 from lab.sim.gossip.script import start_steady_pool
 
+pytestmark = pytest.mark.slow
+
 
 def test_compiled_code_is_cached_by_source_digest_not_by_path():
     assert start_steady_pool.stats.cache_path == str(compiled.CACHE_FOLDER / "gossip")

@@ -10,6 +10,8 @@ from lab.sim.gossip import script
 from lab.sim.gossip.pool import Action, GossipPool, PoolSize
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
 
+pytestmark = pytest.mark.slow
+
 
 def a_pool(members: int, actions: list[Action] | None = None, rules: Rules | None = None, names: int = 0, seed: int = 1) -> GossipPool:
     size = PoolSize(members, names or members, notes_max=10_000)

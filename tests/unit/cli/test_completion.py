@@ -11,6 +11,8 @@ import pytest
 
 from lab.cli import completion
 
+pytestmark = pytest.mark.slow
+
 SCRIPTS = Path(sys.executable).parent
 
 

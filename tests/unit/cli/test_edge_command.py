@@ -15,6 +15,8 @@ from lab.report.sweep.tables import SimulatedRun
 from tests.command_line import Lab
 from tests.unit.cli.fake_backends import HELD, LOST, FakeBackends, unknown
 
+pytestmark = pytest.mark.slow
+
 EDGE = ("edge", "cascade", "--out", "here")
 NO_HINTS = ("--set", "workload.shipper=rsyslog")
 """The simulator does not support this shipper, which saves a test the simulated runs."""

@@ -11,6 +11,8 @@ from lab.sim.gossip import script
 from lab.sim.validate import Comparison
 from tests.command_line import Lab
 
+pytestmark = pytest.mark.slow
+
 EXPLAINED, WHY = next(iter(validate.KNOWN_DEVIATIONS.items()))
 
 

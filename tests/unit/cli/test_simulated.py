@@ -25,6 +25,8 @@ WITHOUT_CLIENTS = f"""
 import sys
 sys.modules |= dict.fromkeys({CLIENTS!r})  # importing one of them now fails
 from lab.cli.main import main
+
+pytestmark = pytest.mark.slow
 main()
 """
 FILES = {"experiment.json", "history.jsonl", "requests.csv", "verdict.json", "report.html"}

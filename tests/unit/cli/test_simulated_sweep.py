@@ -22,6 +22,8 @@ from tests.command_line import SET_SHORT, SHORT, Lab
 from tests.dask_local import local_cluster
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
 
+pytestmark = pytest.mark.slow
+
 SWEEP = ("sweep", "cascade", "--world", "sim", "--seed", "7", "--repeat", "2", *SET_SHORT)
 VARIED = ("--vary", "workload.pods=10,20")
 FILES = ["01-10.json", "01-20.json", "runs.csv", "sweep.html", "sweep.json", "table.md"]

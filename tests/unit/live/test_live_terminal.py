@@ -16,6 +16,8 @@ from lab.core.paths import project
 from lab.history.history import History
 from tests import histories
 
+pytestmark = pytest.mark.slow
+
 HERE = Path(__file__).parent
 ENV = {"PYTHONPATH": str(project())}
 LAB = [sys.executable, "-m", "lab.cli"]

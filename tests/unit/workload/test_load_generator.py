@@ -158,6 +158,8 @@ def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
     script = f"""
 import pathlib
 from lab.workload import locust
+
+pytestmark = pytest.mark.slow
 address = "127.0.0.1:{server.server_port}"
 settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, watches=2000, consul=address)
 load = locust.LocalLoadGenerator(settings)

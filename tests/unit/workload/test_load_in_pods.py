@@ -16,6 +16,8 @@ from lab.workload.in_pods import LoadInPods
 from lab.workload.locust import LoadSettings
 from tests.fakes import assert_even
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def app():
