@@ -20,13 +20,13 @@ from lab.experiments.load import load_experiment
 from lab.history.history import History
 from tests.command_line import SET_SHORT, SHORT
 
+pytestmark = pytest.mark.slow
+
 CLIENTS = ("docker", "kubernetes", "kafka", "consul", "locust", "gevent", "psutil", "requests", "tenacity")
 WITHOUT_CLIENTS = f"""
 import sys
 sys.modules |= dict.fromkeys({CLIENTS!r})  # importing one of them now fails
 from lab.cli.main import main
-
-pytestmark = pytest.mark.slow
 main()
 """
 FILES = {"experiment.json", "history.jsonl", "requests.csv", "verdict.json", "report.html"}

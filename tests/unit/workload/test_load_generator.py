@@ -18,6 +18,8 @@ from lab.workload import locust
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 from tests.fakes import assert_even, eventually, has_ended
 
+pytestmark = pytest.mark.slow
+
 
 class Handler(BaseHTTPRequestHandler):
     """Answers page requests and blocking queries. `server.later` maps each index to the next one; other queries get no answer."""
@@ -158,8 +160,6 @@ def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
     script = f"""
 import pathlib
 from lab.workload import locust
-
-pytestmark = pytest.mark.slow
 address = "127.0.0.1:{server.server_port}"
 settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, watches=2000, consul=address)
 load = locust.LocalLoadGenerator(settings)
