@@ -23,6 +23,8 @@ from lab.live.console import LabConsole
 from lab.report.fix import cost_lines, describe_effect
 from lab.report.serve.run_index import read_header
 from lab.runner.folder import INPUTS_FILE, choose_folder
+from lab.sizing.corrections import Corrections
+from lab.sizing.record import Sizing
 from lab.studies.study import completed_verdict
 
 RUNS_FOLDER = Path("runs")
@@ -89,12 +91,19 @@ class FixTest:
 
     def _is_unfixed_run(self, folder: Path, experiment: object) -> bool:
         inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
-        if experiment != self.unfixed.model_dump(mode="json") or inputs != user_file_digests([self.unfixed]):
+        if experiment not in self._as_corrected_in(folder) or inputs != user_file_digests([self.unfixed]):
             return False
         if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
             return False
         verdict = completed_verdict(folder)
         return verdict is not None and verdict.verdict != "unknown"
+
+    def _as_corrected_in(self, folder: Path) -> list[object]:
+        """Return the unfixed experiment as this run's header would have it. Corrections of the shape may have been found only later."""
+        sizing = Sizing.of_run(folder)
+        found = sizing.corrections if sizing else Corrections()
+        of_workload = Corrections(values={path: value for path, value in found.values.items() if path.startswith("workload.")})
+        return [corrections.apply(self.unfixed).model_dump(mode="json") for corrections in (found, of_workload)]
 
     def result_lines(self, fixed: Sequence[Verdict], unfixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
         """Yield the last lines of the output: whether the collapse was prevented, and at what cost."""
