@@ -13,6 +13,7 @@ from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
 from lab.report.fix import describe_effect
 from lab.runner.folder import write_experiment
+from lab.sizing.corrections import Corrections
 from lab.studies.fix import FixTest
 from tests import histories
 from tests.command_line import SET_SHORT
@@ -95,6 +96,19 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     assert test.find_unfixed_run(None) == Path("runs/good")
     Path("mine.conf").write_text("[SERVICE]\n    flush 5\n")
     assert test.find_unfixed_run(None) is None
+
+
+@pytest.mark.parametrize("in_header", [{}, {"shape.cap_period_s": 0.75}])
+def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeypatch, in_header):
+    monkeypatch.chdir(tmp_path)
+    test = FixTest.load(read_source("cascade"), [], ["sidecar-limit"])
+    fewer = {"workload.pods": 15, "workload.requests_per_s": 6.0}
+    store_run(Path("runs/adapted"), Corrections(values=fewer | in_header).apply(test.unfixed), LOST)
+    assert test.find_unfixed_run(None) is None  # Without a record of corrections, the user chose these values.
+    settings = {"caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5}, "corrections": fewer | {"shape.cap_period_s": 0.75}}
+    with Path("runs/adapted/history.jsonl").open("a") as history:
+        history.write(json.dumps({"kind": "phase", "phase": "steady", "state": "end", "settings": settings}) + "\n")
+    assert test.find_unfixed_run(None) == Path("runs/adapted")
 
 
 @pytest.mark.parametrize(
