@@ -23,8 +23,6 @@ from lab.live.console import LabConsole
 from lab.report.fix import cost_lines, describe_effect
 from lab.report.serve.run_index import read_header
 from lab.runner.folder import INPUTS_FILE, choose_folder
-from lab.sizing.corrections import Corrections
-from lab.sizing.record import Sizing
 from lab.studies.study import completed_verdict
 
 RUNS_FOLDER = Path("runs")
@@ -100,6 +98,9 @@ class FixTest:
 
     def _as_corrected_in(self, folder: Path) -> list[object]:
         """Return the unfixed experiment as this run's header would have it. Corrections of the shape may have been found only later."""
+        from lab.sizing.corrections import Corrections  # noqa: PLC0415  # A simulated run needs no clients for containers.
+        from lab.sizing.record import Sizing  # noqa: PLC0415
+
         sizing = Sizing.of_run(folder)
         found = sizing.corrections if sizing else Corrections()
         of_workload = Corrections(values={path: value for path, value in found.values.items() if path.startswith("workload.")})
