@@ -15,6 +15,8 @@ CORE_MULTIPLE, CORE_MULTIPLE_MIN = 2.5, 2.0
 """The core node's cap is the first multiple of its use, or at least the second. With less, Consul is slow without any fault."""
 FEWER_PODS_MARGIN = 0.9
 """Fewer pods are planned to fill this share of the cores, because a part of a node's use does not depend on its pods."""
+EXCESS_SHARE_MAX = 0.2
+"""The caps of a workload that once fitted may exceed the cores for them by this share, because a shared machine's speed varies."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +40,9 @@ def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
     return host_cores - RESERVED_CORES - neighbour_cores - (experiment.clusters.count - 1) * FURTHER_CONTROL_PLANE_CORES
 
 
-def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float) -> CpuCaps:
+def plan_caps(
+    use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float, *, may_exceed: bool = False
+) -> CpuCaps:
     """Return the caps for this use.
 
     Args:
@@ -47,6 +51,7 @@ def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, c
         app_nodes: the number of app nodes.
         room_cores: the result of `cores_for_caps`.
         core_cores_min: the lowest cap of the core node.
+        may_exceed: allow `EXCESS_SHARE_MAX` more than `room_cores`, if the lowest caps need that.
 
     Raises:
         DoesNotFit: the caps need more than `room_cores`.
@@ -56,8 +61,10 @@ def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, c
     needed_cores = max(core_cores_min, CORE_MULTIPLE_MIN * use.core_cores)
     if round(left_cores - needed_cores, 6) >= 0:
         return CpuCaps(app_cap_cores, round(min(left_cores, max(needed_cores, CORE_MULTIPLE * use.core_cores)), 3))
-    smaller = math.floor(round(10 * (room_cores - needed_cores) / (app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
     total_cores = app_nodes * app_cap_cores + needed_cores
+    if may_exceed and total_cores <= (1 + EXCESS_SHARE_MAX) * room_cores:
+        return CpuCaps(app_cap_cores, round(needed_cores, 3))
+    smaller = math.floor(round(10 * (room_cores - needed_cores) / (app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
     error = DoesNotFit(
         f"cap {app_nodes} app nodes at {app_cap_cores:.3f} cores and the core node at {needed_cores:.3f}",
         f"this needs {total_cores:.2f} cores, but the control plane and the lab leave only {room_cores:.2f}",

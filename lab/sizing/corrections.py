@@ -3,6 +3,7 @@
 A correction is found once for a machine and workload, and then stored, so that all later runs there have the same conditions.
 """
 
+import functools
 import json
 import math
 from collections.abc import Mapping
@@ -26,7 +27,7 @@ and allows periods of at most 1 s. More frequent housekeeping gives the kubelet 
 class Corrections(BaseModel):
     """Holds the new values by field, such as `shape.cap_period_s`, and a sentence for each change.
 
-    `starvation_checked` says that no further `STARVATION_STEPS` are to be tried.
+    `starvation_checked` says that no further `STARVATION_STEPS` are to be tried, and so that the caps have fitted the machine.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -53,6 +54,7 @@ class Corrections(BaseModel):
         return self.model_copy(update={"values": {**self.values, **values}, "reasons": (*self.reasons, reason)})
 
 
+@functools.cache
 def reference_shape() -> Shape:
     """Return the shape of `cascade`, for which the corrections are made."""
     return load_experiment("cascade").shape
@@ -71,14 +73,16 @@ def may_correct(experiment: Experiment, path: str) -> bool:
     return PODS not in experiment.user_set and all(fault.name != "churn-pods" for fault in experiment.faults)
 
 
-def with_fewer_pods(known: Corrections, experiment: Experiment, app_nodes: int, fitting_share: float) -> Corrections | None:
-    """Add fewer pods with the same load each, or return None if the experiment has to keep its pods or has only one for each node.
+def may_lower_pods(experiment: Experiment) -> bool:
+    """Return whether the lab may run fewer pods. A multiple above that of `cascade` lowers nothing, because later runs would keep them."""
+    return may_correct(experiment, PODS) and experiment.shape.cap_multiple <= reference_shape().cap_multiple
 
-    A multiple above that of `cascade` lowers nothing, because all later runs of the workload would get its fewer pods.
-    """
+
+def with_fewer_pods(known: Corrections, experiment: Experiment, app_nodes: int, fitting_share: float) -> Corrections | None:
+    """Add fewer pods with the same load each, or return None if the experiment has to keep its pods or has only one for each node."""
     workload = known.apply(experiment).workload
     pods = app_nodes * math.floor(fitting_share * workload.pods / app_nodes)
-    if pods < app_nodes or not may_correct(experiment, PODS) or experiment.shape.cap_multiple > reference_shape().cap_multiple:
+    if pods < app_nodes or not may_lower_pods(experiment):
         return None
     fewer = {PODS: pods, REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}
     return Corrections().extended(fewer, f"{pods} pods run instead of {experiment.workload.pods}, because more need too many cores")

@@ -169,7 +169,8 @@ class SizingLoop:
 
     def _plan(self, use: CpuUse) -> CpuCaps:
         room_cores = cores_for_caps(self.requested, self.host_cores)
-        return plan_caps(use, self.shape.cap_multiple, len(self.cluster.app_nodes), room_cores, self._core_cores_min)
+        may_exceed = self.corrections.starvation_checked and corrections.may_lower_pods(self.requested)
+        return plan_caps(use, self.shape.cap_multiple, len(self.cluster.app_nodes), room_cores, self._core_cores_min, may_exceed=may_exceed)
 
     def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:
         """Set the caps, and record them with the use that led to them."""

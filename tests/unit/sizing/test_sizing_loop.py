@@ -197,6 +197,18 @@ def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_th
     assert machine.elapsed_s - before_s == 61
 
 
+@pytest.mark.parametrize(("speed", "is_kept"), [(0.75, True), (0.65, False)])
+def test_pods_that_fitted_are_kept_on_a_machine_that_became_a_little_slower(start, speed, is_kept):
+    machine = Machine()
+    assert start(machine).experiment.workload.pods == 25
+    machine.speed = speed
+    world = start(machine)
+    assert (world.experiment.workload.pods == 25) == is_kept
+    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
+    corrections.forget_corrections()
+    assert start(machine).experiment.workload.pods < 25
+
+
 @pytest.mark.parametrize("setting", ["workload.pods=25", "shape.cap_multiple=2"])
 def test_a_slow_machine_refuses_what_the_user_asked_for(start, setting):
     with pytest.raises(DoesNotFit, match=r"leave only 1\.60"):
