@@ -50,7 +50,7 @@ def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str 
     for name in COUNT_FIELDS.get(kind, ()):
         if (value := fields.get(name)) is not None and not (_is_number(value) and value >= 0):
             return f"{name} must be a number of at least 0"
-    return _nested_fields_error(kind, fields)
+    return None if kind == "sample" else _nested_fields_error(kind, fields)  # Most events are samples.
 
 
 def _is_number(value: object) -> bool:

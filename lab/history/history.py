@@ -30,9 +30,9 @@ PARSE_BATCH_LINES = 1000
 """This many lines are parsed at once, which takes half the time of parsing them one by one."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Event:
-    """An event is one line of the history.
+    """An event is one line of the history. It must not be changed, but is not frozen, because that makes its creation much slower.
 
     Args:
         seq: 0, 1, 2 ... in the order of writing.
@@ -57,7 +57,7 @@ class Event:
         return self.fields.get(name, default)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # Like an event, it is created too often to be frozen.
 class Sample:
     """A sample has a probe's value, or None and the reason. Samples that are computed from others have no target.
 
@@ -271,8 +271,9 @@ class History:
 
     def _index_samples(self, samples: Iterable[Event]) -> None:
         for event in samples:
-            sample = Sample(event.at_s, event["value"], event.get("reason"), event["target"], *_measurement_span_s(event))
-            self._series.setdefault(event["series"], {}).setdefault(event["target"], []).append(sample)
+            fields = event.fields
+            sample = Sample(event.at_s, fields["value"], fields.get("reason"), fields["target"], *_measurement_span_s(event))
+            self._series.setdefault(fields["series"], {}).setdefault(sample.target, []).append(sample)
 
     @classmethod
     def read(cls, path: Path) -> "History":

@@ -61,6 +61,7 @@ def test_judging_writes_the_verdict_and_the_page(stored: Path) -> None:
     assert api.Verdict.from_json((stored / "verdict.json").read_text()) == run.verdict
 
 
+@pytest.mark.slow
 def test_an_experiment_runs_in_the_simulator(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     run = api.run("cascade", world="sim", settings=SHORT, out=tmp_path / "run")
     output = capsys.readouterr()
@@ -146,6 +147,7 @@ def test_the_api_and_the_plugin_run_on_an_existing_cluster(
     assert ([each.verdict for each in expected], started) == (["held", "held"], [])
 
 
+@pytest.mark.slow
 def test_a_users_test_passes_or_fails_by_the_links_that_it_names(tmp_path: Path) -> None:
     (tmp_path / "test_remedy.py").write_text(
         f"SHORT = {SHORT!r}\n"

@@ -127,6 +127,7 @@ def test_the_result_claims_only_what_the_runs_show(fixed, unfixed, words):
     assert words in describe_effect("it", fixed, unfixed)
 
 
+@pytest.mark.slow
 def test_the_command_in_a_simulated_run_repeats_it_with_its_file_settings_and_fix(lab):
     Path("my file.yaml").write_text(read_source("cascade").text)
     answer = lab("run", "my file.yaml", "--world", "sim", *SET_SHORT, "--fix", "sidecar-limit", "--seed", "3", "--out", "first")

@@ -103,6 +103,7 @@ def test_the_parser_never_crashes_on_random_input(lines: list[str]) -> None:
         assert str(error)  # noqa: PT017  # Both parsing and refusing are correct.
 
 
+@pytest.mark.slow
 def test_a_run_is_judged_from_its_history_alone_as_from_its_file(tmp_path: Path) -> None:
     run = api.run("baseline", world="sim", settings={"workload.pods": 10}, out=tmp_path / "run")
     file, history = run.folder / "requests.csv", run.folder / "history.jsonl"
