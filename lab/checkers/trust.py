@@ -3,12 +3,13 @@ too busy.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from statistics import fmean
 from typing import Any
 
 from pydantic import Field
 
+from lab.checkers.headroom import headroom_warnings
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
@@ -31,9 +32,6 @@ LAB_CPU_CORES_MAX = 0.05
 STEAL_TIME_SHARE_MAX = 0.1
 """The hypervisor may take this share of the machine's CPU during a run. Results do not change at 6 %, but do at 29 %."""
 
-CAP_MULTIPLE_MIN = 1.08
-"""App nodes whose cap is a lower multiple of their use can fail without a fault."""
-
 SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.2, 1 / 3
 """Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
 
@@ -43,11 +41,6 @@ PODS_WEIGHT_SHARE_MIN = 0.5
 """The pods must have this share of their intended weight. With the kubelet's default for 2 cores, no node is lost."""
 
 SATURATED_REASON = "the machine itself was saturated, so this run proves nothing about nodes"
-
-CORE_THROTTLED_SHARE_MAX = 0.2
-"""The core node may be throttled in this share of the steady phase's periods. Above it, Vault and Consul can fail before any app node is
-starved.
-"""
 
 
 class LabCost(VerdictPart):
@@ -170,7 +163,8 @@ def _no_effect_reasons(history: History) -> list[str]:
 
 def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
     """Return the warnings, which do not affect the verdict."""
-    sentences = [*_sizing_warnings(history), *_saturation_warnings(history, times)] if times else []
+    sizing = _prepared_settings(history).get("sizing", {})
+    sentences = [*headroom_warnings(history, times, sizing), *_saturation_warnings(history, times)] if times else []
     if LATE_SAMPLES_SHARE_MAX < cost.late_share <= BUSY_MACHINE_LATE_SAMPLES_SHARE:
         sentences.append(_describe_late_samples(cost))
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
@@ -188,15 +182,6 @@ def _steal_time_warnings(history: History) -> list[str]:
 
 def _describe_late_samples(cost: LabCost) -> str:
     return f"{100 * cost.late_share:.1f} % of the samples were late ({cost.samples_late} of {cost.samples})"
-
-
-def _sizing_warnings(history: History) -> Iterator[str]:
-    """Warn of nodes that were short of CPU before the fault, which can happen under the caps of a run with a lighter load."""
-    sizing = _prepared_settings(history).get("sizing", {})
-    if (multiple := sizing.get("achieved_multiple", CAP_MULTIPLE_MIN)) < CAP_MULTIPLE_MIN:
-        yield f"the app nodes' cap was only {multiple:.2f} times their use before the fault, so they may have failed without it"
-    if (share := sizing.get("core_throttled_share", 0.0)) > CORE_THROTTLED_SHARE_MAX:
-        yield f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods, so Consul may have failed without it"
 
 
 def _prepared_settings(history: History) -> dict[str, Any]:

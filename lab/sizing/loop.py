@@ -6,7 +6,8 @@ from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from lab.checkers.trust import CORE_THROTTLED_SHARE_MAX, SYSTEM_CPU_SHARE_MAX
+from lab.checkers.headroom import CORE_THROTTLED_SHARE_MAX
+from lab.checkers.trust import SYSTEM_CPU_SHARE_MAX
 from lab.core.errors import Aborted
 from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment, Shape
