@@ -217,9 +217,12 @@ class Node:
 
     def move_to_cgroup(self, pid: int, group: str) -> None:
         """Move a process into a cgroup within the node, so that it uses that cgroup's CPU share and the node's cores."""
-        folder = self._folder / group / "lab-load"  # On cgroup v2, only a leaf cgroup can have processes.
-        folder.mkdir(exist_ok=True)
-        for cgroup in (folder, self._cpuset) if self._v1 else (folder,):
+        leaves = [self._folder / group / "lab-load"]  # On cgroup v2, only a leaf cgroup can have processes.
+        if self._v1 and (self._usage.parent / group).is_dir():  # Cgroup v1 can count the CPU time in a separate hierarchy.
+            leaves.append(self._usage.parent / group / "lab-load")
+        for leaf in leaves:
+            leaf.mkdir(exist_ok=True)
+        for cgroup in (*leaves, self._cpuset) if self._v1 else leaves:
             (cgroup / "cgroup.procs").write_text(str(pid), encoding="ascii")
 
     def command_in_node(self, argv: Sequence[str]) -> list[str]:

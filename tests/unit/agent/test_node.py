@@ -153,3 +153,11 @@ def test_a_charged_process_also_gets_the_nodes_cores_on_cgroup_v1(tmp_path):
     Node(ID, tmp_path / "proc", tmp_path / "cg").move_to_cgroup(42, "kubelet.slice")
     for group in (f"cpu/docker/{ID}/kubelet.slice/lab-load", f"cpuset/docker/{ID}"):
         assert (tmp_path / "cg" / group / "cgroup.procs").read_text() == "42"
+
+
+def test_a_charged_process_counts_as_the_nodes_use_where_cpuacct_is_mounted_separately(tmp_path):
+    v1(tmp_path, f"/docker/{ID}")
+    write(tmp_path / f"cg/cpuset/docker/{ID}/cgroup.procs", "")
+    write(tmp_path / f"cg/cpuacct/docker/{ID}/kubelet.slice/cpuacct.usage", "0")
+    Node(ID, tmp_path / "proc", tmp_path / "cg").move_to_cgroup(42, "kubelet.slice")
+    assert (tmp_path / f"cg/cpuacct/docker/{ID}/kubelet.slice/lab-load/cgroup.procs").read_text() == "42"
