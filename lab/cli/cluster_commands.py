@@ -74,7 +74,7 @@ def up(  # one parameter an option; Typer reads them from the signature
     """Start the lab: engine, images, cluster, platform.
 
     The platform is Kafka, Consul, Vault and the load balancer. This takes about a minute. The first time it also pulls the images, or
-    builds them from package registries, which takes about 6 minutes on 2 cores. If the lab is already running, nothing changes.
+    builds them from package registries, which takes about 8 minutes on 2 cores. If the lab is already running, nothing changes.
     With `--context` it checks that cluster, shows its plan, and puts the platform into the namespace lab there.
     """
     console = terminal()
@@ -89,7 +89,7 @@ def up(  # one parameter an option; Typer reads them from the signature
     console.line("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
         console.line(f"  {name:<22}{place}")
-    console.line("Next: lab run cascade (about 6 minutes) or lab run baseline. To remove it: lab down")
+    console.line("Next: lab run cascade (about 7 minutes) or lab run baseline. To remove it: lab down")
 
 
 @register_command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))

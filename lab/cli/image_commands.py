@@ -73,7 +73,7 @@ def build_command(
 ) -> None:
     """Build all images from package registries.
 
-    Continues an interrupted build. Takes about 5 minutes on 2 cores, and 12 where conda-forge does not answer.
+    Continues an interrupted build. Takes about 8 minutes on 2 cores, and 15 where conda-forge does not answer.
     """
     single = any(wanted is not None for wanted in (consul, shipper, vault, runtime))
     if clean and single:

@@ -27,8 +27,8 @@ class BuildRequirements:
 
 BUILD_REQUIREMENTS: dict[ImageSource, BuildRequirements] = {
     "pull": BuildRequirements(10 * GIB, 8),
-    "build": BuildRequirements(12 * GIB, 6),
-    "compile": BuildRequirements(15 * GIB, 12),
+    "build": BuildRequirements(12 * GIB, 8),
+    "compile": BuildRequirements(15 * GIB, 15),
 }
 """A running cluster was measured at 8 GB with pulled images, 10 GiB with built ones, and 12 GiB with a compiled Kubernetes. The rest is
 room for runs."""
