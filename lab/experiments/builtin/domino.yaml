@@ -7,8 +7,9 @@ hypothesis_links: [3]   # Link 3 does not count the node whose kubelet the fault
 seed: 20190115
 
 # Its control is the same run without evictions: --set kubernetes.evict_pods=false
+# With this little headroom, the control often loses nodes too. Compare the two with more: --set shape.cap_multiple=1.25
 steady_s: 20
-outage_s: 150     # The first node is lost after about 13 s, and a second one can follow 25 to 115 s later.
+outage_s: 150     # The first node is lost after about 13 s, and a second one can follow 60 to 80 s later.
 recovery_s: 0     # The recovery is not measured. To see it: --set recovery_s=90 --set metastable_after_s=60
 metastable_after_s: 0
 
@@ -19,7 +20,7 @@ workload:
   lines_per_request: 150
 
 shape:
-  cap_multiple: 1.25    # Four nodes have as much CPU as five use. docs/results.md has runs with less headroom.
+  cap_multiple: 1.15    # The nodes are 87 % full, so four of them have less CPU than five use.
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3

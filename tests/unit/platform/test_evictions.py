@@ -114,11 +114,11 @@ def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
     usual = pod_spec(Overlay.from_experiment(load_experiment("domino")))
     unlimited = [{key: value for key, value in toleration.items() if key != "tolerationSeconds"} for toleration in usual["tolerations"]]
     assert unlimited != usual["tolerations"]
-    assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {"tolerations": unlimited, "resources": {"requests": {"cpu": "320m"}}}
+    assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {"tolerations": unlimited, "resources": {"requests": {"cpu": "347m"}}}
 
 
 @pytest.mark.parametrize(
-    ("setting", "note"), [(NO_EVICTION, "never evicted"), (HONEST, "request 80%"), ("kubernetes.node_eviction_rate=0.1", "rate=0.1 ")]
+    ("setting", "note"), [(NO_EVICTION, "never evicted"), (HONEST, "request 87%"), ("kubernetes.node_eviction_rate=0.1", "rate=0.1 ")]
 )
 def test_each_setting_shares_the_calibration_of_cascade_and_is_stated(setting, note):
     experiment = load_experiment("domino", [setting])
