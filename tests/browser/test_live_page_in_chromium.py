@@ -77,8 +77,8 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
         page.get_by_role("button", name="Large screen").click()
         page.locator("html.large").wait_for()
         for last in (".link-list li:last-child", "#panel-agents canvas"):
-            box = page.locator(last).bounding_box()
-            assert 360 < box["y"] + box["height"] <= 720
+            # An update replaces the list, so the element is found and measured in one call.
+            assert 360 < page.evaluate("last => document.querySelector(last).getBoundingClientRect().bottom", last) <= 720
         page.get_by_role("button", name="Full page").click()
 
         clock.advance(200)
