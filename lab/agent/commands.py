@@ -138,8 +138,11 @@ class Handlers:
 
     @command(on_existing=True, core_only=True)
     def process_tree(self) -> dict[str, tuple[str, float]]:
-        """Return the command line and CPU seconds of the agent and each of its descendants, by pid."""
-        return {str(pid): (argv, processes.cpu_used_s(pid)) for pid, argv in processes.process_tree(os.getpid()).items()}
+        """Return the command line and CPU seconds of the agent and each of its descendants, by pid. Loops that load a node on purpose
+        are left out, because their CPU is part of the node's use.
+        """
+        tree, charged = processes.process_tree(os.getpid()), self._loops.charged_pids()
+        return {str(pid): (argv, processes.cpu_used_s(pid)) for pid, argv in tree.items() if pid not in charged}
 
     @command(on_existing=True, merge=_concatenate_replies)
     def read_process_states(self, nodes: Sequence[str], program: str) -> list[str]:

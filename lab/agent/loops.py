@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from .failure import CommandFailed
 from .nodes import Node
-from .processes import POLL_INTERVAL_S, Process, find_by_session, kill_all, loop_shells
+from .processes import POLL_INTERVAL_S, Process, find_by_session, kill_all, loop_shells, process_tree
 
 START_STOP_TIMEOUT_S = 8.0
 """A killed process outside its node's cap exits within milliseconds, and healing a fault may take 10 s in all."""
@@ -20,6 +20,7 @@ class Loops:
 
     def __init__(self) -> None:
         self._started: list[subprocess.Popen[bytes]] = []
+        self._charged: list[subprocess.Popen[bytes]] = []
 
     def start(self, name: str, nodes: Sequence[Node], script: str, group: str) -> None:
         """Start a loop in these nodes, unless it is already running. With `group`, that cgroup in each node is charged for its CPU."""
@@ -32,6 +33,7 @@ class Loops:
             )
             self._started.append(started)
             if group:
+                self._charged.append(started)
                 _move_loop_to_cgroup(name, started.pid, node, group)
             if started.stdin:
                 started.stdin.close()  # This lets the shell continue after `read`.
@@ -40,6 +42,10 @@ class Loops:
         """Return the running processes of a loop."""
         self._started = [shell for shell in self._started if shell.poll() is None]
         return [process.pid for process in find_by_session(loop_shells(name).values())]
+
+    def charged_pids(self) -> set[int]:
+        """Return the processes of this session's loops whose CPU is charged to a node."""
+        return {pid for shell in self._charged if shell.poll() is None for pid in process_tree(shell.pid)}
 
     def end(self, name: str) -> list[int]:
         """End a loop on all nodes, and return the pids that are left after `START_STOP_TIMEOUT_S`."""

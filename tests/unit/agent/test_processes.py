@@ -139,9 +139,10 @@ def test_a_loop_runs_until_it_is_ended_and_starts_only_once(group, tmp_path):
         (shell,) = loops._started
         assert len(loops.pids(name)) >= 1
         assert node.charged == ([(shell.pid, group)] if group else [])
+        assert (shell.pid in loops.charged_pids()) == bool(group)
         assert Loops().end(name) == [], "another session can end it"
         assert shell.wait(5) == -signal.SIGKILL
-        assert (len(loops.pids(name)), loops.end(name)) == (0, [])
+        assert (len(loops.pids(name)), loops.end(name), loops.charged_pids()) == (0, [], set())
     finally:
         for started in loops._started:
             started.kill()
