@@ -21,7 +21,8 @@ FILL_START_S, FILL_MEASURED_S = 1.0, 6.0
 """The first second uses up the leftover quota. The rest is a whole number of cap periods, and too short to make a node NotReady (12 s)."""
 FILL_TIMEOUT_S = 12.0
 CATCH_UP_S = 4.0
-"""After a fill, the kubelets get this long to renew their leases and to do their postponed work."""
+"""After a fill, the kubelets get this long without a cap to renew their leases and to do their postponed work. Under a tight cap, a
+node can still become NotReady after the fill has ended."""
 
 
 def apply_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> None:
@@ -45,7 +46,10 @@ def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str,
 
 
 def measure_system_cpu_share(cluster: ManagedCluster, wait: Wait, normal_cores: float) -> float:
-    """Fill the pods' cgroups of all capped app nodes, and return the median share of `normal_cores` that their system services get."""
+    """Fill the pods' cgroups of all capped app nodes, and return the median share of `normal_cores` that their system services get.
+
+    The app nodes have no caps afterwards.
+    """
     nodes = cluster.nodes
     undo: list[dict[str, Any]] = []
     nodes.recording_copy(undo).end(FILL_LOOP)
@@ -57,6 +61,7 @@ def measure_system_cpu_share(cluster: ManagedCluster, wait: Wait, normal_cores: 
     finally:
         nodes.end(FILL_LOOP)
         nodes.clear_undo(FILL_LOOP)
+    cluster.cap(dict.fromkeys(cluster.app_nodes, 0.0))
     wait(CATCH_UP_S)
     return round(max(0.0, median(rates[node][1] for node in cluster.app_nodes)) / normal_cores, 3)
 

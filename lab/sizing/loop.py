@@ -118,7 +118,6 @@ class SizingLoop:
             changes[path] = value
             self.corrections = known.extended(changes, "")
             if path == corrections.HOUSEKEEPING:
-                self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, 0.0))
                 self.cluster.set_housekeeping(value)
                 use = self._warm_up()
             check.apply_caps(self.cluster, self._plan(use), self.shape)

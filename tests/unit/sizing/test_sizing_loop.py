@@ -1,5 +1,6 @@
 """Tests how a run on kind sizes, limits and checks its nodes, against a model of their cgroups."""
 
+import itertools
 import math
 from collections import defaultdict
 from pathlib import Path
@@ -247,6 +248,19 @@ def test_the_undo_of_the_fill_is_registered_before_it_starts(start):
     start(machine := Machine())
     sent = [command for command, _ in machine.node_agent.asked if command.endswith(("_undo", "_loop"))]
     assert sent[:4] == ["register_undo", "start_loop", "end_loop", "clear_undo"]
+
+
+def test_the_kubelets_catch_up_without_a_cap_after_the_fill(start):
+    machine, seconds = Machine(), []
+
+    def note(_):
+        seconds.append((bool(machine.full), bool(machine.limits.get(APP, (0,))[0])))
+        return 1.0
+
+    machine.load = note
+    start(machine)
+    is_full_and_capped = [state for state, _ in itertools.groupby(seconds)]
+    assert is_full_and_capped == [(False, False), (True, True), (False, False), (False, True)]
 
 
 def test_the_eviction_flags_are_stored_with_the_run(start):
