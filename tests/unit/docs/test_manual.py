@@ -1,5 +1,6 @@
 """Checks the manual's size, and the examples that are more than a command."""
 
+import re
 import shlex
 
 import pytest
@@ -7,6 +8,7 @@ from pages import blocks, spans
 
 from lab.core.paths import project
 from lab.experiments.load import load_experiment
+from lab.report.sweep.proportions import format_count
 
 MANUAL_BYTES_MAX = 64_000
 DOCS = project() / "docs"
@@ -29,6 +31,15 @@ def test_the_ci_recipe_requires_a_collapse_before_it_tests_the_fix() -> None:
 def test_no_command_in_the_readme_or_a_tutorial_has_more_than_one_setting(page) -> None:
     commands = [*spans(page), *(command for block in blocks(page) for command in block.commands)]
     assert [command for command in commands if command.count("--set") > 1] == []
+
+
+def test_the_manual_gives_each_count_the_interval_that_a_sweep_prints() -> None:
+    pattern = re.compile(r"(\d+) of (\d+) [a-z ]*\((?:95 % interval: )?([\d.]+ to [\d.]+ %)\)")
+    counts = [found.groups() for page in PAGES for found in pattern.finditer(page.read_text(encoding="utf-8"))]
+    assert counts
+    assert [f"{count} of {total} ({interval})" for count, total, interval in counts] == [
+        format_count(int(count), int(total)) for count, total, _ in counts
+    ]
 
 
 def test_the_readme_shows_both_jobs_before_its_first_section() -> None:
