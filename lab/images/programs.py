@@ -13,7 +13,7 @@ from lab.images import conda, golang, target, versions
 from lab.images.golang import GoProgram
 from lab.images.needs import require_disk_space
 from lab.images.parts import BuildContext, Part, are_files_present, files_stamp
-from lab.images.slim import BEATS, VAULT
+from lab.images.slim import BEATS, DISCOVER, VAULT
 
 KUBERNETES_PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubeadm", "kubectl")
 
@@ -34,13 +34,14 @@ def _kubernetes_program() -> GoProgram:
 
 def _consul_program(version: str, expect_s: float) -> GoProgram:
     """Describe Consul at a version of `versions.CONSUL_RECIPES`. The 1.2 versions get their release name, without which 1.2.2 reports
-    "1.2.2-dev".
+    "1.2.2-dev", and are built without the clouds' clients.
     """
     recipe = versions.CONSUL_RECIPES[version]
     main = "github.com/hashicorp/consul"
     names = ("consul",) if recipe == "consul" else (f"consul={recipe}",)
-    linker_variables = (f"{main}/version.GitDescribe={version}",) if version.startswith("1.2.") else ()
-    return GoProgram(recipe, (main,), names, linker_variables, expect_s=expect_s)
+    if not version.startswith("1.2."):
+        return GoProgram(recipe, (main,), names, expect_s=expect_s)
+    return GoProgram(recipe, (main,), names, (f"{main}/version.GitDescribe={version}",), slimmed_module=DISCOVER, expect_s=expect_s)
 
 
 PROGRAMS = (
@@ -48,12 +49,12 @@ PROGRAMS = (
     GoProgram("coredns", (".",), ("coredns",), expect_s=100),
     # etcd has the same go.mod as CoreDNS, so that the packages they share are compiled once. conda-forge and Debian only have etcd 3.4.
     GoProgram("coredns", ("go.etcd.io/etcd/server/v3",), ("server=etcd",), expect_s=80, name="etcd"),
-    _consul_program(versions.CONSUL, expect_s=120),
+    _consul_program(versions.CONSUL, expect_s=60),
     GoProgram("pause", (".",), ("pause",), expect_s=3),
     GoProgram("vault", (VAULT,), ("vault",), flags=("-tags=vault",), slimmed_module=VAULT, expect_s=80),
     GoProgram("consul-template", ("github.com/hashicorp/consul-template",), ("consul-template",), expect_s=60),
-    _consul_program("1.2.2-newgossip", expect_s=120),
-    _consul_program("1.2.3", expect_s=160),
+    _consul_program("1.2.2-newgossip", expect_s=60),
+    _consul_program("1.2.3", expect_s=100),
     _consul_program("1.22.3", expect_s=440),
     GoProgram(versions.VAULT_RAFT_RECIPE, (VAULT,), (f"vault={versions.VAULT_RAFT_RECIPE}",), flags=("-tags=vault",), expect_s=300),
     GoProgram("cri-dockerd", ("github.com/Mirantis/cri-dockerd",), ("cri-dockerd",), expect_s=300),  # 0.4 and later reject Docker 20.10.

@@ -1,4 +1,4 @@
-"""Removes the parts of Vault and Filebeat that the lab never uses from a copy of their source. They take most of the compile time."""
+"""Removes the parts of Vault, Consul and Filebeat that the lab never uses from a copy of their source, to save compile time."""
 
 import re
 import shutil
@@ -6,6 +6,11 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 VAULT, BEATS = "github.com/hashicorp/vault", "github.com/elastic/beats/v7"
+DISCOVER = "github.com/hashicorp/go-discover"
+"""Consul uses this module to find its servers through a cloud's API. The lab's agents know their servers' addresses."""
+
+DISCOVER_PROVIDER = re.compile(r'^\t(?:"github\.com/hashicorp/go-discover/provider/\w+"|"\w+": +&\w+\.Provider\{\},)\n', re.MULTILINE)
+"""This matches the lines that import and register a cloud's provider."""
 
 KEPT_BACKENDS = frozenset(
     ["approle", "cert", "consul", "database", "file", "inmem", "kv", "pki", "plugin", "token", "totp", "transit", "userpass"]
@@ -51,6 +56,13 @@ def copy_beats_without_plugins(source: Path, target: Path) -> None:
         (target / name).write_text(UNUSED_BEATS_PLUGIN.sub("", target.joinpath(name).read_text()))
 
 
+def copy_discover_without_providers(source: Path, target: Path) -> None:
+    """Copy the module `DISCOVER` to a folder, without any provider in its default list."""
+    _copy_module(source, target, "test")
+    listing = target / "discover.go"
+    listing.write_text(DISCOVER_PROVIDER.sub("", listing.read_text()))
+
+
 def copy_vault_without_backends(source: Path, target: Path) -> None:
     """Copy Vault's module to a folder, without the backends for clouds and databases."""
     _copy_module(source, target, "ui", "website")
@@ -78,5 +90,9 @@ def strip_backends(text: str, used: Collection[str]) -> str:
     return re.sub(rf"^.*\b(?:{'|'.join(gone)})\.\w.*\n", "", text, flags=re.MULTILINE)
 
 
-COPY_SLIMMED: Mapping[str, Callable[[Path, Path], None]] = {VAULT: copy_vault_without_backends, BEATS: copy_beats_without_plugins}
+COPY_SLIMMED: Mapping[str, Callable[[Path, Path], None]] = {
+    VAULT: copy_vault_without_backends,
+    BEATS: copy_beats_without_plugins,
+    DISCOVER: copy_discover_without_providers,
+}
 """This maps each module to the function that makes its slimmed copy."""

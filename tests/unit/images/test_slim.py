@@ -1,6 +1,13 @@
-"""Tests that unused backends and plugins are removed from the source of Vault and Filebeat."""
+"""Tests that unused backends and plugins are removed from the source of Vault, Consul and Filebeat."""
 
-from lab.images.slim import BEATS, BEATS_PLUGIN_LIST_FILES, KEPT_BACKENDS, copy_beats_without_plugins, strip_backends
+from lab.images.slim import (
+    BEATS,
+    BEATS_PLUGIN_LIST_FILES,
+    KEPT_BACKENDS,
+    copy_beats_without_plugins,
+    copy_discover_without_providers,
+    strip_backends,
+)
 
 SOURCE = """\
 import (
@@ -44,3 +51,17 @@ def test_filebeat_keeps_its_outputs_and_kubernetes_plugins_but_cannot_ask_for_cl
         (tmp_path / "module" / name).write_text("".join(removed + kept))
     copy_beats_without_plugins(tmp_path / "module", tmp_path / "copy")
     assert {(tmp_path / "copy" / name).read_text() for name in BEATS_PLUGIN_LIST_FILES} == {"".join(kept)}
+
+
+def test_consul_loses_the_providers_of_clouds_and_nothing_else(tmp_path):
+    lines = [
+        '\t"sync"\n',
+        '\t"github.com/hashicorp/go-discover/provider/aws"\n',
+        "var Providers = map[string]Provider{\n",
+        '\t"aws":          &aws.Provider{},\n',
+        "}\n",
+    ]
+    (tmp_path / "module").mkdir()
+    (tmp_path / "module" / "discover.go").write_text("".join(lines))
+    copy_discover_without_providers(tmp_path / "module", tmp_path / "copy")
+    assert (tmp_path / "copy" / "discover.go").read_text() == "".join(lines[::2])
