@@ -28,6 +28,7 @@ class Corrections(BaseModel):
     """Holds the new values by field, such as `shape.cap_period_s`, and a sentence for each change.
 
     `starvation_checked` says that no further `STARVATION_STEPS` are to be tried, and so that the caps have fitted the machine.
+    `system_cpu_share` is what kubelet and runtime keep on a full node with the corrected shape of `cascade`, once a run has measured it.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -35,6 +36,7 @@ class Corrections(BaseModel):
     values: dict[str, int | float] = {}
     reasons: tuple[str, ...] = ()
     starvation_checked: bool = False
+    system_cpu_share: float | None = None
 
     def apply(self, experiment: Experiment) -> Experiment:
         """Return the experiment with those values that the lab may change in it.
@@ -58,6 +60,11 @@ class Corrections(BaseModel):
 def reference_shape() -> Shape:
     """Return the shape of `cascade`, for which the corrections are made."""
     return load_experiment("cascade").shape
+
+
+def has_reference_shape(experiment: Experiment) -> bool:
+    """Return whether the experiment has the shape of `cascade`, and gets all of its corrections."""
+    return experiment.shape == reference_shape() and all(may_correct(experiment, path) for path, _ in STARVATION_STEPS)
 
 
 def may_correct(experiment: Experiment, path: str) -> bool:

@@ -19,11 +19,12 @@ def describe_machine(history: History) -> list[str]:
             node.removeprefix("cascade-lab-")
         )
     share, sizing = check.get("system_cpu_share"), settings.get("sizing")
+    when = " in an earlier run" if check.get("share_from_earlier_run") else ""
     return [
         f"The machine has {host['cores']} cores, Linux {host['kernel']} and cgroup {host['cgroup']}.",
         *(f"The cap read back from {', '.join(nodes)} was {limits}." for limits, nodes in groups.items()),
         *(_describe_sizing(sizing) if sizing else []),
-        *([] if share is None else [f"On a full node, kubelet and runtime kept {share:.0%} of their normal CPU."]),
+        *([] if share is None else [f"On a full node, kubelet and runtime kept {share:.0%} of their normal CPU{when}."]),
         *(f"The lab adapted the run to this machine: {reason}." for reason in settings["correction_reasons"]),
     ]
 
