@@ -51,12 +51,12 @@ lab-down: .venv/.runtime
 status: .venv/.runtime
 	@$(LAB) status
 
-## cascade: set up the lab, pause Kafka, measure the cascade, heal, and write the verdict and report
-cascade: setup
-	@$(LAB) run cascade
+## cascade: set up the lab, pause Kafka, measure the cascade up to its last link, heal, and write the verdict and report
+cascade: .venv/.runtime
+	@$(LAB) run cascade --stop-early
 
 ## baseline: run the same load without a fault; no link may fire
-baseline: setup
+baseline: .venv/.runtime
 	@$(LAB) run baseline
 
 ## sim: simulate EXPERIMENT=name or path (default cascade); the first run compiles for about half a minute
@@ -64,7 +64,7 @@ sim: .venv/.runtime
 	@$(LAB) run "$$EXPERIMENT" --world sim
 
 ## run: run EXPERIMENT=name or path (default cascade) on containers
-run: setup
+run: .venv/.runtime
 	@$(LAB) run "$$EXPERIMENT"
 
 ## report: write the report of RUN=folder again (default the last run)
@@ -80,7 +80,7 @@ heal: .venv/.runtime
 	@$(LAB) heal
 
 ## calibrate: measure a node's CPU use in the steady state, and find this machine's corrections again
-calibrate: setup
+calibrate: .venv/.runtime
 	@$(LAB) calibrate
 
 ## test: run the quick tests, which need no cluster and no browser

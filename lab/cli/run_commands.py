@@ -82,7 +82,7 @@ WorldOption = Annotated[
 
 @register_command(
     "lab run cascade",
-    "lab run cascade --open",
+    "lab run cascade --stop-early --open",
     "lab run cascade --fix sidecar-limit",
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
@@ -114,6 +114,9 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     fixes: FixOption = None,
     runbook: RunbookOption = None,
     hold: Annotated[bool, typer.Option("--hold", help="keep the incident going while you act with lab act, until lab act end")] = False,
+    stop_early: Annotated[
+        bool, typer.Option("--stop-early", help="end once the expected links and link 10 have fired; saves up to a minute of cascade")
+    ] = False,
     target: OptionalRemoteTarget,
 ) -> None:
     """Run an experiment, judge it, and write its report.
@@ -128,7 +131,8 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     on a loss; for a verdict on your own shipper, use `lab shipper test`.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
-    changes = [*([] if runbook is None else [runbook_override(load_runbook(runbook))]), *changes, *(["hold=true"] if hold else [])]
+    changes = [*([] if runbook is None else [runbook_override(load_runbook(runbook))]), *changes]
+    changes += [f"{field}=true" for field, is_set in (("hold", hold), ("stop_early", stop_early)) if is_set]
     _refuse_conflicting_options(world, repeat, dry_run=dry_run)
     request = RunRequest.load(experiment, changes, fixes or (), world, target)
     console = terminal(on_stderr=as_json)

@@ -213,7 +213,7 @@ class Experiment(Strict):
     )
     seed: Annotated[int, SIMULATED] = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
     steady_s: Annotated[Duration, SIMULATED] = Field(
-        45, ge=10, le=3600, description="seconds of steady state before the timeline starts, counted from the last change of the CPU caps"
+        45, ge=10, le=3600, description="seconds of steady state before the timeline starts; the lab sizes the nodes first"
     )
     outage_s: Annotated[Seconds, SIMULATED] = Field(
         0, description="length of the outage phase; a fault that ends with the phase follows when --set changes this"
@@ -225,6 +225,9 @@ class Experiment(Strict):
     )
     recovery_stable_s: Annotated[Duration, SIMULATED] = Field(
         30, ge=1, le=3600, description="the platform has recovered once it has been steady at full load for this long"
+    )
+    stop_early: Annotated[bool, NOT_SIMULATED] = Field(
+        default=False, description="end the run once the expected links and link 10 have fired; its costs then cover less time"
     )
     hold: Annotated[bool, _ACTS_ON_KIND] = Field(
         default=False, description="allow `lab act`, and stay in the recovery phase until `lab act end`, for at most an hour"
@@ -303,6 +306,17 @@ class Experiment(Strict):
                 raise ValueError(f"runbook.{number}.action ({step.action}) needs {step.needs}")
             if step.action == "scale-app" and any(spec.fault == "churn-pods" for spec in self.faults):
                 raise ValueError(f"runbook.{number}.action (scale-app) cannot be used with the fault churn-pods, which also scales the app")
+        return self
+
+    @model_validator(mode="after")
+    def _check_stop_early(self) -> "Experiment":
+        if not self.stop_early:
+            return self
+        if not self.expected.links:
+            raise ValueError("stop_early needs expected.links: only a whole run can show that the platform holds")
+        whole_run = {"hold": self.hold, "runbook": self.runbook, "remedies": self.remedies, "limits": self.limits}
+        for path in (path for path, value in (whole_run | {"neighbour.pods": self.neighbour.pods}).items() if value):
+            raise ValueError(f"stop_early cannot be used with {path}, which needs the whole recovery phase")
         return self
 
     def _check_without_kafka(self) -> None:

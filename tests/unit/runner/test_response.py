@@ -3,7 +3,8 @@
 import pytest
 
 from lab.checkers.actions import action_results, inconclusive_reasons
-from lab.core.errors import Aborted
+from lab.core.errors import Aborted, Refused
+from lab.experiments.load import load_experiment
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.runner.heal import heal_open_faults
 from tests.acting import QUERIES, ActingRun
@@ -119,3 +120,29 @@ def test_a_held_run_records_its_recovery_and_a_relapse_but_goes_on(tmp_path):
         run.run_until(at_s)
     assert [event["state"] for event in run.history.events_of("recovery")] == ["recovered", "relapsed"]
     assert not run.response.is_over
+
+
+@pytest.mark.parametrize("late_link", [7, 10])
+def test_a_run_stops_early_only_once_every_expected_link_and_link_10_have_fired(tmp_path, late_link):
+    run = ActingRun(tmp_path, "stop_early=true")
+    run.judge.fired = {link: 100.0 for link in range(11) if link != late_link}
+    run.run_until(230)
+    assert not run.response.is_over
+    run.judge.fired[late_link] = 230.0
+    run.run_until(230)
+    assert run.response.is_over
+
+
+def test_a_run_whose_links_have_all_fired_goes_on_without_stop_early(tmp_path):
+    run = ActingRun(tmp_path)
+    run.judge.fired = dict.fromkeys(range(11), 100.0)
+    run.run_until(255)
+    assert not run.response.is_over
+
+
+@pytest.mark.parametrize(
+    ("name", "setting"), [("baseline", "seed=1"), ("cascade", "hold=true"), ("cascade", "runbook=[{action: do-nothing}]")]
+)
+def test_stop_early_is_refused_where_the_result_needs_the_whole_run(name, setting):
+    with pytest.raises(Refused, match="whole r"):
+        load_experiment(name, ["stop_early=true", setting])
