@@ -2,8 +2,8 @@
 
 import contextlib
 import math
-from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from lab.checkers.headroom import CORE_THROTTLED_SHARE_MAX
@@ -19,13 +19,11 @@ from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measu
 
 MULTIPLE_TOLERANCE = 0.05
 """The achieved multiple may differ from the one asked for by this share of it."""
-CAP_CHANGE_MAX = 0.15
-"""Windows count as steady only while the app nodes' cap stays within this share of the cap that they had."""
 CORE_CAP_STEP = 1.25
 """A core node that is throttled too often gets this much more."""
 WARM_UP_WINDOWS_MAX = 6
 ADJUST_TIMEOUT_S = 180.0
-"""After the warm-up, the caps may miss their multiple for this long, and then need `steady_s`."""
+"""After the warm-up, the caps are adjusted for at most this long. A slowly falling use needs three adjustments of 20 s."""
 SIZING_S_MAX = 420.0
 """Warm-up, corrections and adjustments together lengthen the steady phase by at most this time."""
 
@@ -61,7 +59,7 @@ class SizingLoop:
         return self.corrections.apply(self.requested).shape
 
     def run(self, progress: Progress, fixed: CpuCaps | None = None) -> dict[str, Any]:
-        """Return the settings for the history, once the nodes have been steady for `steady_s` under their caps.
+        """Return the settings for the history, once the nodes have been steady for `steady_s` under unchanged caps.
 
         With `fixed` caps, the multiple is only measured.
 
@@ -97,15 +95,12 @@ class SizingLoop:
         }
 
     def _warm_up(self) -> CpuUse:
-        """Return the use once its caps fit the machine. For a minute after the start, it can be half too high.
-
-        Corrections rest on this use, so it must also be level until they have been found.
-        """
+        """Return the use once it is level and its caps fit the machine. For a minute after the start, it can be half too high."""
         windows = [measure_window(self.cluster, self.wait)]
         while len(windows) < WARM_UP_WINDOWS_MAX:
             windows.append(measure_window(self.cluster, self.wait))
             with contextlib.suppress(DoesNotFit):
-                if (self.corrections.starvation_checked or is_level(*windows[-2:])) and self._plan(windows[-1]):
+                if is_level(*windows[-2:]) and self._plan(windows[-1]):
                     break
         return windows[-1]
 
@@ -138,49 +133,44 @@ class SizingLoop:
         return share
 
     def _converge(self, step: Step, caps: CpuCaps, use: CpuUse, *, adjust: bool) -> tuple[CpuCaps, CpuUse]:
-        """Let the caps follow the use, and return them with the use of the last `steady_s`, once they need no further change."""
+        """Return the final caps, and the use during the last `steady_s` under them."""
         steady_windows = math.ceil(self.requested.steady_s / WINDOW_S)
-        kept_windows = max(2, steady_windows)
-        deadline_s, seen = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S + self.requested.steady_s, list[float]()
-        windows = list[tuple[CpuCaps, CpuUse]]()
+        deadline_s, seen = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S, list[float]()
+        windows = list[CpuUse]()
         self._set_caps(caps, use)
         while True:
-            windows = [*windows, (caps, measure_window(self.cluster, self.wait))][-kept_windows:]
-            uses = [measured for _, measured in windows]
-            seen.append(uses[-1].app_cores)
-            use = mean_use(uses)
+            windows = [*windows, measure_window(self.cluster, self.wait)][-max(2, steady_windows) :]
+            seen.append(windows[-1].app_cores)
+            use = mean_use(windows)
             step.set_detail(
                 f"the cap of {caps.app_cap_cores:.3f} cores is {caps.app_cap_cores / use.app_cores:.2f} times the use; "
                 f"the core node is throttled in {use.core_throttled_share:.0%} of its periods"
             )
-            problem = self._describe_miss(windows[0][0], caps, uses) if adjust else None
-            if not problem and len(windows) >= steady_windows:
+            problem = self._describe_miss(caps, use) if adjust else None
+            is_steady = not adjust or is_level(windows[0], windows[-1])
+            if not problem and is_steady and len(windows) >= steady_windows:
                 return caps, use
-            if not adjust:
-                continue
-            if problem and self.cluster.clock.now_s() > deadline_s:
+            if (problem or not is_steady) and self.cluster.clock.now_s() > deadline_s + (0 if problem else self.requested.steady_s):
                 raise SizingMissed(
-                    f"size the nodes within {ADJUST_TIMEOUT_S + self.requested.steady_s:g} s",
-                    f"{problem}; in windows of {WINDOW_S:g} s, an app node used {', '.join(f'{cores:.3f}' for cores in seen)} cores",
+                    f"size the nodes within {ADJUST_TIMEOUT_S:g} s",
+                    f"{problem or 'the use keeps changing'}; in windows of {WINDOW_S:g} s, an app node used "
+                    f"{', '.join(f'{cores:.3f}' for cores in seen)} cores",
                     "stop other work on this machine, and run it again",
                 )
-            recent = mean_use(uses[1 - kept_windows :])
-            if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX and len(windows) >= 2:
-                self._core_cores_min = CORE_CAP_STEP * caps.core_cap_cores
+            if problem and len(windows) >= 2:
+                if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX:
+                    self._core_cores_min = CORE_CAP_STEP * caps.core_cap_cores
+                caps = self._plan(replace(use, app_cores=mean_use(windows[-2:]).app_cores))
+                self._set_caps(caps, use)
                 windows.clear()
-            if (planned := self._plan(recent)) != caps:
-                self._set_caps(caps := planned, recent)
 
-    def _describe_miss(self, first_caps: CpuCaps, caps: CpuCaps, windows: Sequence[CpuUse]) -> str | None:
-        """Check the mean of the windows, and the last one alone, because only that one was measured after the caps were planned."""
-        mean, asked = mean_use(windows), self.shape.cap_multiple
-        for use in (mean, windows[-1]):
-            if abs((multiple := caps.app_cap_cores / use.app_cores) / asked - 1) > MULTIPLE_TOLERANCE:
-                return f"the app nodes' cap is {multiple:.2f} times their use instead of {asked:g} times"
-        if (share := max(mean.core_throttled_share, windows[-1].core_throttled_share)) >= CORE_THROTTLED_SHARE_MAX:
-            return f"the core node is throttled in {share:.0%} of its periods"
-        has_kept_caps = abs(first_caps.app_cap_cores / caps.app_cap_cores - 1) <= CAP_CHANGE_MAX
-        return None if has_kept_caps and is_level(windows[0], windows[-1]) else "the use keeps changing"
+    def _describe_miss(self, caps: CpuCaps, use: CpuUse) -> str | None:
+        multiple, asked = caps.app_cap_cores / use.app_cores, self.shape.cap_multiple
+        if abs(multiple / asked - 1) > MULTIPLE_TOLERANCE:
+            return f"the app nodes' cap is {multiple:.2f} times their use instead of {asked:g} times"
+        if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX:
+            return f"the core node is throttled in {use.core_throttled_share:.0%} of its periods"
+        return None
 
     def _plan(self, use: CpuUse) -> CpuCaps:
         room_cores = cores_for_caps(self.requested, self.host_cores)

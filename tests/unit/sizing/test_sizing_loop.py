@@ -134,10 +134,7 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
     machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
     world = start(machine)
     assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
-    assert machine.elapsed_s - world.events[-1][0] >= 10, "the use was measured again under the final caps"
-    first = max(place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30)
-    in_steady_s = [fields["app_cap_cores"] for _, fields in world.events[first:]]
-    assert in_steady_s == pytest.approx([machine.limits[APP][0]] * len(in_steady_s), rel=0.15)
+    assert machine.elapsed_s - world.events[-1][0] >= 30, "the caps were unchanged for steady_s"
     machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
     assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.1)
 
@@ -147,12 +144,6 @@ def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
     with pytest.raises(SizingMissed, match=r"an app node used 0\.\d+, 0\.\d+"):
         start(machine)
     assert machine.elapsed_s < SIZING_S_MAX
-
-
-def test_a_change_in_the_last_window_delays_the_fault_although_the_mean_is_in_range(start):
-    world = start(machine := Machine(load=lambda at_s: 1.1 if at_s >= 51 else 1))
-    assert machine.elapsed_s > 61
-    assert world.settings["caps"]["app_cap_cores"] / sum(machine.demand()) == pytest.approx(1.5, rel=0.05)
 
 
 @pytest.mark.parametrize(
