@@ -51,7 +51,7 @@ lab-down: .venv/.runtime
 status: .venv/.runtime
 	@$(LAB) status
 
-## cascade: set up the lab, pause Kafka, measure the cascade up to its last link, heal, and write the verdict and report
+## cascade: set up the lab, pause Kafka, measure the cascade until its verdict is decided, heal, and write the report; `make run` also watches for a recovery
 cascade: .venv/.runtime
 	@$(LAB) run cascade --stop-early
 

@@ -115,7 +115,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     runbook: RunbookOption = None,
     hold: Annotated[bool, typer.Option("--hold", help="keep the incident going while you act with lab act, until lab act end")] = False,
     stop_early: Annotated[
-        bool, typer.Option("--stop-early", help="end once the expected links and link 10 have fired; saves up to a minute of cascade")
+        bool, typer.Option("--stop-early", help="end once the expected links have fired, without watching for a recovery")
     ] = False,
     target: OptionalRemoteTarget,
 ) -> None:

@@ -227,7 +227,7 @@ class Experiment(Strict):
         30, ge=1, le=3600, description="the platform has recovered once it has been steady at full load for this long"
     )
     stop_early: Annotated[bool, NOT_SIMULATED] = Field(
-        default=False, description="end the run once the expected links and link 10 have fired; its costs then cover less time"
+        default=False, description="end the recovery phase once the expected links have fired; link 10 may then be unknown; not simulated"
     )
     hold: Annotated[bool, _ACTS_ON_KIND] = Field(
         default=False, description="allow `lab act`, and stay in the recovery phase until `lab act end`, for at most an hour"
@@ -314,9 +314,9 @@ class Experiment(Strict):
             return self
         if not self.expected.links:
             raise ValueError("stop_early needs expected.links: only a whole run can show that the platform holds")
-        whole_run = {"hold": self.hold, "runbook": self.runbook, "remedies": self.remedies, "limits": self.limits}
-        for path in (path for path, value in (whole_run | {"neighbour.pods": self.neighbour.pods}).items() if value):
-            raise ValueError(f"stop_early cannot be used with {path}, which needs the whole recovery phase")
+        conflicts = {name: getattr(self, name) for name in ("hold", "runbook", "remedies", "limits", "recovery_ends_early")}
+        for path in (path for path, value in {**conflicts, "neighbour.pods": self.neighbour.pods}.items() if value):
+            raise ValueError(f"stop_early cannot be used with {path}, which needs the recovery phase")
         return self
 
     def _check_without_kafka(self) -> None:

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 
-from lab.checkers.links import metastable
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.experiment import Experiment
@@ -19,8 +18,6 @@ from lab.runner.triggers import RunbookProgress
 
 START_ATTEMPTS_MAX = 3
 """A step is given up after this many attempts. Each one may wait several seconds for the cluster."""
-SAMPLE_DELAY_S = 1.0
-"""The history has samples from after a moment this much later. An earlier judgement would have to be repeated after a long pause."""
 UNDO_GRACE_S = 120.0
 """The watchdog undoes an action this long after the planned end of the run. The runner may need 30 s for each of several actions."""
 
@@ -39,7 +36,6 @@ class Response:
     """The user has ended the run, or it may end early because it has recovered or its links have fired."""
     _progress: RunbookProgress | None = None
     _undo_by_s: float = 0.0
-    _last_link_due_s: float = 0.0
     _failed_attempts: int = 0
     _is_recovered: bool = False
 
@@ -53,7 +49,6 @@ class Response:
         """Allow actions from now on. `origin_s` is the end of the steady phase on the run clock."""
         self._progress = RunbookProgress(self.experiment.runbook, origin_s)
         self._undo_by_s = self.clock.now_s() + timeline_end_s(self.experiment) + UNDO_GRACE_S
-        self._last_link_due_s = origin_s + self.experiment.outage_s + self.experiment.flood_s + self.experiment.metastable_after_s
         if self.experiment.hold:
             self.control.accept_commands()
 
@@ -66,16 +61,13 @@ class Response:
         """
         if (progress := self._progress) is None:
             return
+        if self.experiment.stop_early and in_recovery_phase and not self.is_over:
+            self._stop_if_links_fired(progress)
         judge_recovery, judgement = in_recovery_phase and self._watches_recovery, None
-        ending_links = self._links_that_end_the_run()
-        if (awaited := {*progress.awaited_links, *ending_links}) or judge_recovery:
-            judgement = self.judge.poll(awaited, judge_recovery=judge_recovery)
+        if judge_recovery or progress.awaited_links:
+            judgement = self.judge.poll(progress.awaited_links, judge_recovery=judge_recovery)
         if judgement:
             progress.fired_at_s |= dict(judgement.fired)
-            if ending_links and ending_links <= dict(judgement.fired).keys():
-                self.recorder.record("recovery", sync=True, state="stopped early, because the expected links have fired")
-                self.is_over = True
-                return
         self._start_due_steps(progress)
         if self.experiment.hold:
             self.control.answer(self._execute)
@@ -95,10 +87,14 @@ class Response:
     def _watches_recovery(self) -> bool:
         return self.experiment.recovery_ends_early or self.experiment.hold
 
-    def _links_that_end_the_run(self) -> set[int]:
-        """Return the links for `stop_early`, but none before link 10 can fire, because judging them all takes CPU from the nodes."""
-        is_due = self.experiment.stop_early and self.recorder.now_s() >= self._last_link_due_s + SAMPLE_DELAY_S
-        return {*self.experiment.expected.links, metastable.LINK_NUMBER} if is_due else set()
+    def _stop_if_links_fired(self, progress: RunbookProgress) -> None:
+        """End the run once the expected links have fired. Each is judged only until then, because judging takes CPU from the nodes."""
+        expected = set(self.experiment.expected.links)
+        if judgement := self.judge.poll(expected - progress.fired_at_s.keys(), judge_recovery=False):
+            progress.fired_at_s |= dict(judgement.fired)
+        if expected <= progress.fired_at_s.keys():
+            self.recorder.record("recovery", sync=True, state="stopped early, because the expected links have fired")
+            self.is_over = True
 
     def _start_due_steps(self, progress: RunbookProgress) -> None:
         """Start the steps that are due. A step waits while the same action is still in place."""

@@ -66,8 +66,6 @@ class FixTest:
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
         if folder := self.find_unfixed_run(out):
             console.line(f"The nodes get the caps of {folder}, which ran without the fix.")
-            if read_header(folder)["experiment"].get("stop_early"):
-                console.line("That run was allowed to stop early, so its costs may cover less time than those with the fix.")
             return judging.judge(folder)
         console.line(
             f"{self.unfixed.name} first runs without the fix, which gives the nodes their caps and is kept for an hour's further fixes."
@@ -89,9 +87,9 @@ class FixTest:
                         started[folder] = start
         return max(started, key=started.__getitem__, default=None)
 
-    def _is_unfixed_run(self, folder: Path, experiment: dict[str, object]) -> bool:
+    def _is_unfixed_run(self, folder: Path, experiment: object) -> bool:
         inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
-        if {**experiment, "stop_early": False} not in self._as_corrected_in(folder) or inputs != user_file_digests([self.unfixed]):
+        if experiment not in self._as_corrected_in(folder) or inputs != user_file_digests([self.unfixed]):
             return False
         if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
             return False

@@ -129,7 +129,7 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
                 yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest:"
                 yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
     if experiment.stop_early:
-        yield "end the recovery phase once the expected links and link 10 have fired"
+        yield "end the recovery phase once the expected links have fired"
     for place, planned in enumerate(experiment.runbook):
         lasting = "at the end of the run" if planned.for_s is None else f"from {planned.for_s:g} s later"
         yield f"{planned.wait_s:g} s after {describe_trigger(planned, place)}: {planned.action}, which is undone {lasting}"

@@ -29,7 +29,8 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     evidence: dict[str, Any] = {"cause_gone_at_s": ended_at_s, "judged_at_s": judged_s}
     effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
     if judged_s > times.end_s and any(result.status == "fired" and result.recovered_at_s is None for result in effects):
-        return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell", evidence=evidence)
+        advice = "; to watch for a recovery, run it without --stop-early" if history.header["experiment"].get("stop_early") else ""
+        return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell{advice}", evidence=evidence)
     out = [result for result in effects if result.status == "fired" and (result.recovered_at_s is None or result.recovered_at_s > judged_s)]
     evidence["still_out"] = [result.link for result in out]
     if not out:

@@ -90,6 +90,7 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     store_run(Path("runs/unknown"), test.unfixed, unknown(LOST))
     store_run(Path("runs/simulated"), test.unfixed, LOST, started_utc=None)
     store_run(Path("runs/remote"), test.unfixed, LOST, host={"server": "https://127.0.0.1:1"})
+    store_run(Path("runs/shorter"), test.unfixed.model_copy(update={"stop_early": True}), LOST)
     store_run(Path("runs/other"), load_experiment("cascade"), LOST)
     assert test.find_unfixed_run(None) is None
     store_run(Path("runs/good"), test.unfixed, LOST)

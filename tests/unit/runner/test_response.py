@@ -122,10 +122,10 @@ def test_a_held_run_records_its_recovery_and_a_relapse_but_goes_on(tmp_path):
     assert not run.response.is_over
 
 
-@pytest.mark.parametrize("late_link", [7, 10])
-def test_a_run_stops_early_only_once_every_expected_link_and_link_10_have_fired(tmp_path, late_link):
+@pytest.mark.parametrize("late_link", [7, 9])
+def test_a_run_stops_early_only_once_every_expected_link_has_fired(tmp_path, late_link):
     run = ActingRun(tmp_path, "stop_early=true")
-    run.judge.fired = {link: 100.0 for link in range(11) if link != late_link}
+    run.judge.fired = {link: 100.0 for link in range(10) if link != late_link}
     run.run_until(230)
     assert not run.response.is_over
     run.judge.fired[late_link] = 230.0
@@ -143,6 +143,6 @@ def test_a_run_whose_links_have_all_fired_goes_on_without_stop_early(tmp_path):
 @pytest.mark.parametrize(
     ("name", "setting"), [("baseline", "seed=1"), ("cascade", "hold=true"), ("cascade", "runbook=[{action: do-nothing}]")]
 )
-def test_stop_early_is_refused_where_the_result_needs_the_whole_run(name, setting):
-    with pytest.raises(Refused, match="whole r"):
+def test_stop_early_is_refused_where_the_result_needs_the_recovery_phase(name, setting):
+    with pytest.raises(Refused, match=r"stop_early (needs|cannot)"):
         load_experiment(name, ["stop_early=true", setting])
