@@ -17,7 +17,7 @@ class RunTimes:
 
     Args:
         begin_s: start of the steady phase.
-        settled_s: the load has settled and the nodes have their final caps; the steady range is measured from here.
+        settled_s: the load has settled and the nodes are sized; the steady range is measured from here.
         steady_end_s: end of the steady phase; no link fires before.
         release_s: heal of the last fault; None without one.
         flood_end_s: end of the flood; None without one.
@@ -37,7 +37,7 @@ class RunTimes:
         steady = history.phase_span_s("steady")
         if steady is None or history.first_event("phase", phase="steady", state="end") is None:
             return None
-        settled_s = max([settled_at_s(*steady), *(event.at_s for event in history.events_of("sizing"))])
+        settled_s = max(settled_at_s(*steady), history.sized_at_s(steady[1]))
         return cls(steady[0], settled_s, steady[1], _last_heal_s(history), _flood_end_s(history), max(_judged_until_s(history), steady[1]))
 
     def is_judged(self, at_s: float) -> bool:

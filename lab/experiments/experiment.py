@@ -213,7 +213,7 @@ class Experiment(Strict):
     )
     seed: Annotated[int, SIMULATED] = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
     steady_s: Annotated[Duration, SIMULATED] = Field(
-        45, ge=10, le=3600, description="seconds of steady state before the timeline starts, counted from the last change of the CPU caps"
+        45, ge=10, le=3600, description="seconds of steady state before the timeline starts; the lab sizes the nodes first"
     )
     outage_s: Annotated[Seconds, SIMULATED] = Field(
         0, description="length of the outage phase; a fault that ends with the phase follows when --set changes this"

@@ -326,6 +326,12 @@ class History:
             return by_target.get(target, [])
         return sorted((s for name in sorted(by_target) for s in by_target[name]), key=lambda s: s.at_s)
 
+    def sized_at_s(self, steady_end_s: float) -> float:
+        """Return the start of the seconds that the sizing accepted as steady, or 0 without one. The caps follow the use during them."""
+        if (last := self.last_event("sizing")) is None:
+            return 0.0
+        return min(last.at_s, steady_end_s - float(self.header["experiment"]["steady_s"]))
+
     def phase_span_s(self, name: str) -> tuple[float, float] | None:
         """Return the start and the end of a phase on the run clock. An unfinished phase ends with the history."""
         begin = self.first_event("phase", phase=name, state="begin")

@@ -3,7 +3,7 @@
 import contextlib
 import math
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from lab.checkers.headroom import CORE_THROTTLED_SHARE_MAX
@@ -19,11 +19,16 @@ from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measu
 
 MULTIPLE_TOLERANCE = 0.05
 """The achieved multiple may differ from the one asked for by this share of it."""
+CAP_CHANGE_MAX = 0.15
+"""A window still counts towards `steady_s` if the app nodes' cap has since changed by at most this share.
+
+Windows of a steady workload scatter by about 6 %. If each small adjustment discarded them, the loop would follow that noise for minutes.
+"""
 CORE_CAP_STEP = 1.25
 """A core node that is throttled too often gets this much more."""
 WARM_UP_WINDOWS_MAX = 6
 ADJUST_TIMEOUT_S = 180.0
-"""After the warm-up, the caps are adjusted for at most this long. A slowly falling use needs three adjustments of 20 s."""
+"""After the warm-up, the caps are adjusted for at most this long."""
 SIZING_S_MAX = 420.0
 """Warm-up, corrections and adjustments together lengthen the steady phase by at most this time."""
 
@@ -59,7 +64,7 @@ class SizingLoop:
         return self.corrections.apply(self.requested).shape
 
     def run(self, progress: Progress, fixed: CpuCaps | None = None) -> dict[str, Any]:
-        """Return the settings for the history, once the nodes have been steady for `steady_s` under unchanged caps.
+        """Return the settings for the history, once the nodes have been steady for `steady_s` under their caps.
 
         With `fixed` caps, the multiple is only measured.
 
@@ -133,13 +138,15 @@ class SizingLoop:
         return share
 
     def _converge(self, step: Step, caps: CpuCaps, use: CpuUse, *, adjust: bool) -> tuple[CpuCaps, CpuUse]:
-        """Return the final caps, and the use during the last `steady_s` under them."""
+        """Return the final caps, and the use during the last `steady_s`. At least the last window was measured under these caps."""
         steady_windows = math.ceil(self.requested.steady_s / WINDOW_S)
+        kept_windows = max(2, steady_windows)
         deadline_s, seen = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S, list[float]()
-        windows = list[CpuUse]()
+        measured = list[tuple[CpuCaps, CpuUse]]()
         self._set_caps(caps, use)
         while True:
-            windows = [*windows, measure_window(self.cluster, self.wait)][-max(2, steady_windows) :]
+            measured = [*measured, (caps, measure_window(self.cluster, self.wait))][-kept_windows:]
+            windows = [window for _, window in measured]
             seen.append(windows[-1].app_cores)
             use = mean_use(windows)
             step.set_detail(
@@ -160,9 +167,12 @@ class SizingLoop:
             if problem and len(windows) >= 2:
                 if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX:
                     self._core_cores_min = CORE_CAP_STEP * caps.core_cap_cores
-                caps = self._plan(replace(use, app_cores=mean_use(windows[-2:]).app_cores))
+                    measured.clear()
+                use = mean_use(windows[1 - kept_windows :])
+                caps = self._plan(use)
                 self._set_caps(caps, use)
-                windows.clear()
+                while any(abs(earlier.app_cap_cores / caps.app_cap_cores - 1) > CAP_CHANGE_MAX for earlier, _ in measured):
+                    del measured[0]
 
     def _describe_miss(self, caps: CpuCaps, use: CpuUse) -> str | None:
         multiple, asked = caps.app_cap_cores / use.app_cores, self.shape.cap_multiple

@@ -161,7 +161,8 @@ class RunTracker:
                     state.phase, state.begun[event["phase"]] = event["phase"], event.at_s
                     return f"phase {state.phase}" + ("" if (length_s := state.planned_s(state.phase)) is None else f" of {length_s:.0f} s")
                 case "phase" if event["phase"] == "steady":
-                    settled_s = max(settled_at_s(state.begun.get("steady", 0.0), event.at_s), self._sized_at_s)
+                    sized_s = min(self._sized_at_s, event.at_s - state.experiment.get("steady_s", 0.0))
+                    settled_s = max(settled_at_s(state.begun.get("steady", 0.0), event.at_s), sized_s)
                     state.p99_steady_ms = series_percentile(samples_between(self._reads, settled_s, event.at_s), 0.99)
                 case "sizing":
                     self._sized_at_s = event.at_s

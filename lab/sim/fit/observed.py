@@ -78,7 +78,7 @@ def read_observations(folder: Path) -> RunObservations:
     prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
     settings = prepared[-1] if prepared else history.header["settings"]
     cap_cores = float(settings["caps"]["app_cap_cores"])
-    grid = _TimeWindows(history, max([steady[0] + SKIPPED_STARTUP_S, *(event.at_s for event in history.events_of("sizing"))]))
+    grid = _TimeWindows(history, max(steady[0] + SKIPPED_STARTUP_S, history.sized_at_s(steady[1])))
     throttled, cores, loggers = map(grid.node_window_means, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
     at_rest = ~(grid.window_means("pods_pending", "lab") > 0)[:, None]
     full, shipped_per_s = throttled >= FULL_THROTTLED_RATIO, grid.window_means("shipped_lines_per_s", "logs")

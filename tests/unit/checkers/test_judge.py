@@ -45,9 +45,11 @@ def test_a_cap_that_leaves_almost_no_headroom_gets_a_warning(cap_multiple, warne
     assert any("only 1.06 times their use" in warning for warning in prepared(cap_multiple).verdict().warnings) == warned
 
 
-def test_the_steady_range_begins_at_the_last_change_of_the_caps():
-    usual = RunTimes.from_history(baseline().history())
-    assert RunTimes.from_history(baseline().add(usual.settled_s + 3, "sizing").history()).settled_s == usual.settled_s + 3
+@pytest.mark.parametrize(("sized_before_s", "range_s"), [(27, 27), (10, 20)])
+def test_the_steady_range_begins_at_the_last_change_of_the_caps_and_covers_at_least_steady_s(sized_before_s, range_s):
+    history = baseline().add(OUTAGE - sized_before_s, "sizing").history()
+    history.header["experiment"]["steady_s"] = 20.0
+    assert RunTimes.from_history(history).settled_s == OUTAGE - range_s
 
 
 def early_churn():

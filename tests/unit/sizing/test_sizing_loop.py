@@ -134,9 +134,27 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
     machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
     world = start(machine)
     assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
-    assert machine.elapsed_s - world.events[-1][0] >= 30, "the caps were unchanged for steady_s"
+    assert machine.elapsed_s - world.events[-1][0] >= 10, "the use was measured again under the final caps"
+    first = max(place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30)
+    in_steady_s = [fields["app_cap_cores"] for _, fields in world.events[first:]]
+    assert in_steady_s == pytest.approx([machine.limits[APP][0]] * len(in_steady_s), rel=0.15)
     machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
     assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.1)
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
+    noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(100)  # The node's use scatters by 6 %, as on the cluster.
+    machine = Machine(load=lambda at_s: noise[int((at_s - 1) // 10)])
+    world = start(machine)
+    assert machine.elapsed_s - world.events[0][0] <= 60
+    assert machine.limits[APP][0] == pytest.approx(1.5 * 0.12, rel=0.1)
+
+
+def test_a_large_adjustment_starts_the_steady_seconds_again(start):
+    world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 31 else 1))
+    assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx([0.18, 0.23], abs=0.001)
+    assert machine.elapsed_s - world.events[-1][0] == 30
 
 
 def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
