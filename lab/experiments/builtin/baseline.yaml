@@ -8,8 +8,8 @@ seed: 20190115
 
 # This is cascade without its fault, so a link that fires there and not here is caused by the outage.
 steady_s: 30
-outage_s: 90
-flood_s: 75
+outage_s: 75
+flood_s: 60
 recovery_s: 120
 metastable_after_s: 60
 

@@ -8,8 +8,8 @@ seed: 20190115
 
 # Its control is the same without the fault: lab run baseline
 steady_s: 30      # This gives 30 samples per series.
-outage_s: 90      # The loggers catch up in about half this time or more. They must need over 35 s, or some pods are not evicted.
-flood_s: 75       # There is no synthetic log burst; the loggers only ship their backlog.
+outage_s: 75      # The loggers need about as long to catch up, which is twice the time until pods are evicted.
+flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
 recovery_s: 120   # Consul, Vault and the balancer fail once the nodes are back and replace their pods.
 metastable_after_s: 60
 
@@ -29,7 +29,7 @@ shape:
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 90
+    heal_at_s: 75
 
 expected:
   verdict: deviated

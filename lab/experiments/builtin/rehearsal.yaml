@@ -8,8 +8,8 @@ seed: 20190115
 
 # Act by hand with --hold, or follow a runbook with --runbook. Its control does nothing: lab compare-runbooks
 steady_s: 30      # This gives 30 samples per series.
-outage_s: 90      # The loggers catch up in about half this time or more. They must need over 35 s, or some pods are not evicted.
-flood_s: 75       # There is no synthetic log burst; the loggers only ship their backlog.
+outage_s: 75      # The loggers need about as long to catch up, which is twice the time until pods are evicted.
+flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
 recovery_s: 630   # This leaves about ten minutes after an action that starts a minute after the first eviction.
 recovery_ends_early: true
 recovery_stable_s: 60   # This is longer than the time from a starved node to an eviction, so that a relapse shows.
@@ -31,7 +31,7 @@ shape:
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 90
+    heal_at_s: 75
 
 expected:
   verdict: deviated

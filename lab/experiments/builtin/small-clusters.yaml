@@ -11,7 +11,7 @@ seed: 20190115
 #   lab sweep small-clusters --repeat 3 --out clusters --vary clusters.split=false,true \
 #     --arm kafka --arm 'node: faults.0.fault=stress-node faults.0.freeze_kubelet=true'
 steady_s: 20
-outage_s: 75
+outage_s: 75      # Kafka is away for as long as in cascade.
 recovery_s: 90
 metastable_after_s: 60
 
