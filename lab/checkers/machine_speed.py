@@ -11,7 +11,7 @@ from lab.checkers.series import present_values, samples_between, steady_values
 from lab.history.history import History
 
 SPEED_CHANGE_MAX = 0.15
-"""The load generator's CPU use may change by this share, which is three times the tolerance of the sizing."""
+"""The load generator's CPU use may change by this share. A cascade has missed a link after a fall of just over this much."""
 WINDOW_SAMPLES = 3
 """The median of this many samples covers 30 s, and ignores a single wake-up of the blocking queries."""
 STEADY_SAMPLES_MIN = 2
@@ -35,7 +35,7 @@ def speed_warnings(history: History, times: RunTimes, sizing: Mapping[str, float
         amount, speed = ("more", "slower") if ratio > 1 else ("less", "faster")
         yield (
             f"the machine seems to have become {speed} after the sizing: the load generator needed {abs(ratio - 1):.0%} {amount} CPU, "
-            f"so the caps acted like a multiple of {sizing['achieved_multiple'] / ratio:.2f} instead of "
+            f"so the multiple may have been {sizing['achieved_multiple'] / ratio:.2f} instead of "
             f"{sizing['achieved_multiple']:.2f} for a while; stop other work or run again at a quieter time"
         )
 

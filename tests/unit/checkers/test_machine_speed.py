@@ -16,8 +16,8 @@ def locust_using(factor, span_s=(CHANGED, FLOOD + 10), usual=0.02, story=cascade
 @pytest.mark.parametrize(
     ("factor", "words"),
     [
-        (1.5, "slower after the sizing: the load generator needed 50% more CPU, so the caps acted like a multiple of 1.00 instead of 1.50"),
-        (0.8, "faster after the sizing: the load generator needed 20% less CPU, so the caps acted like a multiple of 1.88 instead of 1.50"),
+        (1.5, "slower after the sizing: the load generator needed 50% more CPU, so the multiple may have been 1.00 instead of 1.50"),
+        (0.8, "faster after the sizing: the load generator needed 20% less CPU, so the multiple may have been 1.88 instead of 1.50"),
     ],
 )
 def test_a_change_during_the_outage_gets_a_warning_and_keeps_the_verdict(factor, words):
