@@ -3,6 +3,7 @@
 The standard library is enough for that, and saves a dependency. It is not hardened for use on a network.
 """
 
+import ipaddress
 import socket
 import sys
 import threading
@@ -15,11 +16,10 @@ from urllib.parse import urlsplit
 from lab.core.errors import Refused
 
 HOST = "127.0.0.1"
-_LOCAL_HOST_NAMES = {HOST, "localhost"}
 BODY_BYTES_MAX = 4096
 """A command from a button has less than 100 bytes."""
 _UNKNOWN_HOST_HELP = (
-    "This site only answers to localhost and 127.0.0.1, so that other web sites cannot read it through your browser. "
+    "This site only answers to localhost and loopback addresses, so that other web sites cannot read it through your browser. "
     "To reach it by another name, as through a reverse proxy or from Prometheus in a container, use: lab serve --allow-host NAME"
 )
 
@@ -45,6 +45,14 @@ def host_name(text: str) -> str:
         return (urlsplit(text if "://" in text else f"//{text}").hostname or "") if "@" not in text else ""
     except ValueError:
         return ""
+
+
+def _is_loopback(name: str) -> bool:
+    try:
+        address = ipaddress.ip_address(name)
+    except ValueError:
+        return name in ("localhost", "localhost.")
+    return (getattr(address, "ipv4_mapped", None) or address).is_loopback
 
 
 def listen(port: int) -> socket.socket:
@@ -79,7 +87,7 @@ class LocalSite:
     ) -> None:
         self._replying: set[object] = set()
         self._replied = threading.Condition()
-        members = {"answer": staticmethod(answer), "reply": self._track_reply, "hosts": {*_LOCAL_HOST_NAMES, *hosts}}
+        members = {"answer": staticmethod(answer), "reply": self._track_reply, "hosts": set(hosts)}
         handler = type("Handler", (_PostHandler if post else _Handler,), {**members, **({"post": staticmethod(post)} if post else {})})
         self._server = _Server(listener.getsockname(), handler, bind_and_activate=False)
         self._server.socket.close()
@@ -158,7 +166,8 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _has_known_host(self) -> bool:
         """Check the Host header, to prevent DNS rebinding attacks through a browser."""
-        return host_name(self.headers.get("Host", "")) in self.hosts
+        name = host_name(self.headers.get("Host", ""))
+        return name in self.hosts or _is_loopback(name)
 
 
 class _PostHandler(_Handler):

@@ -365,7 +365,21 @@ class Experiment(Strict):
                     f"workload.shipper_config needs the program that reads it, such as workload.shipper fluent-bit, not {name}"
                 )
             read_shipper_config(first.config)
+        if info.context:
+            self._check_shipper_command()
         return self
+
+    def _check_shipper_command(self) -> None:
+        workload, first = self.workload, self.workload.shippers[0]
+        stock = shipper_table.SHIPPERS[workload.shipper]
+        runs_lab_script = stock.command and not stock.config and not workload.shipper_command
+        if runs_lab_script and workload.shipper_image and stock.name.removesuffix("-daemonset") not in workload.shipper_image:
+            raise ValueError(
+                "workload.shipper_image needs workload.shipper own or own-daemonset, or workload.shipper_command, "
+                f"because the command of {stock.name} fits only the lab's image"
+            )
+        if not first.config and any("$(CONFIG_FILE)" in word for word in first.command):
+            raise ValueError("workload.shipper_command uses $(CONFIG_FILE), which needs workload.shipper_config")
 
     def _check_deployment(self) -> None:
         workload = self.workload

@@ -69,6 +69,8 @@ def test_edited_config_is_another_overlay(tmp_path):
     [
         ("log-loss", "workload.shipper_config=no-such.yaml", "no-such.yaml"),
         ("log-loss", "workload.shipper=own", "needs workload.shipper_image"),
+        ("log-loss", "workload.shipper_image=mine:1", "needs workload.shipper own"),
+        ("log-loss", "workload.shipper_command=[/mine, $(CONFIG_FILE)]", "needs workload.shipper_config"),
         ("log-loss", "workload.compared_shippers=[fluentbit]", "fluent-bit"),
         ("log-loss", "workload.through=balancer", "needs workload.consul_and_vault"),
         ("log-loss", "limits=[{name: a, series: shipper_lost_lines, max: 0, during: outage}]", "one value per run"),
@@ -79,6 +81,12 @@ def test_edited_config_is_another_overlay(tmp_path):
 def test_shipper_that_cannot_work_is_refused_before_the_run(experiment, setting, message):
     with pytest.raises(Refused, match=message):
         load_experiment(experiment, [setting])
+
+
+@pytest.mark.parametrize(("shipper", "image"), [("rsyslog", "team/rsyslog:2"), ("fluent-bit", "mine:1")])
+def test_own_build_of_a_stock_shipper_keeps_the_stock_command(shipper, image):
+    first = load_experiment("log-loss", [f"workload.shipper={shipper}", f"workload.shipper_image={image}"]).workload.shippers[0]
+    assert (first.image, first.command) == (image, SHIPPERS[shipper].command)
 
 
 def test_missing_fluent_bit_image_is_left_out_of_a_comparison_but_refused_alone(monkeypatch):

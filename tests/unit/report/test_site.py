@@ -226,3 +226,16 @@ def test_a_further_host_name_is_answered_and_the_refusal_of_others_names_the_opt
         site.close()
     assert [reply.status for reply in replies] == [200, 403]
     assert b"lab serve --allow-host NAME" in replies[1].body
+
+
+def test_every_spelling_of_the_loopback_address_is_this_machine() -> None:
+    local = ("localhost", "LOCALHOST.:80", "127.0.0.2", "[::1]", "[0:0:0:0:0:0:0:1]:8321", "[::ffff:127.0.0.1]")
+    foreign = ("localhost.example", "127.0.0.1.example", "[::2]", "192.0.2.1", "")
+    site = LocalSite(lambda _: HttpReply(200, "text/plain", b"page"), listen(0))
+    threading.Thread(target=site.serve, args=(0.01,)).start()
+    try:
+        port = int(site.address.rstrip("/").rpartition(":")[2])
+        statuses = {host: plain_http.request("GET", port, "/", timeout_s=30, headers={"Host": host}).status for host in (*local, *foreign)}
+    finally:
+        site.close()
+    assert statuses == dict.fromkeys(local, 200) | dict.fromkeys(foreign, 403)
