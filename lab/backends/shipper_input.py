@@ -1,14 +1,14 @@
 """Checks and describes the `workload.deployment` or `workload.shipper_config` of an experiment. This needs no cluster."""
 
 import copy
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
 from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
-from lab.images.deployment_images import require_obtainable
+from lab.images.deployment_images import ImageChecker
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import terminal
 from lab.shippers.config_check import check_config
@@ -49,13 +49,21 @@ def deployment_of(experiment: Experiment, progress: Progress | None = None) -> D
     return replace(deployment, objects=objects)
 
 
-def with_checked_images(deployment: Deployment) -> Deployment:
-    """Return the deployment with a substitution for each image that the lab replaces.
+def with_checked_images(deployments: Sequence[Deployment], *, dry_run: bool = False) -> tuple[list[Deployment], list[str]]:
+    """Decide which images the lab replaces. Return the deployments with this decision, and the lines that it adds to their plan.
 
     Raises:
-        Refused: an image cannot be had.
+        Refused: an image is not available. In a dry run, a registry that does not answer only adds a line.
     """
-    return replace(deployment, substitutions=(*deployment.substitutions, *require_obtainable(deployment.images, deployment.components)))
+    checker = ImageChecker(dry_run=dry_run)
+    checked, lines = [], []
+    for deployment in deployments:
+        check = checker.check(deployment.images, deployment.components)
+        substitutions = (*deployment.substitutions, *check.substitutions)
+        checked.append(replace(deployment, substitutions=substitutions, stand_in_images=check.stand_ins))
+        lines += [f"{'Substituted':<13}{sentence}" for sentence in check.substitutions]
+        lines += [f"{'Unchecked':<13}{sentence}" for sentence in check.unchecked]
+    return checked, list(dict.fromkeys(lines))
 
 
 def config_warnings(experiment: Experiment) -> list[str]:
@@ -76,7 +84,7 @@ def shipper_plan_lines(experiment: Experiment) -> Iterator[str]:
     """Yield the lines of a plan that describe the user's shipper, if there is one.
 
     Raises:
-        Refused: an image cannot be had. This comes after the lines.
+        Refused: an image does not exist. This comes after the lines.
     """
     workload = experiment.workload
     if workload.shipper_config:
@@ -85,7 +93,7 @@ def shipper_plan_lines(experiment: Experiment) -> Iterator[str]:
     if deployment := deployment_of(experiment):
         yield "install this deployment in place of the logging sidecars, and remove it after the run:"
         yield from (f"    {line}" for line in plan_lines(deployment))
-        yield from (f"    {sentence}" for sentence in with_checked_images(deployment).substitutions[len(deployment.substitutions) :])
+        yield from (f"    {line}" for line in with_checked_images([deployment], dry_run=True)[1])
 
 
 def deployment_facts(deployment: Deployment) -> dict[str, Any]:

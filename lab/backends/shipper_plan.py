@@ -5,11 +5,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import permutations
 
-from lab.backends import provenance
+from lab.backends import provenance, shipper_input
 from lab.clusters.kind.config import main_config
 from lab.core.errors import Refused
 from lab.core.progress import Progress
-from lab.images.deployment_images import require_obtainable
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.runner.shipper_rounds import late_lines_wait_s
 from lab.shippers.advice.fixes import describe_config
@@ -58,18 +57,15 @@ class PlannedTest:
             lines.append(f"{f'Round {number}':<13}{', '.join(scenario.name for scenario in scenarios)} ({times})")
         return [*lines, *([f"{'Accepted':<13}losses in {', '.join(self.accepted)}"] if self.accepted else [])]
 
-    def with_checked_images(self, show: Callable[[str], None]) -> "PlannedTest":
+    def with_checked_images(self, show: Callable[[str], None], *, dry_run: bool = False) -> "PlannedTest":
         """Check that each image can be had. For each one that the lab replaces, show a sentence and add it to the substitutions.
 
         Raises:
             Refused: an image cannot be had.
         """
-        deployments = []
-        for deployment in self.deployments:
-            sentences = require_obtainable(deployment.images, deployment.components)
-            deployments.append(replace(deployment, substitutions=(*deployment.substitutions, *sentences)))
-            for sentence in sentences:
-                show(f"{'Substituted':<13}{sentence}")
+        deployments, lines = shipper_input.with_checked_images(self.deployments, dry_run=dry_run)
+        for line in lines:
+            show(line)
         return replace(self, deployments=deployments)
 
     def stored_plan(self, command: str) -> Plan:

@@ -73,11 +73,14 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines after each round; default: 30 to 100")
     ] = None,
     out: Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")] = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster and no registry")
+    ] = False,
     open_page: OpenBrowserOption = False,
 ) -> None:
     """Count the lines that a deployed log shipper loses.
 
+    The shipper must write to Kafka; other destinations are not supported.
     Give it what your team has in git, unchanged: the lab supplies the brokers, secrets and certificates, and blocks all other addresses.
     It starts its cluster if needed, runs pods that write numbered lines, and counts them in Kafka while things go wrong. The scorecard
     says where lines were lost, whether the shipper's own metrics showed it, and what to change. All scenarios take about 12 minutes, and
@@ -93,7 +96,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
     test = plan_shipper_test(sources, ShipperTestOptions(scenarios or (), quick, accept or (), wait_s), console)
     console.line(*test.lines())
-    test = test.with_checked_images(console.line)
+    test = test.with_checked_images(console.line, dry_run=dry_run)
     if dry_run:
         return
     with serve_and_announce_live_page(console, open_page=open_page):

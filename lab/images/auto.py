@@ -45,7 +45,7 @@ def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = 
     wanted = PULLABLE_PARTS if mode == "pull" else pulled_parts()
     missing = PULLABLE_PARTS & set(missing_parts(default_parts(wanted)))
     if missing:
-        refusal = _check_registry(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else _registry_timeout_s())
+        refusal = _check_registry(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else registry_timeout_s())
         if mode == "pull" and refusal:
             raise Unavailable("pull the images", refusal, "lab images build")
         require_disk_space("build" if refusal else "pull", state.missing_image_share())
@@ -83,7 +83,7 @@ def _check_registry(progress: Progress, registry: str, timeout_s: float) -> str 
     return refusal
 
 
-def _registry_timeout_s() -> float:
+def registry_timeout_s() -> float:
     """Give up on the registry early only if this user can build the images on this machine instead."""
     return REGISTRY_TIMEOUT_S if os.geteuid() == 0 and target.is_native_platform() else REGISTRY_LONG_TIMEOUT_S
 
@@ -91,7 +91,7 @@ def _registry_timeout_s() -> float:
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
     """Return the engine's error message for a request to the registry, or None if the registry answers."""
     name = str(image_of_part("python").pulled_from)
-    return registries.why_image_unavailable(f"{registry}/{name}" if registry else name, timeout_s or _registry_timeout_s())
+    return registries.why_image_unavailable(f"{registry}/{name}" if registry else name, timeout_s or registry_timeout_s())
 
 
 def login_advice(refusal: str | None, registry: str = "") -> str | None:

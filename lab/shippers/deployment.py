@@ -96,6 +96,7 @@ class Deployment:
         warnings: a sentence for each thing that may not work in the lab, such as an output other than Kafka, with what to do.
         config_files: the config files that were read, by their names in messages.
         components: the plugins that a config of the Collector or Filebeat needs, such as `receivers.filelog`.
+        stand_in_images: the lab's image that runs in place of one of `images`, by the name of the replaced one.
     """
 
     name: str
@@ -120,6 +121,7 @@ class Deployment:
     warnings: tuple[str, ...] = ()
     config_files: tuple[str, ...] = ()
     components: tuple[str, ...] = ()
+    stand_in_images: Mapping[str, str] = field(default_factory=dict)
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""

@@ -1,7 +1,7 @@
 """Installs shippers' deployments on the lab's kind cluster, together with their images. The caller holds the run lock."""
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import closing
 
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.node_images import EngineImage
@@ -78,18 +78,7 @@ def uninstall_after_run(progress: Progress, cluster: KindCluster) -> bool:
     return uninstall(progress, cluster)
 
 
-@contextmanager
-def installed(
-    progress: Progress, cluster: KindCluster, deployments: Sequence[Deployment], meanwhile: Callable[[], None] | None = None
-) -> Iterator[None]:
-    """Install the deployments like `install`, and uninstall them on exit."""
-    try:
-        install(progress, cluster, deployments, meanwhile)
-        yield
-    finally:
-        uninstall(progress, cluster)
-
-
 def _engine_images(progress: Progress, deployments: Sequence[Deployment]) -> list[EngineImage]:
-    tags = ensure_deployment_images(progress, (image for deployment in deployments for image in deployment.images))
+    stand_ins = {image: tag for deployment in deployments for image, tag in deployment.stand_in_images.items()}
+    tags = ensure_deployment_images(progress, (image for deployment in deployments for image in deployment.images), stand_ins)
     return [EngineImage(tag, image_id(tag) or "", name) for name, tag in tags.items()]

@@ -100,9 +100,10 @@ def _check_shipper(experiment: Experiment, console: LabConsole) -> Deployment | 
     for sentence in shipper_input.config_warnings(experiment):
         console.line(f"warning: {sentence}")
     if deployment := shipper_input.deployment_of(experiment, console):
-        deployment = shipper_input.with_checked_images(deployment)
-        console.line(*plan_lines(deployment))
-    return deployment
+        (checked,), lines = shipper_input.with_checked_images([deployment])
+        console.line(*plan_lines(deployment), *lines)
+        return checked
+    return None
 
 
 def _uninstall(console: LabConsole, cluster: KindCluster) -> None:

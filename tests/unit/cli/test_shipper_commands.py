@@ -2,8 +2,9 @@
 
 import pytest
 
-from lab.backends import shipper_plan
+from lab.adapters import registry
 from lab.backends.kind import local_lab, shipper_test
+from lab.images import deployment_images
 from lab.live import command_log
 from lab.shippers.scenarios.table import SCENARIOS
 
@@ -23,7 +24,8 @@ FILTER = "[FILTER]\n    Name grep\n    Match *\n    Exclude log debug\n"
 @pytest.fixture(autouse=True)
 def _no_cluster(monkeypatch, tmp_path):
     monkeypatch.setattr(local_lab, "ensure_up", lambda *_: pytest.fail("the lab was started"))
-    monkeypatch.setattr(shipper_plan, "require_obtainable", lambda *_: [])
+    monkeypatch.setattr(deployment_images, "ping", lambda *_: "nobody")
+    monkeypatch.setattr(registry, "look_up", lambda *_, **__: registry.Answer("found"))
     for name in ("one.conf", "two.conf"):
         (tmp_path / name).write_text(CONFIG)
 
@@ -40,6 +42,14 @@ def test_dry_run_shows_the_shipper_and_the_chosen_rounds(lab):
     answer = lab("shipper", "test", "one.conf", "--quick", "--scenario", "topic-recreated", "--dry-run")
     assert (answer.code, "kafka.example:9092" in answer.text) == (0, True)
     assert rounds(answer) == ["control, rolling-update", "update-in-outage, kill-in-outage", "topic-recreated"]
+
+
+def test_without_a_registry_the_dry_run_passes_and_the_run_is_refused(lab, monkeypatch):
+    monkeypatch.setattr(registry, "look_up", lambda *_, **__: registry.Answer("no answer", "no connection"))
+    answer = lab("shipper", "test", "one.conf", "--image", "team/fluent-bit:1", "--dry-run")
+    assert (answer.code, "The image team/fluent-bit:1 is unchecked" in answer.text) == (0, True), answer.text
+    answer = lab("shipper", "test", "one.conf", "--image", "team/fluent-bit:1")
+    assert (answer.code, "its registry does not answer" in answer.text) == (2, True), answer.text
 
 
 def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):

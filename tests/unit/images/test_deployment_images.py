@@ -8,12 +8,17 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from lab.adapters import registry as registries
+from lab.backends.kind import deployments
+from lab.backends.shipper_input import with_checked_images
 from lab.core.errors import Refused
 from lab.core.image_names import split_image_name
 from lab.core.paths import cache, project
-from lab.images import deployment_images, pull, target
+from lab.images import auto, containers, deployment_images, pull, shippers, target
 from lab.images.components import missing_components
-from lab.images.deployment_images import require_obtainable
+from lab.images.deployment_images import ImageChecker
+from lab.shippers.deployment import Deployment, ShipperWorkload
+from tests.fakes import FakeProgress
 
 ARCHITECTURES = {"team/shipper/manifests/1": ["amd64", "arm64"], "balabit/syslog-ng/manifests/3": ["amd64"]}
 
@@ -65,43 +70,113 @@ def closed():
         yield f"127.0.0.1:{unused.getsockname()[1]}"
 
 
+def notes(images, components=(), *, dry_run=False):
+    check = ImageChecker(dry_run=dry_run).check(images, components)
+    return [*check.substitutions, *check.unchecked]
+
+
 def test_an_image_in_its_registry_or_in_the_mirror_is_accepted(registry, monkeypatch):
-    assert require_obtainable([f"{registry}/team/shipper:1"]) == []
+    assert notes([f"{registry}/team/shipper:1"]) == []
     monkeypatch.setenv(pull.REGISTRY_VARIABLE, registry)
-    assert require_obtainable(["team/shipper:1"]) == []
+    assert notes(["team/shipper:1"]) == []
 
 
 @pytest.mark.parametrize("name", ["team/shipper:2", "otel/opentelemetry-collector-contrib:0.999"])
 def test_a_wrong_tag_is_refused_even_if_the_lab_builds_the_program(registry, name):
     with pytest.raises(Refused, match="correct the image's name and tag"):
-        require_obtainable([f"{registry}/{name}"])
+        notes([f"{registry}/{name}"])
 
 
 def test_without_a_registry_only_an_image_in_the_stopped_engine_is_accepted(closed):
     store = cache() / "engine" / "image" / "overlay2" / "repositories.json"
     store.parent.mkdir(parents=True)
     store.write_text(json.dumps({"Repositories": {f"{closed}/mine": {f"{closed}/mine:latest": "sha256:1"}}}))
-    assert require_obtainable([f"{closed}/mine"]) == []
+    assert notes([f"{closed}/mine"]) == []
     with pytest.raises(Refused, match=f"(?s)get the image {closed}/mine:2.*does not answer"):
-        require_obtainable([f"{closed}/mine", f"{closed}/mine:2"])
+        notes([f"{closed}/mine", f"{closed}/mine:2"])
 
 
 def test_a_private_image_is_reported_as_unchecked(registry):
-    assert "needs a login" in require_obtainable([f"{registry}/private:1"])[0]
+    assert "needs a login" in notes([f"{registry}/private:1"])[0]
 
 
 def test_the_labs_build_stands_in_for_an_image_of_another_architecture(registry):
-    (note,) = require_obtainable([f"{registry}/balabit/syslog-ng:3"])
+    (note,) = notes([f"{registry}/balabit/syslog-ng:3"])
     assert "own build of syslog-ng 3.38.1, because its registry has it only for amd64, not for arm64" in note
 
 
 def test_the_labs_build_stands_in_only_if_it_has_the_components(closed):
     image = f"{closed}/otel/opentelemetry-collector-contrib:0.158.0"
-    (note,) = require_obtainable([image], ["receivers.filelog", "processors.k8s_attributes"])
+    (note,) = notes([image], ["receivers.filelog", "processors.k8s_attributes"])
     assert f"{image} is replaced by the lab's own build" in note
     for name in (image, "cascade-lab/otel-collector:0.165.0"):
         with pytest.raises(Refused, match=r"lacks processors\.tail_sampling\n"):
-            require_obtainable([name], ["receivers.filelog", "processors.tail_sampling"])
+            notes([name], ["receivers.filelog", "processors.tail_sampling"])
+
+
+def test_a_dry_run_without_a_registry_says_that_the_image_is_unchecked(registry, closed):
+    mine, collector = notes([f"{closed}/mine:2", f"{closed}/opentelemetry-collector-k8s:1"], ["processors.tail_sampling"], dry_run=True)
+    assert f"The image {closed}/mine:2 is unchecked" in mine
+    assert "is unchecked" in collector
+    assert "own build of otel-collector" in collector
+    with pytest.raises(Refused, match="correct the image's name and tag"):
+        notes([f"{registry}/team/shipper:2"], dry_run=True)
+
+
+COLLECTOR = "otel/opentelemetry-collector-contrib:0.158.0"
+
+
+class Engine:
+    """Stands in for a running engine, whose registry gives the listed answers in turn."""
+
+    def __init__(self, monkeypatch, *outcomes, images=()):
+        self.images, self.timeouts_s, self.outcomes = set(images), [], list(outcomes)
+        monkeypatch.setattr(deployment_images, "ping", lambda *_: "answers")
+        monkeypatch.setattr(registries, "look_up", self.look_up)
+        monkeypatch.setattr(target, "engine_architecture", lambda: "arm64")
+        monkeypatch.setattr(containers, "image_architecture", lambda tag: "arm64" if tag in self.images else None)
+        monkeypatch.setattr(deployments, "image_id", lambda tag: f"id of {tag}" if tag in self.images else None)
+        monkeypatch.setattr(pull, "pull_as", lambda _, tag: self.images.add(tag))
+        monkeypatch.setattr(shippers, "ensure_image", lambda _, image: self.images.add(image.tag))
+
+    def look_up(self, _image, _architecture, timeout_s, **_):
+        self.timeouts_s.append(timeout_s)
+        return registries.Answer(self.outcomes.pop(0))
+
+    def load_images(self, _progress, images, _roles):
+        self.loaded = images
+
+    def run(self, *images):
+        """Check and load one deployment for each image, and return their substitutions."""
+        workload = ShipperWorkload("DaemonSet", "logging", "agent", "main", {})
+        checked, _ = with_checked_images([Deployment("a", "chart", "otel-collector", (), workload, (one,), (), (), "0") for one in images])
+        deployments.load_images(FakeProgress(), self, checked)
+        return [deployment.substitutions for deployment in checked]
+
+
+@pytest.mark.parametrize(("outcomes", "present"), [(("found", "found"), ()), ((), (COLLECTOR,))], ids=["pulled", "present"])
+def test_an_available_image_is_loaded_under_its_own_name(monkeypatch, outcomes, present):
+    engine = Engine(monkeypatch, *outcomes, images=present)
+    assert engine.run(COLLECTOR) == [()]
+    assert engine.loaded == [deployments.EngineImage(COLLECTOR, f"id of {COLLECTOR}", COLLECTOR)]
+
+
+def test_a_registry_that_fails_after_the_plan_never_causes_a_silent_replacement(monkeypatch):
+    with pytest.raises(Refused, match="does not answer"):
+        Engine(monkeypatch, "found", "no answer").run(COLLECTOR)
+
+
+def test_a_replacement_in_the_plan_happens_even_if_the_registry_answers_later(monkeypatch):
+    engine, own = Engine(monkeypatch, "no answer", "found", "found"), "cascade-lab/otel-collector:0.165.0"
+    assert ["is replaced by" in sentence for (sentence,) in engine.run(COLLECTOR, COLLECTOR)] == [True, True]
+    assert engine.loaded == [deployments.EngineImage(own, f"id of {own}", COLLECTOR)]
+
+
+def test_a_user_who_cannot_build_images_waits_for_a_slow_registry(monkeypatch):
+    monkeypatch.setattr(auto.os, "geteuid", lambda: 1000)
+    engine = Engine(monkeypatch, "found")
+    notes([COLLECTOR])
+    assert engine.timeouts_s == [auto.REGISTRY_LONG_TIMEOUT_S]
 
 
 def test_every_component_in_the_collectors_source_is_listed():
