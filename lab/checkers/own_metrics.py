@@ -6,7 +6,7 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers.result import VerdictPart
-from lab.shippers.metrics import METRICS
+from lab.shippers.metrics import METRICS, series_selector
 from lab.shippers.results import PlannedShipper, Scrape
 
 ADMITTED_SHARE_MIN = 0.5
@@ -35,11 +35,11 @@ def check_own_metrics(shipper: PlannedShipper, scrapes: Sequence[Scrape], missin
         sentence = f"{'Yes' if is_whole else 'Partly'}: {counter} rose by {rises[counter]:,.0f}. Alert on it."
         return MetricsAnswer(admitted="yes" if is_whole else "partly", sentence=sentence, alert_on=counter)
     if warning := next((name for name in metrics.warnings if rises[name]), None):
-        sentence = f"No metric counted a lost line. {warning} rose by {rises[warning]:,.0f}, so alert on that as a warning."
+        sentence = (
+            f"No metric counted a lost line. {series_selector(warning)} rose by {rises[warning]:,.0f}, so alert on that as a warning."
+        )
         return MetricsAnswer(admitted="no", sentence=sentence, alert_on=warning)
-    return MetricsAnswer(
-        admitted="no", sentence="No: its metrics showed no drop, error or retry. Only a count at the destination shows this."
-    )
+    return MetricsAnswer(admitted="no", sentence="No: none of the metrics that the lab read showed a drop, an error or a retry.")
 
 
 def _rise(scrapes: Sequence[Scrape], name: str) -> float:

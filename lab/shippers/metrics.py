@@ -9,6 +9,9 @@ from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
+_FLUENT_BIT_MESSAGES = "fluentbit_logger_logs_total"
+"""This counts Fluent Bit's own log messages by `message_type`. A delivery that librdkafka gives up shows only here, as a warning."""
+
 
 @dataclass(frozen=True, slots=True)
 class ProgramMetrics:
@@ -31,7 +34,7 @@ METRICS: Mapping[str, ProgramMetrics] = {
     "fluent-bit": ProgramMetrics(
         "/api/v2/metrics/prometheus",
         ("fluentbit_output_dropped_records_total", "fluentbit_input_long_line_skipped_total", "fluentbit_input_multiline_truncated_total"),
-        ("fluentbit_output_retries_total", "fluentbit_output_errors_total", "fluentbit_input_ingestion_paused"),
+        ("fluentbit_output_retries_total", "fluentbit_output_errors_total", "fluentbit_input_ingestion_paused", _FLUENT_BIT_MESSAGES),
     ),
     "otel-collector": ProgramMetrics(
         "/metrics",
@@ -79,8 +82,19 @@ def _read_prometheus_text(text: str, names: tuple[str, ...]) -> Iterator[tuple[s
         with suppress(ValueError, IndexError):
             for sample in (sample for family in text_string_to_metric_families(line) for sample in family.samples):
                 name = sample.name if sample.name in names else sample.name.removesuffix("_total")
-                if name in names and sample.labels.get("intentional") != "true":  # Vector marks what a filter has dropped.
+                if name in names and _shows_trouble(name, sample.labels):
                     yield name, sample.value
+
+
+def _shows_trouble(name: str, labels: Mapping[str, str]) -> bool:
+    if name == _FLUENT_BIT_MESSAGES:
+        return labels.get("message_type") in ("warn", "error")
+    return labels.get("intentional") != "true"  # Vector marks what a filter has dropped.
+
+
+def series_selector(name: str) -> str:
+    """Return the selector of the series that `parse_metrics` sums under this name, for an alert."""
+    return f'{name}{{message_type=~"warn|error"}}' if name == _FLUENT_BIT_MESSAGES else name
 
 
 def _read_json(text: str, names: tuple[str, ...]) -> Iterator[tuple[str, float]]:

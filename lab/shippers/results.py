@@ -24,7 +24,7 @@ class _Stored(BaseModel):
 class PlannedShipper(_Stored):
     """Describes a deployment without its secrets. `source` is the input as the user named it.
 
-    The last two fields are from `lab.shippers.advice.fixes.describe_config`, and the rest is as in `Deployment`.
+    The last four fields are from `lab.shippers.advice.fixes.describe_config`, and the rest is as in `Deployment`.
     """
 
     name: str
@@ -42,6 +42,8 @@ class PlannedShipper(_Stored):
     warnings: tuple[str, ...] = ()
     classic_syntax: bool = False
     applied_fixes: tuple[str, ...] = ()
+    other_chart: bool = False
+    log_processors: dict[str, list[str]] = Field(default_factory=dict)
 
 
 class PlannedScenario(_Stored):

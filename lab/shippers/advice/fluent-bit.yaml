@@ -7,6 +7,9 @@
         - name: kafka
           rdkafka.message.timeout.ms: 0
           retry_limit: no_limits
+  note: >-
+    Waiting lines then stay in memory, so keep a `mem_buf_limit` on the input, or buffer on disk. Fluent Bit logs each line that
+    librdkafka drops as `message delivery failed`.
 
 - name: read-from-head
   scenarios: [rolling-update, update-in-outage, kill-in-outage]
@@ -16,14 +19,23 @@
       inputs:
         - name: tail
           read_from_head: true
-  remove: [db]
+          db: /var/lib/fluent-bit/tail.db
+      outputs:
+        - name: kafka
+          retry_limit: no_limits
+          rdkafka.queue.buffering.max.messages: 10000
+  optional: [db]
+  state_folder: /var/lib/fluent-bit
   note: >-
-    Every restart then sends the current log files again. With `db` there are no such duplicates, but a restart during an outage
-    loses up to `rdkafka.queue.buffering.max.messages` lines, because the stored offset is ahead of Kafka.
+    A restart during an outage still loses the lines in librdkafka's queue, here up to 10,000, because the offset in `db` is ahead of
+    Kafka. You can accept that, or leave `db` out. Without it, every restart sends each container's current log file again: about
+    500 MiB on a node with 100 half-full logs, and that much for each restart of a crash loop. Lines whose file is gone are still lost.
 
 - name: disk-buffer
   scenarios: [backlog]
-  cause: When its queue is full, Fluent Bit drops chunks after one retry, or stops reading until the kubelet has removed the file.
+  cause: >-
+    Fluent Bit looks for new files every 60 s, so it can miss a log that is rotated sooner, as in this scenario. When its queue is full,
+    it also drops chunks after one retry, or stops reading until the kubelet has removed the file.
   config: |
     service:
       storage.path: /var/lib/fluent-bit
@@ -38,10 +50,13 @@
       outputs:
         - name: kafka
           retry_limit: no_limits
+          storage.total_limit_size: 1G
           queue_full_retries: 0
           rdkafka.message.timeout.ms: 0
   state_folder: /var/lib/fluent-bit
-  note: The buffer grows for as long as Kafka is away.
+  note: >-
+    At the limit, Fluent Bit drops the oldest lines. 1 GB holds an outage of about 2.5 hours at 100 KB of records a second. Choose a
+    limit that the node's disk has room for, because Kubernetes does not limit a hostPath volume.
 
 - name: frequent-scan
   scenarios: [short-lived-pods]

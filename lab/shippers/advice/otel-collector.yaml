@@ -8,7 +8,7 @@
           max_elapsed_time: 0
         sending_queue:
           block_on_overflow: true
-          queue_size: 100000
+  note: With a full queue the Collector then stops reading, and the lines wait in the log files until the kubelet removes those.
 
 - name: state-on-disk
   scenarios: [rolling-update, update-in-outage, kill-in-outage, backlog]
@@ -17,6 +17,9 @@
     extensions:
       file_storage:
         directory: /var/lib/otelcol
+        compaction:
+          on_rebound: true
+          directory: /var/lib/otelcol
     receivers:
       file_log:
         start_at: beginning
@@ -28,7 +31,8 @@
         sending_queue:
           storage: file_storage
           block_on_overflow: true
-          queue_size: 100000
+          sizer: bytes
+          queue_size: 1000000000
     service:
       extensions:
         - file_storage
@@ -39,6 +43,11 @@
       logsCollection:
         storeCheckpoints: true
     config:
+      extensions:
+        file_storage:
+          compaction:
+            on_rebound: true
+            directory: /var/lib/otelcol
       receivers:
         filelog:
           start_at: beginning
@@ -49,15 +58,17 @@
           sending_queue:
             storage: file_storage
             block_on_overflow: true
-            queue_size: 100000
-      service:
-        pipelines:
-          logs:
-            processors: [memory_limiter]
+            sizer: bytes
+            queue_size: 1000000000
+  optional: [sizer, queue_size, on_rebound]
+  without_batch_processor: true
   state_folder: /var/lib/otelcol
   note: >-
-    Lines that wait in memory before the queue die with the process. So the logs pipeline must have no `batch` processor, and the
-    Collector must run with `--feature-gates=stanza.synchronousLogEmitter`.
+    Lines that wait in memory before the queue die with the process. So remove the `batch` processor from the logs pipelines, keep all
+    other processors, and run the Collector with the alpha option `--feature-gates=stanza.synchronousLogEmitter`, which the `container`
+    operator obeys only in versions since May 2026. 1 GB holds an outage of about 2.5 hours at 100 KB of records a second; after that
+    the Collector stops reading. Its user must be able to write to the folder: with `storeCheckpoints` the chart runs it as root, unless
+    you set a `securityContext`.
 
 - name: join-long-lines
   scenarios: [long-lines, oversized-line]
@@ -90,7 +101,7 @@
               sizer: bytes
               min_size: 1
               max_size: 900000
-  note: A line above 512 KiB arrives in pieces.
+  note: A line above 512 KiB arrives in pieces. `max_size` measures protobuf, so choose a lower one for the larger encoding `otlp_json`.
 
 - name: no-topic-ids
   scenarios: [topic-recreated]

@@ -11,7 +11,8 @@
       config("transactional.id" => "logs-`NODE_NAME`")
     );
   note: >-
-    Each batch becomes a Kafka transaction, so every instance needs its own `transactional.id`, and consumers need
+    Each batch becomes a Kafka transaction, and instances with the same `transactional.id` lock each other out. An unset variable is
+    empty, so add `{name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}` to the container's `env`. Consumers need
     `isolation.level=read_committed`. The persist file must be on a hostPath volume.
 
 - name: disk-buffer

@@ -1,5 +1,6 @@
-# This config buffers on disk and never gives a line up. Fluent Bit counts a line as sent once librdkafka has it, so a stored offset
-# (`db`) would skip the lines that a restart finds in memory. Without one, every restart sends the current files again.
+# This config buffers up to 1 GB on disk, and retries without a limit.
+# Fluent Bit counts a line as sent once librdkafka has it, so a stored offset (`db`) would skip the lines that a restart finds in memory.
+# Without one, every restart sends the current files again: about 500 MiB on a node with 100 half-full logs.
 service:
   storage.path: ${STATE_DIR}/buffer
   storage.max_chunks_up: 32
@@ -24,9 +25,11 @@ pipeline:
       brokers: ${KAFKA}
       topics: ${KAFKA_TOPIC}
       retry_limit: no_limits
+      # At this size the oldest lines are dropped. Without a limit, a long outage would fill the node's disk.
+      storage.total_limit_size: 1G
       queue_full_retries: 0
       rdkafka.message.timeout.ms: 0
       # If the client refuses a line, Fluent Bit drops the rest of its chunk. If the broker does, only that line is lost.
       rdkafka.message.max.bytes: 50000000
-      # A restart can still lose this many lines, if their file has been rotated in the meantime.
+      # A restart can still lose this many lines, if their file has been rotated or their pod deleted in the meantime.
       rdkafka.queue.buffering.max.messages: 10000

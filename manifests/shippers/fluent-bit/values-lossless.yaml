@@ -29,6 +29,7 @@ config:
         Brokers kafka.example.com:9092
         Topics fluent-bit-lossless
         Retry_Limit no_limits
+        storage.total_limit_size 1G
         queue_full_retries 0
         rdkafka.message.timeout.ms 0
         rdkafka.message.max.bytes 50000000

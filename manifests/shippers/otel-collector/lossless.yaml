@@ -1,7 +1,10 @@
 # This config keeps offsets and queue on disk, retries without a time limit, and applies backpressure when the queue is full.
 # Start the Collector with --feature-gates=stanza.synchronousLogEmitter, or a kill can lose the lines of the last 0.1 s.
 extensions:
-  file_storage: {directory: "${env:STATE_DIR}"}
+  file_storage:
+    directory: ${env:STATE_DIR}
+    # Without compaction, the queue's file keeps its largest size.
+    compaction: {on_rebound: true, directory: "${env:STATE_DIR}"}
 receivers:
   file_log:
     include: ["${env:LOG_FILE}"]
@@ -25,7 +28,8 @@ exporters:
     sending_queue:
       storage: file_storage
       block_on_overflow: true
-      queue_size: 100000
+      sizer: bytes
+      queue_size: 1000000000
       # A batch is one Kafka message, which may have 1 MB.
       batch: {sizer: bytes, min_size: 1, max_size: 900000}
 service:

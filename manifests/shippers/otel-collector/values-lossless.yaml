@@ -11,6 +11,9 @@ presets:
     storeCheckpoints: true
     maxRecombineLogSize: 524288
 config:
+  extensions:
+    file_storage:
+      compaction: {on_rebound: true, directory: /var/lib/otelcol}
   receivers:
     filelog:
       start_at: beginning
@@ -25,12 +28,13 @@ config:
       sending_queue:
         storage: file_storage
         block_on_overflow: true
-        queue_size: 100000
+        sizer: bytes
+        queue_size: 1000000000
         batch: {sizer: bytes, min_size: 1, max_size: 900000}
   service:
     pipelines:
       logs:
-        # The chart's `batch` processor would hold lines in memory before the queue.
+        # The chart's `batch` processor would hold lines in memory before the queue. This list replaces yours, so add your own processors.
         processors: [memory_limiter]
         exporters: [kafka]
 # Shipping logs needs none of the chart's host ports. Without them, this release can run next to another one.

@@ -23,6 +23,12 @@ def test_lines_that_a_filter_drops_are_no_loss():
     assert parse_metrics("vector", f'{name}{{intentional="true"}} 90\n{name}{{intentional="false"}} 1') == {name: 1}
 
 
+def test_only_warnings_and_errors_of_fluent_bits_own_log_are_counted():
+    name = "fluentbit_logger_logs_total"
+    text = "\n".join(f'{name}{{message_type="{kind}"}} {count}' for kind, count in {"info": 40, "warn": 361, "error": 2}.items())
+    assert parse_metrics("fluent-bit", text) == {name: 363}
+
+
 def test_filebeats_json_is_read_by_path():
     text = '{"libbeat": {"output": {"events": {"dropped": 1, "failed": "x"}}, "pipeline": 3}}'
     assert parse_metrics("filebeat", text) == {"libbeat.output.events.dropped": 1}
