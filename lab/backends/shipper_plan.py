@@ -1,6 +1,7 @@
 """Turns the inputs and options of a shipper test into its plan. This needs no cluster, so mistakes are refused within seconds."""
 
 import re
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from itertools import permutations
@@ -10,6 +11,7 @@ from lab.clusters.kind.config import main_config
 from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.images.tools import ensure_helm, ensure_kubectl
+from lab.live.command_log import without_set_values
 from lab.runner.shipper_rounds import late_lines_wait_s
 from lab.shippers.advice.fixes import describe_config
 from lab.shippers.deployment import Deployment, ShipperInput
@@ -70,6 +72,7 @@ class PlannedTest:
 
     def stored_plan(self, command: str) -> Plan:
         """Return the first event of the history, which has no secret."""
+        command = shlex.join(without_set_values(shlex.split(command)))
         for deployment in self.deployments:
             command = deployment.redact(command)
         scenarios = [
@@ -119,7 +122,7 @@ def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
 def _planned_shipper(deployment: Deployment, source: str) -> PlannedShipper:
     return PlannedShipper(
         name=deployment.name,
-        source=deployment.redact(source),
+        source=deployment.redact(without_set_values([source])[0]),
         kind=deployment.kind,
         program=deployment.program,
         digest=deployment.digest,

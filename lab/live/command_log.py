@@ -54,7 +54,7 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     command = next((word for word in arguments if re.fullmatch("[a-z][a-z-]*", word)), "lab")
     path = log_folder() / f"{command}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
     context = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
-    shown = _without_set_values(arguments) if command == "shipper" else arguments
+    shown = without_set_values(arguments) if command == "shipper" else arguments
     preamble = f"{shlex.join(['lab', *shown])}\n{context}\n"
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -69,8 +69,9 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     return path
 
 
-def _without_set_values(arguments: Sequence[str]) -> list[str]:
-    """Hide the values of `--set`, because a shipper's values can be passwords."""
+def without_set_values(arguments: Sequence[str]) -> list[str]:
+    """Hide the values of `--set`, because a shipper's values can be passwords. A password in a chart's URL is hidden too."""
+    arguments = [re.sub(r"(://[^/:@]*:)[^/]*@", r"\1***@", word) for word in arguments]
     return [
         re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", word) if before == "--set" or word.startswith("--set=") else word
         for before, word in zip(["", *arguments], arguments, strict=False)

@@ -10,11 +10,19 @@ from lab.shippers.inputs.draft import Draft
 
 CREDENTIAL_NAME = re.compile(r"(?i)(?:pass(?:w(?:or)?d|phrase)?|pwd|secret|token|(?:api|access|private|shared|secret)[._-]?key)$")
 """This matches the name of a setting, a variable or a key that holds a credential."""
+_HIDDEN_NAME = re.compile(CREDENTIAL_NAME.pattern + r"|(?:licen[cs]e|account|master|app)[._-]?key$|cloud[._-]?auth$|credentials?$")
+"""The values of these are hidden. The lab makes up a value only for the names of `CREDENTIAL_NAME`."""
 SECRET_LENGTH_MIN = 6
 """Hiding shorter values, such as `true` or `9092`, would garble all output. The password of a Kafka output is hidden at any length."""
 _SETTING = re.compile(
     r"(?<![\w.-])(?P<name>[\w.-]++)[\"']?[ \t]*(?:=>|[:=( \t])[ \t]*(?:\"(?P<double>[^\"\n]+)|'(?P<single>[^'\n]+)|(?P<bare>[^\s,}]+))"
 )
+_AUTHORIZATION = re.compile(
+    r"(?i)(?:authorization[\"']?[ \t]*(?:=>|[:= \t])[ \t]*[\"']?(?:[a-z]{1,12}(?:[ \t]+|%20))?|\bbearer(?:[ \t]+|%20))([\w.~+/=:-]+)"
+)
+"""This matches the credential in an HTTP header, after a scheme such as Bearer, Basic or Splunk if there is one."""
+_SCHEMES = ("bearer", "splunk", "apikey", "digest")
+"""One of these is all that `_AUTHORIZATION` finds if the credential itself is a variable."""
 _URL_PASSWORD = re.compile(r"://[^\s/:@]{1,200}:([^\s/@]{1,200})@")
 
 
@@ -25,9 +33,15 @@ def inline_credentials(text: str) -> Iterator[str]:
         while match := _SETTING.search(line, position):
             position = match.end("name")
             value = match["double"] or match["single"] or match["bare"]
-            if CREDENTIAL_NAME.search(match["name"]) and len(value) >= SECRET_LENGTH_MIN and not value.startswith(("$", "#{", "`", "/")):
-                yield value
+            if _HIDDEN_NAME.search(match["name"]) and not value.startswith(("$", "#{", "`", "/")):
+                yield from _long_forms(value)
+        yield from (value for value in _AUTHORIZATION.findall(line) if len(value) >= SECRET_LENGTH_MIN and value.lower() not in _SCHEMES)
         yield from (password for password in _URL_PASSWORD.findall(line) if len(password) >= SECRET_LENGTH_MIN and "$" not in password)
+
+
+def _long_forms(value: str) -> list[str]:
+    """Return a credential, and its password if it is USER:PASSWORD, unless they are too short to be hidden."""
+    return [form for form in (value, value.partition(":")[2]) if len(form) >= SECRET_LENGTH_MIN]
 
 
 def credentials_in_tree(tree: Any) -> Iterator[str]:
@@ -39,8 +53,10 @@ def credentials_in_tree(tree: Any) -> Iterator[str]:
     elif isinstance(tree, dict):
         for key, item in tree.items():
             name = str(tree.get("name")) if key == "value" else key
-            if isinstance(item, str | int) and CREDENTIAL_NAME.search(name) and len(str(item)) >= SECRET_LENGTH_MIN:
-                yield str(item)
+            if isinstance(item, str | int) and _HIDDEN_NAME.search(name):
+                yield from _long_forms(str(item))
+            elif isinstance(item, str) and name.lower().endswith("authorization"):
+                yield from inline_credentials(f"authorization: {item}")
             yield from credentials_in_tree(item)
 
 
