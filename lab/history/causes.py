@@ -12,7 +12,7 @@ from typing import Any
 from lab.core.agents import pod_of_member
 
 _ACTION_EVENT_KINDS = {"step", "fault", "action", "locust"}
-_POD_ENDED_CHANGES = {"evicting", "deleted", "failed"}
+_POD_ENDED_CHANGES = {"evicting", "terminating", "deleted", "failed"}
 
 
 class CauseTracker:

@@ -72,6 +72,8 @@ def pod_state_changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
         happened.append(("running", ""))
     if new.disruption and not (old and old.disruption):
         happened.append(("evicting", new.disruption))
+    if new.terminating and not new.disruption and not (old and old.terminating):
+        happened.append(("terminating", ""))
     if new.phase == "Failed" and not (old and old.phase == "Failed"):
         happened.append(("failed", new.failure))
     return happened

@@ -1,9 +1,12 @@
-"""Checks link 6: Consul is slow for its users, at the pods' own agents."""
+"""Checks link 6: Consul was asked and was slow, through the pods' own agents or at its servers."""
 
 import math
 from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
 
 from lab.checkers.conditions import is_unanswered
+from lab.checkers.consul_reads import found_no_agent, reads_that_reached_consul
 from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -26,7 +29,7 @@ from lab.checkers.series import (
 from lab.core.formatting import number, pluralize
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import TIMED_OUT_MS
-from lab.history.history import History, Sample
+from lab.history.history import Event, History, Sample
 
 READ_WINDOW_S = 20
 """The sliding window is this many seconds long, so it has about 30 reads and is much shorter than the flood."""
@@ -42,45 +45,78 @@ THRESHOLD_MS_MIN = 250
 RECOVERED_P99_FACTOR = 3
 """The link has recovered below this multiple of the steady p99, because the p99 of 30 reads varies by a factor of two."""
 FAILED_SHARE_MIN = 0.2
-"""The link fires if this share of the reads in a window fails (refused, or no leader), so that a fifth of the users get errors."""
+"""The link fires if this share of the reads in a window fails (for example without a leader), so that a fifth of the users get errors."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Reads:
+    """Holds the reads of one probe, and their sliding p99 and share of failures after the steady phase."""
+
+    place: str
+    samples: Series
+    p99: Series
+    failing: Series
+
+    @classmethod
+    def from_samples(cls, place: str, samples: Series, times: RunTimes) -> "_Reads":
+        reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
+        failing = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
+        return cls(place, reads, samples_after_steady(sliding_p99(reads), times), samples_after_steady(failing, times))
+
+    def confirmed_at_s(self, threshold_ms: float) -> float | None:
+        """Return the first time at which a window was too slow or had too many failures."""
+        slow_s = (point.at_s for point in self.p99 if (point.value or 0) >= threshold_ms)
+        failed_s = (point.at_s for point in self.failing if (point.value or 0) >= FAILED_SHARE_MIN)
+        return min((*slow_s, *failed_s), default=None)
+
+    def recovered_at_s(self, fast_ms: float, since_s: float) -> float | None:
+        """Return the time from which the reads stayed fast and were answered."""
+        answered_s = recovery_time_s(self.failing, math.nextafter(FAILED_SHARE_MIN, 0), since_s)
+        return latest_time_s([recovery_time_s(self.p99, fast_ms, since_s), answered_s])
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when the window's p99 reaches `SLOW_P99_FACTOR` times the steady one and `THRESHOLD_MS_MIN`, or when too many reads fail.
+    """Fire when a window's p99 reaches `SLOW_P99_FACTOR` times the steady one and `THRESHOLD_MS_MIN`, or when too many reads fail.
 
-    The link is dated by the first of the bad reads that fired it.
+    Reads through agents and at the servers have the same threshold. The link is dated by the first of the bad reads that fired it.
     """
-    reads = with_timeouts_as_values(attempted_samples(history, "agent_read_ms"), TIMED_OUT_MS["agent_read_ms"])
-    steady_ms = steady_values(reads, times)
+    agents = _Reads.from_samples("through the agents", agent_reads(history), times)
+    servers = _Reads.from_samples("at the servers", attempted_samples(history, "consul_read_ms"), times)
+    steady_ms = steady_values(agents.samples, times)
     if len(steady_ms) < WINDOW_READS_MIN:
         return LINK.result(
             "unknown", f"only {pluralize(len(steady_ms), 'answered read')} in the steady phase, {WINDOW_READS_MIN} are needed"
         )
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
-    p99 = samples_after_steady(sliding_p99(reads), times)
-    failing = samples_after_steady(failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN), times)
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
     evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, steady_ms)}
-    common = {"steady": usual, "peak": peak_value(p99), "evidence": evidence}
-    slow_s = [point.at_s for point in p99 if point.value is not None and point.value >= bound]
-    failed_s = [point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE_MIN]
-    confirmed = [*slow_s[:1], *failed_s[:1]]
-    if not confirmed:
-        if len(failing) < WINDOW_READS_MIN:
+    common = {"steady": usual, "peak": peak_value([*agents.p99, *servers.p99]), "evidence": evidence}
+    bad = [(reads, at_s) for reads in (agents, servers) if (at_s := reads.confirmed_at_s(bound)) is not None]
+    if not bad:
+        if max(len(agents.failing), len(servers.failing)) < WINDOW_READS_MIN:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
-        return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms", **common)
-    back_s = recovery_time_s(p99, max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), min(confirmed))
-    served_s = recovery_time_s(failing, math.nextafter(FAILED_SHARE_MIN, 0), min(confirmed))
-    reason = (
-        f"at least {SLOW_READS_MIN} reads within {READ_WINDOW_S} s took {peak_value(p99) or 0:,.0f} ms or longer; "
-        f"the steady p99 was {percentile(steady_ms, 0.99):,.0f} ms"
-    )
-    if not slow_s:  # The p99 of the answered reads would look fine.
-        reason = f"up to {100 * (peak_value(failing) or 0):.0f} % of the reads within {READ_WINDOW_S} s got no answer"
+        left_out = evidence["reads_left_out"]
+        note = f", without {pluralize(left_out, 'read')} of pods that were gone, ending or starting" if left_out else ""
+        return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms{note}", **common)
+    confirmed_s = min(at_s for _, at_s in bad)
+    back_s = latest_time_s([reads.recovered_at_s(max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), confirmed_s) for reads, _ in bad])
+    if slow := next((reads for reads, _ in bad if (peak_value(reads.p99) or 0) >= bound), None):
+        reason = (
+            f"at least {SLOW_READS_MIN} reads {slow.place} within {READ_WINDOW_S} s took {peak_value(slow.p99) or 0:,.0f} ms or longer; "
+            f"the steady p99 was {percentile(steady_values(slow.samples, times) or steady_ms, 0.99):,.0f} ms"
+        )
+    else:  # The p99 of the answered reads would look fine.
+        failed = bad[0][0]
+        reason = f"up to {100 * (peak_value(failed.failing) or 0):.0f} % of the reads {failed.place} within {READ_WINDOW_S} s failed"
         common["peak"] = TIMED_OUT_MS["agent_read_ms"]
-    onset_s = max(failures_onset_s(reads, READ_WINDOW_S, min(confirmed), bound), times.steady_end_s)
-    return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=latest_time_s([back_s, served_s]), **common)
+    onset_s = max(min(failures_onset_s(reads.samples, READ_WINDOW_S, at_s, bound) for reads, at_s in bad), times.steady_end_s)
+    return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=back_s, **common)
+
+
+def agent_reads(history: History) -> list[Sample]:
+    """Return the reads through the pods' agents that reached Consul."""
+    return reads_that_reached_consul(history, _throttling_allowance_ms(history)[0], READ_WINDOW_S)
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
@@ -104,17 +140,19 @@ def sliding_p99(reads: Series) -> list[Sample]:
 
 
 def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
-    """Return the p99 of reads through the pods' own agents in this period. A read without an answer counts with its time-out."""
-    return series_percentile([point for point in latencies_ms(history, "agent_read_ms") if begin_s <= point.at_s <= end_s], 0.99)
+    """Return the p99 of `agent_reads` in this period. A read without an answer counts with its time-out."""
+    reads = with_timeouts_as_values(agent_reads(history), TIMED_OUT_MS["agent_read_ms"], refused=True)
+    return series_percentile([point for point in reads if begin_s <= point.at_s <= end_s], 0.99)
 
 
-def _collect_evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, object]:
+def _collect_evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, Any]:
     reads = samples_after_steady(attempted_samples(history, "agent_read_ms"), times)
     return {
         "p99_ms_steady": percentile(steady_ms, 0.99),
         "p99_ms_after": read_ms_p99(history, times.steady_end_s, times.end_s),
         "p99_ms_after_release": read_ms_p99(history, times.from_release_s, times.end_s),
         "reads_after": len(reads),
+        "reads_left_out": len(reads) - len(samples_after_steady(agent_reads(history), times)),
         "timed_out": sum(point.timed_out for point in reads),
         "failed_otherwise": sum(point.value is None and not point.timed_out for point in reads),
         "servers_ms_peak": {
@@ -130,15 +168,20 @@ def _describe_slowdown(result: LinkResult, _: RunTimes) -> str:
     return f"Consul's p99 rose from {number(before_ms, 'answer ms')} to {number(after_ms, 'answer ms')}"
 
 
+def _is_bad_read(sample: Event, result: LinkResult) -> bool:
+    return is_unanswered(sample, result) or (sample["value"] or 0) >= result.evidence["threshold_ms"]
+
+
 LINK = Link(
     number=6,
     title="Consul slow",
     short="Consul",
-    measure="p99 of reads through a pod's own agent, over a sliding window",
+    measure="p99 of reads through a pod's own agent or at the servers, over a sliding window",
     unit="ms",
     causes=(2, 4, 5),
     shown_if={
-        "agent_read_ms": lambda sample, result: is_unanswered(sample, result) or (sample["value"] or 0) >= result.evidence["threshold_ms"]
+        "agent_read_ms": lambda sample, result: _is_bad_read(sample, result) and not found_no_agent(sample.get("reason")),
+        "consul_read_ms": _is_bad_read,
     },
     check=check,
     describe=_describe_slowdown,

@@ -6,6 +6,7 @@ from operator import itemgetter
 from statistics import median_low
 
 from lab.checkers.gossip_waves import GONE_STATES, count_gossip_errors
+from lab.checkers.member_changes import count_orderly_departures, unplanned_member_changes
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -39,8 +40,11 @@ CHURN_DURATION_S_MIN = 2
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `CHURN_WINDOW_S`, or is gone at once, beyond the steady state."""
-    churn, gone = churn_share(history, times), gone_share(history, times)
+    """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `CHURN_WINDOW_S`, or is gone at once, beyond the steady state.
+
+    The members that the lab's rolling update replaces do not count, and others that left in good order count only within the window.
+    """
+    churn, gone = churn_share(history, times), _lost_share(history, times)
     usual = steady_range(churn, times)
     later = samples_after_steady(churn, times)
     pool = steady_pool_size(history, times)
@@ -70,7 +74,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady pool that changed state in the last `CHURN_WINDOW_S`, at each sample."""
     pool = max(1, steady_pool_size(history, times))
-    changes = sorted((event.at_s, str(event["member"])) for event in history.events_of("member_change"))
+    changes = sorted((event.at_s, str(event["member"])) for event in unplanned_member_changes(history))
     alive = history.samples("members_alive")
     return [Sample(point.at_s, None if point.value is None else count_changed_members(changes, point.at_s) / pool) for point in alive]
 
@@ -82,8 +86,9 @@ def count_changed_members(changes: Sequence[tuple[float, str]], at_s: float) -> 
 
 
 def gone_members(history: History, times: RunTimes) -> set[str]:
-    """Return the distinct members that failed or left after the steady phase."""
-    return {str(event["member"]) for event in times.judged_events(history, "member_change") if event["state"] in GONE_STATES}
+    """Return the distinct members that failed or left after the steady phase, other than by the rolling update."""
+    changes = unplanned_member_changes(history)
+    return {str(event["member"]) for event in changes if times.is_judged(event.at_s) and event["state"] in GONE_STATES}
 
 
 def steady_pool_size(history: History, times: RunTimes) -> int:
@@ -102,6 +107,16 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
         left = leavers[place - 1].value if place else None
         shares.append(Sample(failed.at_s, None if failed.value is None or left is None else (failed.value + left) / pool))
     return shares
+
+
+def _lost_share(history: History, times: RunTimes) -> list[Sample]:
+    """Return `gone_share` without the members that left in good order, which Consul keeps in its list for at least a day."""
+    pool, gone = max(1, steady_pool_size(history, times)), gone_share(history, times)
+    orderly = count_orderly_departures(history, [point.at_s + SAMPLE_TIME_TOLERANCE_S for point in gone], CHURN_WINDOW_S)
+    return [
+        point if point.value is None else Sample(point.at_s, max(0, round(point.value * pool) - count) / pool)
+        for point, count in zip(gone, orderly, strict=True)
+    ]
 
 
 SAMPLE_TIME_TOLERANCE_S = 0.5

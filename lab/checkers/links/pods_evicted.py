@@ -1,6 +1,7 @@
 """Link 4: Kubernetes evicts pods from lost nodes and starts new ones elsewhere."""
 
 from lab.checkers.links.nodes_not_ready import injected_nodes
+from lab.checkers.pod_changes import is_eviction
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -16,7 +17,6 @@ from lab.checkers.series import (
 from lab.core.formatting import pluralize
 from lab.history.history import History
 
-EVICTION_REASONS = ("DeletionByTaintManager", "TaintManagerEviction", "Evicted", "NodeLost", "NodeControllerEviction")
 RECOVERED_PODS_SHARE = 0.95
 """The link has recovered when this share of the steady pods runs, because two of 50 pods may just be restarting."""
 
@@ -29,11 +29,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
     names = eviction_times_s(history, times)
     total = max(len(names), _count_evictions_from_metric(history, times))
     pods = steady_pod_count(history, times)
+    evicted, existing = _count_first_evictions(history, times)
     by_fault = {"faults": ["stress-node"]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
     common = {
         "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
         "peak": float(total),
-        "evidence": {"evicted": total, "pods": pods, "share": evicted_pods_share(history, times), **by_fault},
+        "evidence": {"evicted": total, "pods": pods, "pods_at_first_eviction": existing, "share": evicted / max(1, existing), **by_fault},
     }
     if not total:
         return LINK.result("quiet", "no pod was evicted", **common)
@@ -47,17 +48,28 @@ def eviction_times_s(history: History, times: RunTimes) -> dict[str, float]:
     """Return the time of eviction of each pod evicted after the steady phase."""
     first: dict[str, float] = {}
     for event in history.events_of("pod"):
-        if times.is_judged(event.at_s) and (event["change"] == "evicting" or event.get("reason") in EVICTION_REASONS):
+        if times.is_judged(event.at_s) and is_eviction(event):
             first.setdefault(event["pod"], event.at_s)
     return first
 
 
 def evicted_pods_share(history: History, times: RunTimes) -> float:
-    """Return the share of the pods of the steady phase that were evicted, without evicted replacements."""
-    names = eviction_times_s(history, times)
-    before = {event["pod"] for event in history.events_of("pod") if event.at_s < times.steady_end_s}
-    total = len(before & names.keys()) if before else max(len(names), _count_evictions_from_metric(history, times))
-    return min(1.0, total / max(1, steady_pod_count(history, times)))
+    """Return the share of the pods that were evicted, without the replacements of evicted pods."""
+    evicted, pods = _count_first_evictions(history, times)
+    return evicted / max(1, pods)
+
+
+def _count_first_evictions(history: History, times: RunTimes) -> tuple[int, int]:
+    """Return how many of the pods that existed at the first eviction were evicted, and how many existed.
+
+    These need not be the pods of the steady phase, which a rolling update may have replaced.
+    """
+    names, pods = eviction_times_s(history, times), steady_pod_count(history, times)
+    first_s = min(names.values(), default=times.steady_end_s)
+    last_change = {event["pod"]: event["change"] for event in history.events_of("pod") if event.at_s < first_s}
+    if not (existing := {pod for pod, change in last_change.items() if change != "deleted"}):
+        return min(pods, max(len(names), _count_evictions_from_metric(history, times))), pods
+    return len(existing & names.keys()), max(pods, len(existing))
 
 
 def steady_pod_count(history: History, times: RunTimes) -> int:
@@ -84,6 +96,7 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
 
 def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
     share, total, pods = result.evidence["share"], result.evidence["evicted"], result.evidence["pods"]
+    pods = result.evidence.get("pods_at_first_eviction", pods)  # Older verdicts do not have it.
     return f"{min(total, round(share * pods)):,} of {pods:,} pods were evicted"
 
 

@@ -117,7 +117,7 @@ def _pods_by_node(history: History, until_s: float) -> dict[str, list[tuple[str,
         node, state = pods.get(name, ("", "pending"))
         if change in {"deleted", "failed"}:
             pods.pop(name, None)
-        elif change == "evicting" or state == "terminating":
+        elif change in {"evicting", "terminating"} or state == "terminating":
             pods[name] = (event.get("node") or node, "terminating")
         else:
             pods[name] = (event.get("node") or node, "running" if change == "running" else state)

@@ -212,7 +212,7 @@ def is_problem(event: Event) -> bool:
         case "node":
             return bool(event["ready"] != "True")
         case "pod":
-            return event["change"] in {"evicting", "deleted", "failed"}
+            return event["change"] in {"evicting", "terminating", "deleted", "failed"}
         case "member_change":
             return bool(event["state"] != "alive")
         case _:

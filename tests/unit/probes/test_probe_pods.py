@@ -22,6 +22,8 @@ UNSCHEDULABLE = pod("new", "") | {"status": {"conditions": [{"type": "PodSchedul
         ([pod("old", ready=False), pod("old")], "MODIFIED", ["old n1 running"], 0),
         ([TAINTED] * 3, "DELETED", ["old n1 evicting Taint", "old n1 deleted Taint"], 1),
         ([TAINTED], "DELETED", ["old n1 evicting Taint", "old n1 deleted Taint"], 1),
+        ([pod("old", deletionTimestamp="soon")] * 3, "DELETED", ["old n1 terminating", "old n1 deleted"], 0),
+        ([TAINTED, pod("old", disruption="Taint", deletionTimestamp="soon")], "MODIFIED", ["old n1 evicting Taint"], 1),
         ([pod("old")], "DELETED", ["old n1 deleted"], 0),
         ([pod("old", phase="Failed", reason="Evicted")], "MODIFIED", ["old n1 failed Evicted"], 1),
         ([pod("old", phase="Failed", reason="OutOfcpu")], "MODIFIED", ["old n1 failed OutOfcpu"], 0),

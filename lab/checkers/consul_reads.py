@@ -1,0 +1,58 @@
+"""Selects the reads through the pods' agents that say something about Consul, and not only about the pod that they were sent to."""
+
+import math
+from bisect import bisect_left, bisect_right
+from operator import attrgetter
+
+from lab.checkers.series import Series, attempted_samples, present_values, sliding_windows
+from lab.core.series import TIMED_OUT_MS
+from lab.history.history import History, Sample
+
+NO_AGENT_REASONS = ("connection refused", "connection reset", "closed connection", "no route to host", "unreachable", "broken pipe")
+"""A read that fails with one of these texts found no agent behind the Service, so Consul was not asked."""
+READ_TIMEOUT_S = TIMED_OUT_MS["agent_read_ms"] / 1000
+
+
+def found_no_agent(reason: str | None) -> bool:
+    """Return whether a read failed for this reason because its pod or agent was gone."""
+    return any(words in (reason or "").lower() for words in NO_AGENT_REASONS)
+
+
+def reads_that_reached_consul(history: History, slow_ms: float, window_s: float) -> list[Sample]:
+    """Return the reads through agents, without those that a pod which is gone, ending or starting explains.
+
+    The probe does not know which pod a read went to. So if a share of the pods is ending or starting, that share of the reads in each
+    window may be slow or fail, and these reads are left out. They do count if a read at the servers was also bad at that time.
+
+    Args:
+        history: the run.
+        slow_ms: the duration from which a read is slow.
+        window_s: the length of the sliding window.
+    """
+
+    def is_bad(read: Sample) -> bool:
+        return read.value is None or read.value >= slow_ms
+
+    reads = [read for read in attempted_samples(history, "agent_read_ms") if not found_no_agent(read.reason)]
+    bad_at_servers = [read for read in attempted_samples(history, "consul_read_ms") if is_bad(read)]
+    changing = _changing_pod_share(history)
+
+    def is_explained(window: Series) -> bool:
+        at_s = window[-1].at_s
+        if not is_bad(window[-1]) or _within(bad_at_servers, at_s - READ_TIMEOUT_S, at_s + READ_TIMEOUT_S):
+            return False
+        share = max(present_values(_within(changing, at_s - window_s, at_s)), default=0.0)
+        return sum(map(is_bad, window)) <= math.ceil(share * len(window))
+
+    return [window[-1] for window in sliding_windows(reads, window_s) if not is_explained(window)]
+
+
+def _changing_pod_share(history: History) -> list[Sample]:
+    """Return the share of the pods that are ending or starting, at each sample."""
+    pending, terminating = ({point.at_s: point.value or 0.0 for point in history.samples(f"pods_{s}")} for s in ("pending", "terminating"))
+    counts = ((point, pending.get(point.at_s, 0.0) + terminating.get(point.at_s, 0.0)) for point in history.samples("pods_running"))
+    return [Sample(running.at_s, changing / (changing + (running.value or 0.0))) for running, changing in counts if changing]
+
+
+def _within(series: Series, begin_s: float, end_s: float) -> Series:
+    return series[bisect_left(series, begin_s, key=attrgetter("at_s")) : bisect_right(series, end_s, key=attrgetter("at_s"))]
