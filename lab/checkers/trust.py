@@ -11,7 +11,6 @@ from pydantic import Field
 
 from lab.checkers.headroom import headroom_warnings
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names
-from lab.checkers.machine_speed import speed_warnings
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.saturation import describe_saturation
@@ -167,8 +166,7 @@ def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) ->
     sizing = _prepared_settings(history).get("sizing", {})
     sentences: list[str] = []
     if times:
-        sentences += [*headroom_warnings(history, times, sizing), *speed_warnings(history, times, sizing)]
-        sentences += _saturation_warnings(history, times)
+        sentences += [*headroom_warnings(sizing), *_saturation_warnings(history, times)]
     if LATE_SAMPLES_SHARE_MAX < cost.late_share <= BUSY_MACHINE_LATE_SAMPLES_SHARE:
         sentences.append(_describe_late_samples(cost))
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
