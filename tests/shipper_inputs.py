@@ -3,15 +3,21 @@
 import base64
 import copy
 import json
+import shutil
 import textwrap
 
 import pytest
 
+from lab.core import paths
 from lab.core.errors import Refused
+from lab.platform import components
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.load import load_deployment
 
 PASSWORD = "planted-Pa55word"
+HELM = shutil.which("helm") or next(paths.cache().glob("tools/helm-*/helm"), None)
+needs_helm = pytest.mark.skipif(not HELM, reason="helm is not installed")
+needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
 
 
 def fluent_bit(output="", tail="path: /var/log/containers/*.log", brokers="b1.example:9092"):
@@ -126,3 +132,10 @@ def files_of(deployment):
 def host_mounts_of(deployment):
     volumes = {volume["name"]: volume["hostPath"]["path"] for volume in pod_of(deployment)["volumes"] if "hostPath" in volume}
     return {mount["mountPath"]: volumes[mount["name"]] for mount in container_of(deployment)["volumeMounts"] if mount["name"] in volumes}
+
+
+def places(tree):
+    """Yield each mapping or list of a tree with each of its keys."""
+    for key in (list(tree) if isinstance(tree, dict) else range(len(tree))) if isinstance(tree, dict | list) else ():
+        yield tree, key
+        yield from places(tree[key])

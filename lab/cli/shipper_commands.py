@@ -40,7 +40,7 @@ def _scenario_option(name: str, meaning: str) -> object:
 @register_subcommand(
     "lab shipper test fluent-bit --quick",
     "lab shipper test ./chart -f values.yaml",
-    "lab shipper test daemonset.yaml --dry-run",
+    "lab shipper test helmrelease.yaml --dry-run",
     "lab shipper test fluent-bit.conf --scenario outage --scenario backlog",
     "lab shipper test collector.yaml --accept short-lived-pods --out result",
     "lab shipper test filebeat filebeat-lossless --open",
@@ -53,7 +53,8 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         list[str],
         typer.Argument(
             metavar="INPUT...",
-            help="a Helm chart, manifests (file, folder, kustomization, or - for standard input), a config file, or a stock shipper's name",
+            help="a Helm chart, a HelmRelease, an Application, a helmfile, manifests (file, folder, kustomization, or - for standard "
+            "input), a config file, or a stock shipper's name",
             show_default=False,
         ),
     ],
@@ -66,6 +67,10 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     namespace: Annotated[str, typer.Option("--namespace", "-n", help="namespace of the objects that name none", show_default=False)] = "",
     program: Annotated[str, typer.Option(help="program that reads the config, if the lab does not recognise it", show_default=False)] = "",
     image: Annotated[str, typer.Option(help="image to run instead of the input's own", show_default=False)] = "",
+    release: Annotated[str, typer.Option(help="release to test if there are several, or a chart's release name", show_default=False)] = "",
+    skip_init_containers: Annotated[
+        list[str] | None, typer.Option("--skip-init-container", metavar="NAME", help="leave out this init container; can be repeated")
+    ] = None,
     scenarios: Annotated[list[str] | None, _scenario_option("--scenario", "run only this scenario")] = None,
     quick: Annotated[bool, typer.Option("--quick", help="run only the control, the updates and the kill")] = False,
     accept: Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")] = None,
@@ -93,6 +98,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
 
     console = terminal()
     shared = {"values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}
+    shared |= {"release": release, "skip_init_containers": skip_init_containers or []}
     sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
     test = plan_shipper_test(sources, ShipperTestOptions(scenarios or (), quick, accept or (), wait_s), console)
     console.line(*test.lines())

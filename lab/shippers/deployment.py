@@ -27,6 +27,8 @@ class ShipperInput(Strict):
     namespace: str = Field("", description="namespace of the objects that name none")
     program: str = Field("", description="program that reads the config, if the lab does not recognise it")
     image: str = Field("", description="image to run instead of the input's own, or of the program's stock image")
+    release: str = Field("", description="name of a chart's release, or of the release to test if a wrapper has several")
+    skip_init_containers: list[str] = Field(default_factory=list, description="init containers to leave out, by name")
 
 
 @dataclass(frozen=True, slots=True)

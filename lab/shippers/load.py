@@ -1,4 +1,4 @@
-"""Loads a chart, manifests, a config file or a stock shipper as a `Deployment`. This needs no cluster."""
+"""Loads a chart, a wrapper, manifests, a config file or a stock shipper as a `Deployment`. This needs no cluster."""
 
 import hashlib
 import ipaddress
@@ -10,16 +10,17 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.shippers.deployment import OWNER_LABEL, BrokerAddress, Deployment, ShipperInput, ShipperWorkload, redact
 from lab.shippers.formats.text import Text
-from lab.shippers.inputs import chart, pod, selection
+from lab.shippers.inputs import pod, selection
 from lab.shippers.inputs.certificates import supply_certificates
 from lab.shippers.inputs.container import Container
 from lab.shippers.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
-from lab.shippers.inputs.detect import FindProgram, chart_reference, read_other_input
+from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import Draft, containers, pod_spec
 from lab.shippers.inputs.logs import connect_pod_logs
 from lab.shippers.inputs.shapes import WORKLOAD_KINDS
 from lab.shippers.inputs.shipper import FoundShipper, NoKafkaOutput, find_shipper
 from lab.shippers.inputs.variables import LAB_BROKER_HOST, lab_password
+from lab.shippers.inputs.wrappers.renderer import FindProgram
 
 
 def installed_helm() -> str:
@@ -40,14 +41,13 @@ def load_deployment(source: ShipperInput, *, helm: FindProgram = installed_helm,
     Raises:
         Refused: the input has a mistake, or needs something for which the lab has no stand-in. The message has no secret.
     """
-    reference = chart_reference(source.path)
-    draft = chart.render_chart(source, reference, str(helm())) if reference else read_other_input(source, kubectl)
+    draft = read_input(source, helm, kubectl)
     draft.secrets |= secret_values(draft)
     try:
         return _adapt(draft, source)
     except Refused as error:
-        hints = chart.unknown_keys(source, reference, str(helm())) if reference and isinstance(error, NoKafkaOutput) else []
-        advice = "correct the key in the values" if hints else error.next_step
+        hints = draft.unknown_keys() if isinstance(error, NoKafkaOutput) else []
+        advice = f"if it should write to Kafka, correct the key in the values; otherwise, {error.next_step}" if hints else error.next_step
         raise Refused(*(redact(text, draft.secrets) for text in (error.tried, "; ".join([error.cause, *hints[:3]]), advice))) from None
 
 
@@ -66,6 +66,7 @@ def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
     if source.image:
         draft.substitutions.append(f"The image {source.image} replaces {container.spec['image']}.")
         container.spec["image"] = source.image
+    init_warnings = pod.skip_init_containers(container, source.skip_init_containers)
     selection.keep_objects_of(draft, container.workload)
     pod.replace_foreign_volumes(container)
     connect_pod_logs(container, settings)
@@ -100,7 +101,7 @@ def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
         secrets=frozenset(draft.secrets),
         topic_names=tuple(topic for topic in topics if "*" not in topic),
         discovery_s=settings.discovery_s,
-        warnings=sentences([*settings.warnings, *map(_other_output_warning, settings.other_outputs)]),
+        warnings=sentences([*settings.warnings, *init_warnings, *map(_other_output_warning, settings.other_outputs)]),
         config_files=tuple(file.label for file in shipper.files),
         components=tuple(sorted(settings.components)),
     )
@@ -154,5 +155,6 @@ def _other_output_warning(output: Text) -> str:
 
 def _digest(draft: Draft, source: ShipperInput) -> str:
     options = [*source.set_values, source.namespace, source.program, source.image]
+    options += filter(None, [source.release, *source.skip_init_containers])
     parts = [*draft.content, *(option.encode(errors="replace") for option in options)]
     return hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).hexdigest()[:16]

@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config, yaml_tree
 
@@ -27,7 +28,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
         if name == "kafka" and _enabled(reader, section(settings)):
             _kafka(reader, name, section(settings))
         elif _enabled(reader, section(settings)):
-            reader.settings.other_outputs.append(Text(name, where(name)))
+            reader.settings.other_outputs.append(other_output(Text(name, where(name)), section(settings)))
     for settings in _inputs(reader, section(tree, "filebeat"), [*reader.options("--path.config", "-path.config"), _HOME][0]):
         if _enabled(reader, settings):
             _input(reader, settings)

@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
 
@@ -112,7 +113,7 @@ def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
 def _output(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
     if name != "kafka":
         if name not in _LOCAL_OUTPUTS:
-            reader.settings.other_outputs.append(name)
+            reader.settings.other_outputs.append(other_output(name, settings))
         return
     if reader.flag(settings.get("aws_msk_iam")) or "aws_msk_iam_cluster_arn" in settings:
         raise no_stand_in(name, "MSK IAM")

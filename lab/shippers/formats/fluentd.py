@@ -9,6 +9,7 @@ from typing import Any
 
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in, topic_with_wildcards
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake, section, where
 
@@ -136,7 +137,7 @@ def _output(reader: Reader, kind: Text, directive: _Directive) -> None:
     settings, buffer = directive.settings, directive.child("buffer")
     if kind not in _KAFKA_OUTPUTS:
         if kind and kind not in _LOCAL_OUTPUTS:
-            reader.settings.other_outputs.append(kind)
+            reader.settings.other_outputs.append(other_output(kind, directive.child("server").settings | settings))
         return
     named = settings.get("topic") or settings.get("default_topic")
     topics = [topic_with_wildcards(reader, named, r"[$#]\{[^}]*\}")] if named else []

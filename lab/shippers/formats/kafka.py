@@ -43,7 +43,7 @@ class KafkaOutput:
 
 def no_stand_in(place: Any, what: str) -> Refused:
     """Return the error for a kind of login that the lab's Kafka cannot offer."""
-    advice = "for the test, use SASL with SCRAM-SHA-512 or PLAIN and any password; buffers and retries work the same with it"
+    advice = "for the test, use SASL with PLAIN and any password; buffers and retries work the same with it"
     return mistake(place, f"the Kafka output logs in with {what}, for which the lab has no stand-in", advice)
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, warn_of_old_protocol
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config
 
@@ -41,7 +42,7 @@ def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, An
         if kind == "kafka":
             _kafka(reader, name, settings, logs=True)
         elif kind not in _LOCAL_EXPORTERS:
-            reader.settings.other_outputs.append(name)
+            reader.settings.other_outputs.append(other_output(name, settings))
     for kind, name, settings in _components(tree, "exporters", sections(list(pipelines.values()))):
         if kind == "kafka" and (kind, name, settings) not in exporters:
             _kafka(reader, name, settings, logs=False)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile
 
@@ -23,8 +24,10 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
                 reader.reads_files(parameters.get("file", []))
             elif module == "omkafka":
                 _kafka(reader, first, parameters)
+            elif module and kind == "input":
+                reader.settings.other_inputs.append(module)
             elif module and module != "omfile":
-                (reader.settings.other_inputs if kind == "input" else reader.settings.other_outputs).append(module)
+                reader.settings.other_outputs.append(other_output(module, first))
             reader.keeps_state(folder=first.get("workdirectory"))
 
 

@@ -37,7 +37,7 @@ class Settings:
         excluded_patterns: the glob patterns of the files that it skips.
         follows_links: whether it reads files that are symbolic links.
         other_inputs: the kinds of its inputs that read no files.
-        other_outputs: the kinds of its outputs that send log lines to something other than Kafka.
+        other_outputs: the kinds and hosts of its outputs that send log lines to something other than Kafka.
         state_folders: the folders for offsets and buffers.
         state_files: the single files for offsets.
         flush_s: the longest time for which it holds a line back.

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake
 
@@ -113,7 +114,7 @@ def _source(reader: Reader, driver: _Call) -> None:
 def _destination(reader: Reader, driver: _Call) -> None:
     if driver.name not in ("kafka", "kafka-c"):
         if driver.name not in _LOCAL_DESTINATIONS:
-            reader.settings.other_outputs.append(driver.name)
+            reader.settings.other_outputs.append(other_output(driver.name, {"host": driver.option("url") or driver.values[:1]}))
         return
     options: dict[str, Text] = {}
     for call in (call for call in driver.calls if call.name in ("config", "option")):

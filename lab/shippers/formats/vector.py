@@ -9,6 +9,7 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
+from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
 
@@ -77,7 +78,7 @@ def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
         reader.settings.metrics_port = reader.port(settings.get("address"), 9598)
     if kind != "kafka":
         if kind not in _LOCAL_SINKS:
-            reader.settings.other_outputs.append(kind)
+            reader.settings.other_outputs.append(other_output(kind, settings))
         return
     for text in (text for text in strings(settings) if "SECRET[" in text):
         raise mistake(

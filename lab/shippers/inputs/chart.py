@@ -1,61 +1,135 @@
 """Renders a Helm chart with its values. Helm never sees a cluster."""
 
 import difflib
+import json
 import os
+import posixpath
 import re
+import tarfile
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from lab.adapters import shell
-from lab.core import paths
 from lab.core.errors import Refused, Unavailable
-from lab.shippers.deployment import ShipperInput, redact
-from lab.shippers.formats.text import TextFile, section, strings, where, yaml_config, yaml_documents
+from lab.shippers.deployment import redact
+from lab.shippers.formats.text import TextFile, decode, section, strings, where, yaml_config, yaml_documents
 from lab.shippers.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
-from lab.shippers.inputs.draft import Draft, dns_label
-from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, draft_of_files, read_standard_input, read_text_file
+from lab.shippers.inputs.draft import dns_label
+from lab.shippers.inputs.manifests import INPUT_BYTES_MAX, RENDER_TIMEOUT_S, exists, read_text_file, shown_path, without_pull_messages
+from lab.shippers.inputs.selection import SERVED_KINDS
 
 KUBERNETES_VERSION = "1.34.3"
 """Charts choose API versions by this. A test keeps it equal to the version of the lab's nodes."""
 _ADVICE_BY_ERROR = {
-    "missing in charts/": "download the chart's dependencies: helm dependency build {chart}",
+    "missing in charts/": "download the chart's dependencies: helm dependency update {chart}",
     "Error: repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
+    "invalid release name": "give the release a valid name; the lab does not fill in the placeholders of other tools",
     "schema": "correct these values; the chart lists its own: helm show values {chart}",
 }
+_DOWNLOAD_ERROR = re.compile(r"chart repository|failed to (?:perform|fetch|download|do request)|not found in|dial tcp|Get \"|Error: repo ")
 
 
-def render_chart(source: ShipperInput, chart: str, helm: str) -> Draft:
-    """Return the objects of a chart, which is a folder, an archive, REPO/NAME or a URL."""
-    values = _values_files(source)
-    credentials = {secret for file in values for secret in credentials_in_tree(yaml_documents(file))}
-    credentials |= set(credentials_in_tree([dict([entry.partition("=")[::2]]) for entry in source.set_values]))
-    name = _release_name(chart)
-    options = [f"--namespace={source.namespace or f'shipper-{name}'}", f"--kube-version={KUBERNETES_VERSION}"]
-    options += [f"--set={entry}" for entry in source.set_values]
-    result = _helm(helm, source, ["template", *options], [name, chart], values)
+@dataclass(slots=True, repr=False)
+class Release:
+    """Holds everything that Helm needs to render a chart.
+
+    Args:
+        label: its name in messages.
+        chart: a folder, an archive, REPO/NAME, a URL, or a name in `repository`.
+        name: the release's name.
+        namespace: the release's namespace.
+        repository: the URL of the chart's repository, unless `chart` locates it.
+        version: the chart's version, or a range of versions.
+        values: the values files; later ones win.
+        settings: single values, each as Helm's option and `KEY=VALUE`.
+        secrets: the values that came from Secrets.
+        advice: what to try if the chart cannot be downloaded.
+    """
+
+    label: str
+    chart: str
+    name: str
+    namespace: str = ""
+    repository: str = ""
+    version: str = ""
+    values: list[TextFile] = field(default_factory=list)
+    settings: list[tuple[str, str]] = field(default_factory=list)
+    secrets: set[str] = field(default_factory=set)
+    advice: str = ""
+
+    @property
+    def is_local(self) -> bool:
+        """Return whether the chart needs no download."""
+        return not self.repository and is_local(self.chart)
+
+    def set_repository(self, url: str, chart: str) -> None:
+        """Take the chart of this name from a chart repository or an OCI registry."""
+        self.chart, self.repository = (f"{url.rstrip('/')}/{chart}", "") if url.startswith("oci://") else (chart, url)
+
+    def set_text(self, key: str, text: str) -> None:
+        """Set a value to the content of a file."""
+        self.settings.append(("--set-file", f"{key}={text}"))
+
+
+class _InlineValues(TextFile):
+    """Holds values that the lab has copied out of another file, so their line numbers mean nothing to the user."""
+
+    __slots__ = ()
+
+    def at(self, line: int) -> str:  # noqa: ARG002  # The base class names the parameter.
+        return self.label
+
+
+def inline_values(tree: dict[str, Any], label: str) -> TextFile:
+    """Return the values that are written in a wrapper as a values file."""
+    return _InlineValues("", label, json.dumps(tree, ensure_ascii=False))
+
+
+def is_local(chart: str) -> bool:
+    """Return whether a path is a chart's folder or archive."""
+    return exists(Path(chart, "Chart.yaml")) or (chart.lower().endswith((".tgz", ".tar.gz")) and exists(Path(chart)))
+
+
+def render(release: Release, helm: str) -> TextFile:
+    """Return the objects of a release."""
+    for file in release.values:
+        if "mac" in section(yaml_config(file), "sops"):
+            advice = "give the chart, and the decrypted values with: -f <(sops --decrypt FILE)"
+            raise Refused(f"use {file.label} as values", "SOPS has encrypted it", advice)
+    options = [f"--namespace={release.namespace}", f"--kube-version={KUBERNETES_VERSION}", f"--api-versions={','.join(SERVED_KINDS)}"]
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
+        result = _helm(helm, release, ["template", *options, *_values_options(release, Path(folder))], [release.name])
     if result.code:
-        cause = redact(_error_text(result.err), credentials | _possible_secrets(source, values))
-        advice = next((text for part, text in _ADVICE_BY_ERROR.items() if part in result.err), "correct the values or the chart")
-        raise Refused(f"render the chart {source.path}", f"helm: {cause}", advice.format(chart=source.path))
-    rendered = TextFile("", f"the output of the chart {source.path}", result.out)
-    if not result.out.strip():
-        raise Refused(f"use the chart {source.path}", "it has no objects with these values", "turn its DaemonSet on in the values")
-    draft = draft_of_files([rendered], f"the chart {source.path}", "chart")
-    draft.name = name
-    if Path(chart).exists():  # A chart may render random values, so its files make a better digest.
-        configs = [text for item in draft.objects if item["kind"] == "ConfigMap" for text in item.get("data", {}).values()]
-        draft.content = [*_chart_content(Path(chart)), *(text.encode() for text in [*configs, *(file.text for file in values)])]
-    return draft
+        raise _failure(release, result.err)
+    return TextFile("", f"the output of {release.label}", without_pull_messages(result.out))
 
 
-def unknown_keys(source: ShipperInput, chart: str, helm: str) -> list[str]:
+def read_from_chart(release: Release, name: str, helm: str) -> TextFile | None:
+    """Return a file that is a part of the release's chart, or None if the chart has no such file."""
+    label = f"{name} in the chart of {release.label}"
+    if release.is_local and Path(release.chart).is_dir():
+        return read_text_file(Path(release.chart, name), label) if exists(Path(release.chart, name)) else None
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
+        if not release.is_local and (result := _helm(helm, release, ["pull", f"--destination={folder}"], [])).code:
+            raise _failure(release, result.err)
+        try:
+            with tarfile.open(next(Path(folder).iterdir(), release.chart)) as archive:
+                member = next((each for each in archive if each.name.partition("/")[2] == posixpath.normpath(name)), None)
+                content = member and archive.extractfile(member)
+                return TextFile("", label, decode(content.read(INPUT_BYTES_MAX), label)) if content else None
+        except (tarfile.TarError, OSError, EOFError):
+            raise Refused(f"read {label}", "the chart is not a valid archive", "give the chart's folder") from None
+
+
+def unknown_keys(release: Release, helm: str) -> list[str]:
     """Return a clause for each key of the values that the chart's own values lack, and that is therefore probably a mistake."""
-    result = _helm(helm, source, ["show", "values"], [chart], [])
+    result = _helm(helm, release, ["show", "values"], [])
     defaults = yaml_config(TextFile("", "the chart's values", result.out)) if result.code == 0 else {}
-    trees = [yaml_config(file) for file in _values_files(source)]
-    for entry in source.set_values:
+    trees = [yaml_config(file) for file in release.values]
+    for _, entry in release.settings:
         tree: dict[str, Any] = {}
         for key in reversed(entry.partition("=")[0].split(".")[:10]):
             tree = {key.partition("[")[0]: tree}
@@ -74,55 +148,77 @@ def _unknown_keys(values: dict[str, Any], defaults: dict[str, Any], prefix: str)
             yield f"the chart has no value {prefix}{key} ({where(key) or '--set'})" + (f", but it has {similar[0]}" if similar else "")
 
 
-def _values_files(source: ShipperInput) -> list[TextFile]:
-    """Read and check the values files. As for helm, commas separate names, and `-` is standard input."""
-    names = [name for entry in source.values for name in ([entry] if paths.expand_user(entry).exists() else entry.split(","))]
-    files = [read_standard_input() if name == "-" else read_text_file(paths.expand_user(name), name) for name in names]
-    for file in files:
-        yaml_config(file)
-    return files
+def _values_options(release: Release, folder: Path) -> Iterator[str]:
+    """Yield Helm's options for the values. Files are copied into the folder, because a pipe can be read only once."""
+    for number, file in enumerate(release.values, 1):
+        (copy := folder / f"values-{number}.yaml").write_text(file.text, encoding="utf-8")
+        yield f"--values={copy}"
+    for number, (option, entry) in enumerate(release.settings, 1):
+        if option == "--set-file":
+            key, _, text = entry.partition("=")
+            (copy := folder / f"file-{number}").write_text(text, encoding="utf-8")
+            yield f"{option}={key}={copy}"
+        else:
+            yield f"{option}={entry}"
 
 
-def _helm(helm: str, source: ShipperInput, options: list[str], arguments: list[str], values: list[TextFile]) -> shell.ExitResult:
-    """Run helm with copies of the values files, because a pipe can be read only once."""
-    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        copies = [Path(folder, f"values-{number}.yaml") for number in range(1, len(values) + 1)]
-        for copy, file in zip(copies, values, strict=True):
-            copy.write_text(file.text, encoding="utf-8")
-        version = [f"--version={source.version}"] if source.version else []
-        argv = [helm, *options, *(f"--values={copy}" for copy in copies), *version, "--", *arguments]
-        try:
-            return shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env={"KUBECONFIG": os.devnull, "HELM_DEBUG": "false"})
-        except Unavailable as error:  # Its message has the command line, with the values of --set.
-            cause = f"it did not end within {RENDER_TIMEOUT_S:.0f} s" if error.cause.startswith("timed out") else error.cause
-            raise Unavailable(f"run helm for the chart {source.path}", cause, "check that helm runs, and can reach the chart") from None
+def _helm(helm: str, release: Release, options: Sequence[str], arguments: Sequence[str]) -> shell.ExitResult:
+    location = [f"--{name}={value}" for name, value in (("repo", release.repository), ("version", release.version)) if value]
+    argv = [helm, *options, *location, "--", *arguments, release.chart]
+    if any("\0" in word for word in argv):
+        raise Refused(f"render {release.label}", "one of its settings has a null character", "remove it")
+    try:
+        # With --repo, Helm still prefers a folder of the chart's name in its working folder.
+        with tempfile.TemporaryDirectory(prefix="cascade-lab-") as empty:
+            env = {"KUBECONFIG": os.devnull, "HELM_DEBUG": "false"}
+            return shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env=env, cwd=Path(empty) if release.repository else None)
+    except Unavailable as error:  # Its message has the command line, with the values of --set.
+        cause = f"it did not end within {RENDER_TIMEOUT_S:.0f} s" if error.cause.startswith("timed out") else error.cause
+        raise Unavailable(f"run helm for {release.label}", cause, "check that helm runs, and can reach the chart") from None
 
 
-def _release_name(chart: str) -> str:
-    """Name the release like the chart, so that the objects get the names that they have in most clusters."""
+def _failure(release: Release, output: str) -> Refused:
+    entries = [entry for _, entry in release.settings]
+    secrets = {secret for file in release.values for secret in credentials_in_tree(yaml_documents(file))} | release.secrets
+    secrets |= set(credentials_in_tree([dict([entry.partition("=")[::2]]) for entry in entries]))
+    pieces = [piece.rpartition("=")[2] for entry in entries for piece in entry.split(",")]
+    secrets |= possible_secrets([*map(yaml_config, release.values), *pieces, *(entry.partition("=")[2] for entry in entries)])
+    secrets |= {piece for entry in entries for piece in entry.split(",")[1:] if "=" not in piece}
+    chart = shown_path(Path(release.chart)) if release.is_local else release.chart
+    advice = next(
+        (text.format(chart=chart) for part, text in _ADVICE_BY_ERROR.items() if part in output), "correct the values or the chart"
+    )
+    if release.advice and not release.is_local and _DOWNLOAD_ERROR.search(output):
+        advice = release.advice
+    return Refused(f"render {release.label}", f"helm: {without_login(redact(_error_text(output), secrets))}", without_login(advice))
+
+
+def without_login(text: str) -> str:
+    """Return a text without the user and the password of the URLs in it."""
+    return re.sub(r"://[^/\s]*@", "://", text)
+
+
+def chart_name(chart: str) -> str:
+    """Return a chart's name. As the release's name, it gives the objects the names that they have in most clusters."""
     description = Path(chart) / "Chart.yaml"
     if description.is_file() and (name := yaml_config(read_text_file(description, str(description))).get("name")):
         return dns_label(str(name))
     return dns_label(re.sub(r"(-v?[0-9]+\.[0-9].*|[:@].*|\.tgz|\.tar\.gz)$", "", chart.rstrip("/").rpartition("/")[2]))
 
 
-def _chart_content(chart: Path) -> Iterator[bytes]:
+def chart_content(chart: Path) -> Iterator[bytes]:
     """Yield the files that define a chart. Its folder may also hold other things, such as the results of runs."""
     files = [chart, chart / "Chart.yaml", chart / "values.yaml", *sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])]
     return (file.read_bytes() for file in files if file.is_file())
 
 
 def _error_text(output: str) -> str:
-    lines = [line for line in output.splitlines() if line.strip() and not re.match(r"Use --debug|WARNING|level=WARN", line)]
+    lines = [line for line in output.splitlines() if line.strip() and not re.match(r"Use --debug|WARNING|level=(?:WARN|ERROR)", line)]
     # Go prints a value of the wrong type as `map[key:value]`, and quotes the start of one that it cannot convert.
     return re.sub(r"map\[.*|`[^`]*`", "...", "\n         ".join(lines[:12]).removeprefix("Error: "))[:1500]
 
 
-def _possible_secrets(source: ShipperInput, values: list[TextFile]) -> set[str]:
-    """Return the user's values that are more than a plain word. A chart may put any of them into a Secret."""
-    given = [text for file in values for text in strings(yaml_config(file))]
-    given += [piece.rpartition("=")[2] for entry in source.set_values for piece in entry.split(",")]
-    given += [entry.partition("=")[2] for entry in source.set_values]
-    plain_words = {text for text in given if re.fullmatch(r"[a-z]{1,11}", text)}
-    after_commas = {piece for entry in source.set_values for piece in entry.split(",")[1:] if "=" not in piece}
-    return {text.strip() for text in given if len(text.strip()) >= SECRET_LENGTH_MIN} - plain_words | after_commas
+def possible_secrets(values: Any) -> set[str]:
+    """Return the texts among the values that are more than a plain word. A chart may put any of them into a Secret."""
+    texts = {text.strip() for text in strings(values)}
+    return {text for text in texts if len(text) >= SECRET_LENGTH_MIN and not re.fullmatch(r"[a-z]{1,11}", text)}

@@ -19,6 +19,7 @@ from lab.shippers.inputs.globs import fixed_folder, is_within
 from lab.shippers.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.shippers.inputs.manifests import read_text_file
 from lab.shippers.inputs.shipper import check_inputs_and_outputs
+from lab.shippers.inputs.unsupported import unsupported_config
 from lab.shippers.inputs.variables import LAB_BROKER, POD_LOGS, STATE_FOLDER, ContainerVariables
 from lab.shippers.table import SHIPPERS
 
@@ -94,6 +95,8 @@ def recognise(file: TextFile, program: str) -> Format:
     if program:
         return format_named(program)
     found = formats_of_config(file.text)
+    if not found and (error := unsupported_config(file.label, file.text)):
+        raise error
     if len(found) == 1:
         return found[0]
     if found:

@@ -1,9 +1,9 @@
-"""Tells a chart, manifests, a config file and a stock shipper's name apart, and reads each as Kubernetes objects."""
+"""Tells a chart, a wrapper, manifests, a config file and a stock shipper's name apart, and reads each as Kubernetes objects."""
 
 import difflib
 import posixpath
 import re
-from collections.abc import Callable
+from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core import paths
@@ -11,21 +11,27 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.formats.table import FORMATS, formats_of_config
 from lab.shippers.formats.text import TextFile, section, yaml_tree
+from lab.shippers.inputs.chart import Release, chart_content, chart_name, is_local
 from lab.shippers.inputs.config import wrap_config
 from lab.shippers.inputs.draft import Draft
 from lab.shippers.inputs.manifests import (
     KUSTOMIZATION_NAMES,
     YAML_SUFFIXES,
-    draft_of_files,
+    exists,
     has_objects,
-    kustomize,
+    kustomization_file,
+    objects_in,
     read_standard_input,
     read_text_file,
+    shown_path,
 )
+from lab.shippers.inputs.wrappers.helmfile import HELMFILE_NAMES, is_helmfile, render_helmfile
+from lab.shippers.inputs.wrappers.kustomization import refers_to, render_kustomization
+from lab.shippers.inputs.wrappers.objects import unwrap, wrappers_in
+from lab.shippers.inputs.wrappers.renderer import FindProgram, Renderer
+from lab.shippers.inputs.wrappers.repository import Repository
 from lab.shippers.table import SHIPPERS
 
-FindProgram = Callable[[], str | Path]
-"""This returns the path of a program, and may download it first."""
 FOLDER_FILES_MAX = 500
 _VALUES_KEYS = {
     "image",
@@ -48,35 +54,98 @@ _CONFIGS_IN_IMAGES = {"rsyslog": "images/rsyslog/ship.conf"}
 def chart_reference(name: str) -> str | None:
     """Return what helm should render, if the name is a chart."""
     path = paths.expand_user(name)
-    if _exists(path):
+    if exists(path):
         folder = path.parent if path.name == "Chart.yaml" else path
         return str(folder.absolute()) if (folder / "Chart.yaml").is_file() or name.lower().endswith((".tgz", ".tar.gz")) else None
-    in_repository = re.fullmatch(r"\w[\w.-]*/[\w-]+", name) and not _exists(path.parent)
+    in_repository = re.fullmatch(r"\w[\w.-]*/[\w-]+", name) and not exists(path.parent)
     return name if in_repository or re.match(r"(?:oci|https?)://", name) else None
 
 
-def read_other_input(source: ShipperInput, kubectl: FindProgram) -> Draft:
-    """Return the objects of an input that is not a chart."""
-    path = paths.expand_user(source.path)
-    if source.path != "-" and not (source.path and _exists(path)) and source.path.removesuffix("-daemonset") not in stock_configs():
-        similar = difflib.get_close_matches(source.path, stock_configs(), 1)
+def read_input(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> Draft:
+    """Return the objects of an input."""
+    chart = chart_reference(source.path) or ""
+    wrappers, values, object_files = _sort_values_files(source)
+    if len(wrappers) > bool(chart):
+        cause = f"{wrappers[-1]} installs a chart itself, and -f takes one such file, after a chart"
+        raise Refused(f"use {wrappers[-1]} as values", cause, f"give it alone, or its kustomization: lab shipper test {wrappers[-1]}")
+    name = wrappers[0] if wrappers else "" if chart else source.path
+    path = paths.expand_user(name).absolute()
+    repository = Repository(path if exists(path) and path.is_dir() else path.parent)
+    repository.objects = [(file.label, item) for file in object_files for item in objects_in(file)]
+    renderer = Renderer(source, helm, kubectl, name, repository, chart, values)
+    draft = _read_path(name, path, renderer) if name or not chart else _read_chart(renderer)
+    if object_files and not (renderer.wrapper and renderer.tested):
+        cause = "it has Kubernetes objects, and Helm would ignore them"
+        raise Refused(f"use {object_files[0].label} as values", cause, "give a values file, a HelmRelease or an Application")
+    return draft
+
+
+def _sort_values_files(source: ShipperInput) -> tuple[list[str], list[TextFile], list[TextFile]]:
+    """Return the wrappers, the values files and the files with objects that -f names. As for helm, commas separate names."""
+    wrappers, values, object_files = [], [], []
+    for name in (name for entry in source.values for name in ([entry] if exists(paths.expand_user(entry)) else entry.split(","))):
+        path = paths.expand_user(name)
+        if name and exists(path) and (path.is_dir() or path.name in KUSTOMIZATION_NAMES):
+            wrappers.append(name)
+            continue
+        file = read_standard_input() if name == "-" else read_text_file(path, name)
+        if is_helmfile(file) or wrappers_in([file]):
+            wrappers.append(name)
+        elif has_objects(file) and all({"apiVersion", "kind", "metadata"} <= set(item) for item in objects_in(file)):
+            object_files.append(file)
+        else:
+            values.append(file)
+    return wrappers, values, object_files
+
+
+def _read_chart(renderer: Renderer) -> Draft:
+    source, chart = renderer.source, renderer.chart
+    label = f"the chart {source.path}"
+    draft = renderer.draft([renderer.render_tested(Release(label, chart, source.release or chart_name(chart)))], label)
+    if is_local(chart):  # A chart may render random values, so its files make a better digest.
+        configs = [text for item in draft.objects if item["kind"] == "ConfigMap" for text in item.get("data", {}).values()]
+        draft.content = [*chart_content(Path(chart)), *(text.encode() for text in [*configs, *(file.text for file in renderer.values)])]
+    return draft
+
+
+def _read_path(name: str, path: Path, renderer: Renderer) -> Draft:
+    if name == "-":
+        return _read_file(read_standard_input(), path, renderer, "stdin")
+    if not (name and exists(path)):
+        return _read_stock_shipper(name, renderer)
+    folder = path.parent if path.name in KUSTOMIZATION_NAMES else path
+    if kustomization_file(folder):
+        return _read_manifests([render_kustomization(folder, shown_path(folder), renderer)], name, renderer)
+    if not path.is_dir():
+        return _read_file(read_text_file(path, name), path, renderer, path.stem)
+    for helmfile in (each for each in (path, *(path / usual for usual in HELMFILE_NAMES)) if each.name in HELMFILE_NAMES and exists(each)):
+        file = None if helmfile.is_dir() else read_text_file(helmfile, shown_path(helmfile))
+        return renderer.draft([render_helmfile(helmfile, file, renderer)], name)
+    return _read_folder(paths.expand_user(name), renderer)
+
+
+def _read_stock_shipper(name: str, renderer: Renderer) -> Draft:
+    stock = name.removesuffix("-daemonset")
+    if stock not in stock_configs():
+        similar = difflib.get_close_matches(name, stock_configs(), 1)
         advice = (
             f"did you mean {similar[0]}?" if similar else f"give a chart, manifests, a config file, or one of {', '.join(stock_configs())}"
         )
-        raise Refused(f"find the shipper {source.path}", "there is no such file, folder or stock shipper", advice)
-    if source.values or source.version:
-        cause = f"{'values files are' if source.values else 'a version is'} for a Helm chart, and {source.path} is not one"
-        raise Refused(f"use {source.path}", cause, "give the chart's folder, its archive, REPO/NAME or oci://...")
-    if source.path == "-":
-        return _read_file(read_standard_input(), Path(), source, "stdin")
-    if not _exists(path):
-        name = source.path.removesuffix("-daemonset")
-        config = paths.project() / stock_configs()[name]
-        return wrap_config(read_text_file(config, stock_configs()[name]), config.parent, source, name)
-    folder = path.parent if path.name in KUSTOMIZATION_NAMES else path
-    if any((folder / name).is_file() for name in KUSTOMIZATION_NAMES):
-        return draft_of_files([kustomize(folder, str(folder), str(kubectl()))], source.path)
-    return _read_folder(path, source) if path.is_dir() else _read_file(read_text_file(path, source.path), path.parent, source, path.stem)
+        raise Refused(f"find the shipper {name}", "there is no such file, folder or stock shipper", advice)
+    _refuse_chart_options(renderer)
+    config = paths.project() / stock_configs()[stock]
+    return wrap_config(read_text_file(config, stock_configs()[stock]), config.parent, renderer.source, stock)
+
+
+def _refuse_chart_options(renderer: Renderer) -> None:
+    source, name = renderer.source, renderer.wrapper
+    if renderer.chart:
+        raise Refused(f"use {name} as values", "it installs no Helm chart", f"give it alone: lab shipper test {name}")
+    if renderer.values or source.version:
+        cause = f"{'values files are' if renderer.values else 'a version is'} for a Helm chart, and {name} is not one"
+        raise Refused(f"use {name}", cause, "give the chart's folder, its archive, REPO/NAME or oci://...")
+    if source.release and not renderer.repository.objects:
+        raise Refused(f"use {name}", "it has no Helm release", "leave out --release")
 
 
 def stock_configs() -> dict[str, str]:
@@ -84,20 +153,36 @@ def stock_configs() -> dict[str, str]:
     return {name: shipper.config for name, shipper in SHIPPERS.items() if shipper.config and not shipper.per_node} | _CONFIGS_IN_IMAGES
 
 
-def _exists(path: Path) -> bool:
-    try:
-        return path.exists()
-    except (OSError, ValueError):
-        return False
+def _read_manifests(files: Sequence[TextFile], label: str, renderer: Renderer, names: Sequence[str] = ()) -> Draft:
+    files = unwrap(files, renderer, names)
+    if not renderer.tested:
+        _refuse_chart_options(renderer)
+    return renderer.draft(files, label)
 
 
-def _read_file(file: TextFile, folder: Path, source: ShipperInput, name: str) -> Draft:
+def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Draft:
+    if is_helmfile(file):
+        return renderer.draft([render_helmfile(path, file, renderer)], file.label)
     if has_objects(file):
-        return draft_of_files([file], file.label)
+        names = [candidate.name for candidate in wrappers_in([file])]
+        kustomization = kustomization_file(path.parent) if names and exists(path) else None
+        if kustomization and refers_to(kustomization, path):  # It may generate the wrapper's values, or patch the wrapper.
+            return _read_manifests([_render_with_kustomization(file, kustomization, renderer)], file.label, renderer, names)
+        return _read_manifests([file], file.label, renderer)
+    _refuse_chart_options(renderer)
     if _is_values_file(file):
         cause = "it has the values of a Helm chart, and the chart is missing"
-        raise Refused(f"use {file.label}", cause, f"name the chart as for helm: lab shipper test REPO/CHART -f {source.path}")
-    return wrap_config(file, folder, source, name)
+        raise Refused(f"use {file.label}", cause, f"name the chart as for helm: lab shipper test REPO/CHART -f {renderer.wrapper}")
+    return wrap_config(file, paths.expand_user(file.label).parent, renderer.source, name)
+
+
+def _render_with_kustomization(file: TextFile, kustomization: Path, renderer: Renderer) -> TextFile:
+    renderer.notes.append(f"The file {file.label} is read through {shown_path(kustomization)}, which refers to it.")
+    try:
+        return render_kustomization(kustomization.parent, shown_path(kustomization.parent), renderer)
+    except Refused as error:
+        advice = f"{error.next_step}; or test the file without its kustomization: lab shipper test - < {file.label}"
+        raise Refused(error.tried, error.cause, advice) from None
 
 
 def _is_values_file(file: TextFile) -> bool:
@@ -108,7 +193,7 @@ def _is_values_file(file: TextFile) -> bool:
     return not any(map(_CONFIG_KEY.fullmatch, keys)) and (named_so or bool(_VALUES_KEYS & set(keys)))
 
 
-def _read_folder(folder: Path, source: ShipperInput) -> Draft:
+def _read_folder(folder: Path, renderer: Renderer) -> Draft:
     """Read the manifests in a folder, as `kubectl apply -f` does, or else its main config."""
     try:
         names = sorted(path for path in folder.iterdir() if path.suffix.lower() in _CONFIG_SUFFIXES and path.is_file())
@@ -118,7 +203,7 @@ def _read_folder(folder: Path, source: ShipperInput) -> Draft:
         raise Refused(f"read {folder}", f"it has more than {FOLDER_FILES_MAX} files", "give the folder that has only the shipper")
     files = [read_text_file(path, str(path)) for path in names]
     if manifests := [file for file in files if has_objects(file)]:
-        draft = draft_of_files(manifests, source.path)
+        draft = _read_manifests(manifests, renderer.wrapper, renderer)
         draft.left_out += [
             f"The file {file.label} is left out, because it has no Kubernetes objects." for file in files if file not in manifests
         ]
@@ -127,7 +212,7 @@ def _read_folder(folder: Path, source: ShipperInput) -> Draft:
     configs = [file for file in files if formats_of_config(file.text)]
     main = [file for file in configs if Path(file.label).stem in usual] or configs
     if len(main) == 1:
-        return _read_file(main[0], folder, source, Path(main[0].label).stem)
+        return _read_file(main[0], Path(main[0].label), renderer, Path(main[0].label).stem)
     cause = (
         f"it has {len(main)} configs"
         if main

@@ -1,7 +1,7 @@
 """Holds the objects of an input while the lab adapts them, with a sentence for each change."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from lab.shippers.deployment import InputKind, Object
@@ -25,6 +25,8 @@ class Draft:
         program: the shipper's program, if it is known before the objects are searched.
         file_labels: the user's name of a config file, by its path in the container.
         supplied: the kind, name and key of each value of a Secret or ConfigMap that the lab has set.
+        namespace: the namespace of its Helm release or its wrapper, if it has one.
+        unknown_keys: returns a clause for each key of the user's values that the chart does not have.
     """
 
     label: str
@@ -38,6 +40,8 @@ class Draft:
     substitutions: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set)
+    namespace: str = ""
+    unknown_keys: Callable[[], list[str]] = list
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
         """Return an object, or None."""

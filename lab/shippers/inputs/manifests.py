@@ -1,14 +1,14 @@
-"""Reads Kubernetes objects from files, from a kustomization or from standard input."""
+"""Reads Kubernetes objects from files or from standard input."""
 
 import base64
 import functools
+import os
 import re
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.shippers.deployment import InputKind, Object
 from lab.shippers.formats.text import TextFile, decode, listed, section, yaml_documents
@@ -27,7 +27,7 @@ _OBJECT_START = re.compile(r"(?m)^(?:- )?apiVersion:|\A\s*\{\s*\"(?:apiVersion|k
 def read_text_file(path: Path, label: str, bytes_max: int = INPUT_BYTES_MAX) -> TextFile:
     """Read a user's file, which may also be a pipe."""
     try:
-        return _text_file(_read_pipe(path) if path.is_fifo() else _read_bytes(path), label, bytes_max)
+        return _text_file(_read_pipe(path.absolute()) if path.is_fifo() else _read_bytes(path), label, bytes_max)
     except OSError as error:
         raise Refused(f"read {label}", error.strerror or str(error), "correct the path") from None
 
@@ -51,6 +51,8 @@ def read_standard_input() -> TextFile:
 def _text_file(raw: bytes, label: str, bytes_max: int) -> TextFile:
     if len(raw) > bytes_max:
         raise Refused(f"read {label}", f"it has more than {bytes_max:,} bytes", "give only the shipper's own files")
+    if raw.startswith(b"\0GITCRYPT"):
+        raise Refused(f"read {label}", "git-crypt has encrypted it", "git-crypt unlock")
     return TextFile("", label, decode(raw, label))
 
 
@@ -59,15 +61,37 @@ def has_objects(file: TextFile) -> bool:
     return bool(_OBJECT_START.search(file.text))
 
 
-def kustomize(folder: Path, label: str, kubectl: str) -> TextFile:
-    """Render a kustomization."""
-    result = shell.run_unchecked([kubectl, "kustomize", str(folder.resolve())], timeout_s=RENDER_TIMEOUT_S)
-    if result.code:
-        message = next((line for line in result.err.splitlines() if line.lower().startswith("error")), "it failed")
-        # The rest of such a message quotes an object, a patch or the literal of a Secret.
-        cause = re.split(r"map\[|[\[{`]|(?<=literal source)|(?<=utf8 bytes)", message)[0].removeprefix("error: ")[-400:]
-        raise Refused(f"render {label}", f"kustomize: {cause.strip()}", f"see the whole message: kubectl kustomize {label}")
-    return TextFile("", label, result.out)
+def exists(path: Path) -> bool:
+    """Return whether a path exists. Text that cannot be a path does not."""
+    try:
+        return path.exists()
+    except (OSError, ValueError):
+        return False
+
+
+def shown_path(path: Path) -> str:
+    """Return a path for messages: relative if it is below the current folder."""
+    absolute = Path(os.path.normpath(path.absolute()))
+    return str(absolute.relative_to(Path.cwd()) if absolute.is_relative_to(Path.cwd()) else absolute)
+
+
+def kustomization_file(folder: Path) -> Path | None:
+    """Return the kustomization in a folder, if it has one."""
+    return next((folder / name for name in KUSTOMIZATION_NAMES if exists(folder / name)), None)
+
+
+def without_pull_messages(text: str) -> str:
+    """Blank the lines that some versions of Helm print before the objects of a chart from an OCI registry."""
+    return re.sub(r"(?m)^(?:Pulled: \S+|Digest: sha256:\w+)$", "", text)
+
+
+def objects_in(file: TextFile) -> list[Object]:
+    """Return the mappings in a file of manifests as they are written, with their empty fields."""
+    return [item for item in _items(_documents(file)) if isinstance(item, dict)]
+
+
+def _documents(file: TextFile) -> list[Any]:
+    return yaml_documents(TextFile(file.path, file.label, without_pull_messages(file.text)))
 
 
 def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "manifests") -> Draft:
@@ -75,7 +99,7 @@ def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "man
     draft = Draft(label, "shipper", kind, [], [file.text.encode() for file in files])
     found: dict[tuple[str, str, str], Object] = {}
     for file in files:
-        for number, item in enumerate(_items(_without_nulls(yaml_documents(file))), 1):
+        for number, item in enumerate(_items(_without_nulls(_documents(file))), 1):
             if isinstance(item, dict) and "sops" in item and item.get("kind") == "Secret":
                 for key in ("data", "stringData", "sops"):
                     item.pop(key, None)

@@ -1,8 +1,10 @@
 """Adapts the shipper's pod to the lab's nodes. Its limits, probes, security context and update strategy stay as they are."""
 
 import posixpath
+from collections.abc import Collection
 
 from lab.core.errors import Refused
+from lab.core.formatting import join_with_and
 from lab.core.image_names import with_default_tag
 from lab.shippers.deployment import OWNER_LABEL, Object
 from lab.shippers.formats.settings import Settings
@@ -48,6 +50,25 @@ def replace_foreign_volumes(container: Container) -> None:
             source, text = stand_ins.get(kind, (folder, "a folder on each node"))
             pod["volumes"][index] = {"name": name, **source}
             draft.substitutions.append(f"The volume {name} ({kind}) is replaced by {text}.")
+
+
+def skip_init_containers(container: Container, skipped: Collection[str]) -> list[str]:
+    """Leave out these init containers, and return a warning for each other one that must end before the shipper starts."""
+    draft, pod = container.draft, container.pod
+    names = [spec["name"] for spec in pod.get("initContainers", ())]
+    for name in skipped:
+        if name not in names:
+            cause = f"the {title(container.workload)} has {f'only {join_with_and(names)}' if names else 'no init containers'}"
+            raise Refused(f"skip the init container {name}", cause, "correct the name, or leave the option out")
+        draft.left_out.append(f"The init container {name} is left out, as requested.")
+    if skipped:
+        pod["initContainers"] = [spec for spec in pod["initContainers"] if spec["name"] not in skipped]
+    return [
+        f"The init container {spec['name']} runs before the shipper, and reaches no service but the lab's Kafka and Kubernetes API. "
+        f"If it waits for another one, the shipper never starts; leave it out with --skip-init-container {spec['name']}."
+        for spec in pod.get("initContainers", ())
+        if spec.get("restartPolicy") != "Always" or "startupProbe" in spec
+    ]
 
 
 def set_variables(container: Container, entries: list[str]) -> None:

@@ -27,6 +27,8 @@ _API_VERSIONS = {
     "DaemonSet": "apps/v1",
 }
 """The other installed kinds have the version v1."""
+SERVED_KINDS = tuple(f"{_API_VERSIONS.get(kind, 'v1')}/{kind}" for kind in _INSTALLED_KINDS)
+"""A chart looks for these names in `.Capabilities.APIVersions`."""
 _LAB_NAMESPACE = "lab"
 _EXISTING_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease", "local-path-storage")
 _CLUSTER_OWN_NAME = re.compile(
@@ -60,7 +62,7 @@ def assign_namespaces(draft: Draft, chosen: str) -> None:
     own = f"shipper-{draft.name}"
     subjects = [subject for item in draft.objects if item["kind"].endswith("RoleBinding") for subject in item.get("subjects", ())]
     named = {holder["namespace"] for holder in [*(item["metadata"] for item in draft.objects), *subjects] if holder.get("namespace")}
-    default = chosen or (next(iter(named)) if len(named) == 1 else own)
+    default = chosen or (draft.namespace if draft.namespace != own else "") or (next(iter(named)) if len(named) == 1 else own)
     for item in draft.objects:
         if item["kind"] in _CLUSTER_KINDS:
             item["metadata"].pop("namespace", None)

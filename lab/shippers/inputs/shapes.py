@@ -171,7 +171,14 @@ def check_shape(item: Any, place: str) -> None:
     try:
         _SHAPES.get(str(item["kind"]), _Object).model_validate(item)
     except ValidationError as error:
-        first = error.errors(include_input=False)[0]
-        problem = _PROBLEMS.get(first["type"], first["msg"].lower().removeprefix("input "))
-        advice = "put quotes around the value" if first["type"] == "string_type" else "correct it; Kubernetes would refuse it too"
-        raise Refused(f"read {place}", f"the field {'.'.join(map(str, first['loc']))} of the {item['kind']} {problem}", advice) from None
+        field, problem = first_problem(error)
+        advice = (
+            "put quotes around the value" if error.errors()[0]["type"] == "string_type" else "correct it; Kubernetes would refuse it too"
+        )
+        raise Refused(f"read {place}", f"the field {field} of the {item['kind']} {problem}", advice) from None
+
+
+def first_problem(error: ValidationError) -> tuple[str, str]:
+    """Return the first wrong field, and a clause that says what is wrong with it. The clause does not quote its value."""
+    first = error.errors(include_input=False)[0]
+    return ".".join(map(str, first["loc"])), _PROBLEMS.get(first["type"], first["msg"].lower().removeprefix("input "))

@@ -4,6 +4,7 @@ import itertools
 import posixpath
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
@@ -15,6 +16,7 @@ from lab.shippers.formats.text import Text, TextFile, mistake
 from lab.shippers.inputs.container import Container, projections
 from lab.shippers.inputs.draft import Draft, pod_spec, title
 from lab.shippers.inputs.shapes import WORKLOAD_KINDS
+from lab.shippers.inputs.unsupported import no_shipper, unsupported_shipper
 from lab.shippers.inputs.variables import ContainerVariables
 
 
@@ -35,10 +37,14 @@ class FoundShipper:
 
 def check_inputs_and_outputs(settings: Settings, config_format: Format, label: str) -> None:
     """Refuse a config that writes no log lines to Kafka, or reads no files."""
+    if not settings.topics and settings.other_outputs:
+        others = join_with_and([f"{name} ({name.where})" for name in settings.other_outputs[:3]])
+        cause = f"the config of {config_format.title} has no Kafka output, only {others}, and other destinations are not supported"
+        advice = "test a shipper that writes to Kafka in production; another kind of output has other retries and buffers than yours"
+        raise NoKafkaOutput(f"use {label}", cause, advice)
     if not settings.topics:
-        others = join_with_and([f"{name} ({name.where})" for name in settings.other_outputs[:3]]) if settings.other_outputs else ""
-        cause = f"the config of {config_format.title} has no Kafka output" + (f", only {others}" if others else "")
-        raise NoKafkaOutput(f"use {label}", cause, f"the lab counts lines in Kafka, so add {config_format.kafka_example}")
+        cause = f"the config of {config_format.title} has no Kafka output, and sends its lines to no other server"
+        raise NoKafkaOutput(f"use {label}", cause, f"give the config with production's output, such as {config_format.kafka_example}")
     if not settings.log_patterns:
         inputs = list(dict.fromkeys(settings.other_inputs))
         cause = "the config reads no files" + (f"; its only input is {join_with_and(inputs)}" if inputs else "")
@@ -52,12 +58,13 @@ def find_shipper(draft: Draft, program: str, image: str) -> FoundShipper:
     Raises:
         Refused: there is none or more than one, or it is not in a DaemonSet.
     """
-    found, errors = [], []
+    found = []
+    errors: dict[bool, Refused] = {}  # This has the first error of a DaemonSet, and the first one of another workload.
     for container, config_format in _candidates(draft, program or draft.program):
         try:
             found.append(_read_config(container, config_format, image or container.spec["image"]))
         except Refused as error:
-            errors.append(error)
+            errors.setdefault(container.workload["kind"] == "DaemonSet", error)
     on_each_node = [shipper for shipper in found if shipper.container.workload["kind"] == "DaemonSet"]
     if len(on_each_node) == 1:
         return on_each_node[0]
@@ -67,7 +74,7 @@ def find_shipper(draft: Draft, program: str, image: str) -> FoundShipper:
     if found:
         cause = f"the shipper runs as the {title(found[0].container.workload)}, so it cannot read the logs on every node"
         raise Refused(f"use {draft.label}", cause, "deploy it as a DaemonSet, or give its config file alone, which the lab runs as one")
-    raise errors[0] if errors else _no_shipper(draft)
+    raise errors.get(True) or unsupported_shipper(draft) or errors.get(False) or no_shipper(draft)
 
 
 def _candidates(draft: Draft, program: str) -> Iterator[tuple[Container, Format]]:
@@ -94,16 +101,29 @@ def _read_config(container: Container, config_format: Format, image: str) -> Fou
     folder = container.spec.get("workingDir") or posixpath.dirname(config_format.default_config)
     names = [name.removeprefix("file:") for name in option_values(arguments, config_format.config_options)]
     names += [f"{name}/*" for name in option_values(arguments, config_format.folder_options)]
-    if not names:
-        names = [variables.get(Text(config_format.config_variable), "", "") or config_format.default_config]
+    names = names or list(filter(None, [variables.get(Text(config_format.config_variable), "", "")]))
+    assumed = None if names else _mounted_main_config(container, config_format)
+    names = names or [assumed or config_format.default_config]
     paths = [posixpath.normpath(posixpath.join(folder, name)) for name in names]
     for path in paths:
         if not container.find(path):
             raise _config_not_found(container, config_format, path)
     reader = config_format.read_config(paths, container, variables, arguments, container.spec.get("workingDir", "/"), image)
     settings = reader.settings
+    if assumed:
+        settings.warnings.append(f"No argument names the config, so the lab assumes that the image starts with {assumed}.")
     check_inputs_and_outputs(settings, config_format, container.draft.label)
     return FoundShipper(container, config_format, variables, settings, tuple(dict.fromkeys(reader.opened)))
+
+
+def _mounted_main_config(container: Container, config_format: Format) -> str | None:
+    """Return the only mounted file with the usual name of a main config, unless one is at the usual path. Images differ in that path."""
+    if container.find(config_format.default_config):
+        return None
+    stems = (PurePosixPath(config_format.default_config).stem, config_format.name)
+    mounted = [file.path for file in container.find("/**") if config_format in formats_of_config(file.text)]
+    main = [path for path in mounted if PurePosixPath(path).stem in stems]
+    return main[0] if len(main) == 1 else None
 
 
 def _program_arguments(words: list[str]) -> list[str]:
@@ -126,16 +146,10 @@ def _config_not_found(container: Container, config_format: Format, path: str) ->
             f"use {draft.label}", f"{start}, but the {kind} {name} has no such file", "correct the argument, the mount or the key"
         )
     cause = f"{start}, which comes from no ConfigMap or Secret, so the lab cannot read it"
+    if mounted := [file.path for file in container.find("/**") if config_format in formats_of_config(file.text)]:
+        return Refused(
+            f"use {draft.label}", cause, f"if it starts with a mounted file, such as {mounted[0]}, name that in the container's args"
+        )
     return Refused(
         f"use {draft.label}", cause, f"mount the config from a ConfigMap, or give the file itself and --image {container.spec['image']}"
     )
-
-
-def _no_shipper(draft: Draft) -> Refused:
-    kinds = sorted({item["kind"] for item in draft.objects})
-    if any(kind in WORKLOAD_KINDS for kind in kinds):
-        cause = f"no container runs a program that the lab knows ({', '.join(each.title for each in FORMATS.values())})"
-        return Refused(f"use {draft.label}", cause, "name the program, for example: --program fluent-bit")
-    cause = f"it has no DaemonSet, only {join_with_and(kinds)}; the lab runs no operator"
-    advice = "give the objects that the cluster runs: kubectl --namespace NAME get daemonset,configmap -o yaml | lab shipper test -"
-    return Refused(f"use {draft.label}", cause, advice)

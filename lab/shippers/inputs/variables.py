@@ -23,7 +23,7 @@ _STAND_IN_BROKER = "kafka.stand-in.test:9092"
 _VALUE_BY_ROLE: Mapping[Role, str] = {
     "brokers": _STAND_IN_BROKER,
     "user": "lab-shipper",
-    "mechanism": "SCRAM-SHA-512",
+    "mechanism": "PLAIN",  # With Kafka 4, SCRAM needs librdkafka 2.6.1 or later.
     "protocol": "SASL_SSL",
     "logs": POD_LOGS,
     "log_folder": "/var/log/containers",

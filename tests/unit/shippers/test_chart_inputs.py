@@ -1,22 +1,17 @@
 """A chart is rendered by helm with the user's values, and its errors show no password."""
 
 import json
-import shutil
 import tarfile
 
 import pytest
 
-from lab.core import paths
 from lab.core.errors import Refused
 from lab.images import versions
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.inputs.chart import KUBERNETES_VERSION
 from lab.shippers.inputs.detect import chart_reference
 from lab.shippers.load import load_deployment
-from tests.shipper_inputs import PASSWORD, container_of, fluent_bit, kubernetes_object, manifests, write
-
-HELM = shutil.which("helm") or next(paths.cache().glob("tools/helm-*/helm"), None)
-needs_helm = pytest.mark.skipif(not HELM, reason="helm is not installed")
+from tests.shipper_inputs import HELM, PASSWORD, container_of, find, fluent_bit, kubernetes_object, manifests, needs_helm, write
 
 _HOOK = kubernetes_object("Job", "migrate", "")
 _HOOK["metadata"]["annotations"] = {"helm.sh/hook": "pre-install"}
@@ -88,6 +83,31 @@ def test_password_with_a_comma_in_set_is_not_shown(render):
     with pytest.raises(Refused, match="has no value") as raised:
         render(set_values=["login=first,sec0nd"])
     assert "sec0nd" not in str(raised.value)
+
+
+@needs_helm
+def test_chart_sees_the_kinds_that_the_cluster_serves(render, tmp_path):
+    version = '{{ ternary "policy/v1" "policy/v1beta1" (.Capabilities.APIVersions.Has "policy/v1/PodDisruptionBudget") }}'
+    write(tmp_path, {"chart/templates/budget.yaml": f"apiVersion: {version}\nkind: PodDisruptionBudget\nmetadata: {{name: agent}}\n"})
+    assert find(render(values=["prod.yaml"]), "PodDisruptionBudget")["apiVersion"] == "policy/v1"
+
+
+@needs_helm
+def test_messages_of_a_pull_are_not_read_as_an_object(render, tmp_path):
+    messages = "Pulled: registry.example/charts/agent:1.2.3\nDigest: sha256:0a1b\n"
+    write(tmp_path, {"helm": f"#!/bin/sh\nprintf '{messages}'\nexec {HELM} \"$@\"\n"})
+    (tmp_path / "helm").chmod(0o755)
+    source = ShipperInput(path="chart", values=["prod.yaml"])
+    assert load_deployment(source, helm=lambda: tmp_path / "helm").topic_names == ("events",)
+    write(tmp_path, {"piped.yaml": messages + "".join(f"---\n{json.dumps(item, indent=2)}\n" for item in manifests())})
+    assert render("piped.yaml").topic_names == ("events",)
+
+
+@needs_helm
+def test_chart_without_a_daemon_set_is_not_taken_for_an_operator(render, tmp_path):
+    (tmp_path / "chart/templates/agent.yaml").unlink()
+    with pytest.raises(Refused, match="only ConfigMap\n  try: turn the DaemonSet on"):
+        render()
 
 
 @pytest.mark.parametrize(

@@ -138,7 +138,8 @@ def test_file_that_is_no_config_is_refused(tmp_path, content, message):
 
 
 def test_values_for_a_config_are_refused(tmp_path):
-    assert "values files are for a Helm chart" in refusal(tmp_path, {"main.yaml": fluent_bit()}, values=["values.yaml"])
+    files = {"main.yaml": fluent_bit(), "values.yaml": "image: mine"}
+    assert "values files are for a Helm chart" in refusal(tmp_path, files, values=[str(tmp_path / "values.yaml")])
 
 
 def test_unknown_name_gets_a_suggestion():

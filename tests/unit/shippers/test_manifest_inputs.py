@@ -10,7 +10,6 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from lab.core.errors import Refused
-from lab.platform import components
 from lab.shippers.deployment import OWNER_LABEL, ShipperInput
 from lab.shippers.inputs.manifests import read_standard_input
 from lab.shippers.load import load_deployment
@@ -25,6 +24,8 @@ from tests.shipper_inputs import (
     kubernetes_object,
     load,
     manifests,
+    needs_kubectl,
+    places,
     pod_of,
     refusal,
     sasl,
@@ -35,7 +36,6 @@ from tests.shipper_inputs import (
 
 FROM_SECRET = {"envFrom": [{"secretRef": {"name": "login"}}]}
 ENCODED = base64.b64encode(PASSWORD.encode()).decode()
-needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
 
 
 def identities(deployment):
@@ -215,13 +215,46 @@ def test_yaml_is_read_as_kubernetes_reads_it(tmp_path):
             "containers.0.env.0.value of the DaemonSet should be a valid string",
         ),
         (manifests("nothing", container={"image": "nginx:1"}), "--program"),
-        ([kubernetes_object("OpenTelemetryCollector")], "no DaemonSet, only OpenTelemetryCollector"),
+        (
+            [kubernetes_object("OpenTelemetryCollector", apiVersion="opentelemetry.io/v1beta1")],
+            "needs the OpenTelemetry Operator, and operators are not supported",
+        ),
+        (manifests()[:1], "no DaemonSet, only ConfigMap\n"),
+        (
+            [kubernetes_object("Kustomization", apiVersion="kustomize.toolkit.fluxcd.io/v1", spec={"path": "./apps/logs"})],
+            "lab shipper test ./apps/logs",
+        ),
         ([*manifests(), *manifests(namespace="second")], "several shippers"),
     ],
     ids=lambda value: value[:30] if isinstance(value, str) else "",
 )
 def test_mistake_in_manifests_is_named(tmp_path, objects, message):
     assert message in refusal(tmp_path, {"all.yaml": objects})
+
+
+def test_config_in_the_images_own_folder_is_found_without_an_argument(tmp_path):
+    objects = manifests(container={"args": []})
+    objects[0]["data"] = {"fluent-bit.yaml": fluent_bit(brokers="queue.example.com"), "unused.yaml": fluent_bit()}
+    deployment = load(tmp_path, {"all.yaml": objects})
+    assert [broker.host for broker in deployment.brokers] == ["queue.example.com"]
+    assert "assumes that the image starts with /config/fluent-bit.yaml" in deployment.warnings[0]
+
+
+def test_init_container_is_named_and_can_be_skipped(tmp_path):
+    waiting = {"name": "wait-for-store", "image": "busybox:1.37", "envFrom": [{"secretRef": {"name": "store"}}]}
+    files = {"all.yaml": manifests(pod={"initContainers": [waiting, {"name": "proxy", "image": "proxy:1", "restartPolicy": "Always"}]})}
+    whole, skipped = load(tmp_path, files), load(tmp_path, files, skip_init_containers=["wait-for-store"])
+    assert ["--skip-init-container wait-for-store" in sentence for sentence in whole.warnings] == [True]
+    assert (skipped.warnings, skipped.images) == ((), ("fluent/fluent-bit:5.1.1", "proxy:1"))
+    assert [spec["name"] for spec in pod_of(skipped)["initContainers"]] == ["proxy"]
+    assert ("Secret", "logging", "store") in set(identities(whole)) - set(identities(skipped))
+    assert skipped.digest != whole.digest
+    assert "has only wait-for-store and proxy" in refusal(tmp_path, files, skip_init_containers=["wait"])
+
+
+def test_unset_mechanism_is_one_that_old_clients_can_use(tmp_path):
+    deployment = load(tmp_path, {"all.yaml": manifests(fluent_bit(sasl(mechanism="${MECHANISM}")))})
+    assert deployment.brokers[0].login.mechanism == variables_of(deployment)["MECHANISM"] == "PLAIN"
 
 
 @needs_kubectl
@@ -236,12 +269,6 @@ def test_error_of_kustomize_has_no_password(tmp_path):
     error = refusal(tmp_path, {"kustomization.yaml": f"secretGenerator: [{{name: login, literals: [{PASSWORD}]}}]\n"})
     assert "kustomize: " in error
     assert PASSWORD not in error
-
-
-def places(tree):
-    for key in (list(tree) if isinstance(tree, dict) else range(len(tree))) if isinstance(tree, dict | list) else ():
-        yield tree, key
-        yield from places(tree[key])
 
 
 @settings(max_examples=80, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
