@@ -5,7 +5,6 @@ exit code of the command line in `exit_code`.
 """
 
 import json
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
@@ -16,20 +15,37 @@ import numpy as np
 from numpy.typing import NDArray
 
 from lab.backends import judging
+from lab.backends.scorecard import JudgedShipperTest, judge_folder, write_files
+from lab.backends.shipper_request import ShipperRequest
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command
 from lab.history.history import History
+from lab.history.shipper_test import is_shipper_test
 from lab.live.console import terminal
 from lab.shippers.deployment import ShipperInput
+from lab.shippers.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.studies.single_run import RunRequest
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
-    from lab.backends.scorecard import JudgedShipperTest
+    from lab.backends.shipper_plan import PlannedTest
 
-__all__ = ["LabError", "LinkResult", "Run", "Series", "ShipperInput", "Verdict", "judge", "open_run", "run", "run_shipper_test"]
+__all__ = [
+    "JudgedShipperTest",
+    "LabError",
+    "LinkResult",
+    "Run",
+    "Series",
+    "ShipperInput",
+    "Verdict",
+    "WriterPods",
+    "judge",
+    "open_run",
+    "run",
+    "run_shipper_test",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,22 +133,26 @@ class Run:
         return "\n".join(judging.result_lines(self._history, self.verdict))
 
 
-def open_run(folder: str | Path) -> Run:
-    """Read and judge a stored run without writing files.
+def open_run(folder: str | Path) -> Run | JudgedShipperTest:
+    """Read and judge a stored run or shipper test without writing files.
 
     Raises:
         Refused: its history is missing or damaged.
     """
-    return Run(*judging.judge(expand_user(folder)))
+    path = expand_user(folder)
+    return judge_folder(path) if is_shipper_test(path) else Run(*judging.judge(path))
 
 
-def judge(folder: str | Path) -> Run:
-    """Read and judge a stored run, and write verdict.json and report.html into its folder.
+def judge(folder: str | Path) -> Run | JudgedShipperTest:
+    """Read and judge a stored run or shipper test, and write verdict.json and report.html into its folder.
 
     Raises:
         Refused: as for `open_run`, or the folder cannot be written.
     """
-    return Run(*judging.judge_and_report(expand_user(folder)))
+    if not is_shipper_test(path := expand_user(folder)):
+        return Run(*judging.judge_and_report(path))
+    write_files(judged := judge_folder(path))
+    return judged
 
 
 def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
@@ -172,14 +192,16 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
     )
 
 
-def run_shipper_test(
+def run_shipper_test(  # The arguments mirror the options of `lab shipper test`.
     *inputs: str | Path | ShipperInput,
     scenarios: Sequence[str] = (),
     quick: bool = False,
     accept: Sequence[str] = (),
     wait_s: float | None = None,
+    max_duplicates: int | None = None,
+    writers: WriterPods = DEFAULT_WRITERS,
     out: str | Path | None = None,
-) -> "JudgedShipperTest":
+) -> JudgedShipperTest:
     """Test log shippers side by side, like `lab shipper test`, and return `folder`, the counts in `test`, and the verdict in `scorecard`.
 
     For example, `run_shipper_test(ShipperInput(path="./chart", values=["values.yaml"]), quick=True).scorecard.exit_code` is 0 without loss.
@@ -189,25 +211,36 @@ def run_shipper_test(
         scenarios: the scenarios to run; default: all.
         quick: runs the short selection.
         accept: the scenarios whose losses do not fail the test.
-        wait_s: how long to wait for missing lines after each round; default: 30 to 100.
+        wait_s: how long to wait for missing lines after each round; default: as the shippers' retries need.
+        max_duplicates: fails a scenario with more duplicates.
+        writers: the namespace, labels and annotations of the pods that write lines.
         out: folder of the run; default: runs/UTC-shipper-test.
 
     Raises:
         LabError: the test was refused, aborted or not healed.
         KeyboardInterrupt: Ctrl-C; everything is removed first.
     """
-    from lab.backends.kind import shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
-    from lab.backends.scorecard import judge_folder  # noqa: PLC0415
-    from lab.backends.shipper_plan import ShipperTestOptions, plan_shipper_test  # noqa: PLC0415
+    options = {"scenarios": scenarios, "quick": quick, "accept": accept, "wait_s": wait_s, "max_duplicates": max_duplicates}
+    return execute_shipper_plan(plan_shipper_request(ShipperRequest.of(*inputs, writers=writers, **options)), out)
 
-    console = terminal(on_stderr=True)
-    sources = [one if isinstance(one, ShipperInput) else ShipperInput(path=str(one)) for one in inputs]
-    scenarios, accept = ([names] if isinstance(names, str) else names for names in (scenarios, accept))
-    test = plan_shipper_test(sources, ShipperTestOptions(scenarios, quick, accept, wait_s), console)
-    console.line(*test.lines())
-    command = shlex.join(["lab", "shipper", "test", *test.sources])
+
+def plan_shipper_request(request: ShipperRequest) -> "PlannedTest":
+    """Check the inputs of a shipper test and print its plan, without starting anything.
+
+    Raises:
+        Refused: an option or an input has a mistake.
+    """
+    from lab.backends.shipper_plan import plan_shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
+
+    return plan_shipper_test(request, terminal(on_stderr=True))
+
+
+def execute_shipper_plan(test: "PlannedTest", out: str | Path | None = None) -> JudgedShipperTest:
+    """Run and judge what `plan_shipper_request` has accepted. The errors are those of `run_shipper_test`."""
+    from lab.backends.kind import shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
+
     try:
-        folder, _ = shipper_test.run(test.with_checked_images(console.line), None if out is None else expand_user(out), command, console)
+        folder, _ = shipper_test.run(test, None if out is None else expand_user(out), terminal(on_stderr=True))
     except LabError as error:
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error

@@ -21,7 +21,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.fixture(scope="session")
 def cascade_lab(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
-    """Run an experiment and fail unless links stay quiet: `cascade_lab("cascade", quiet=[3, 4, 6], components=["remedy"])`."""
+    """Run an experiment and fail unless links stay quiet: `cascade_lab("cascade", quiet=[3, 4, 6], components=["remedy"])`.
+
+    `cascade_lab.shipper_test("./chart", quick=True)` runs a shipper test, and fails if lines are lost.
+    """
 
     def print_uncaptured(text: str) -> None:
         """Print at once, because pytest shows captured output only after the test."""

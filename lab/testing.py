@@ -1,4 +1,4 @@
-"""Runs experiments for tests, which fail if certain links of the chain fire (`lab.pytest_plugin`)."""
+"""Runs experiments and shipper tests for pytest (`lab.pytest_plugin`)."""
 
 import os
 import sys
@@ -12,6 +12,7 @@ import pytest
 from lab import api
 from lab.adapters.child_process import ChildProcess
 from lab.backends import judging
+from lab.backends.shipper_request import ShipperRequest
 from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
 from lab.studies.single_run import RunRequest
@@ -69,6 +70,24 @@ class CascadeLabFixture:
             pytest.fail("\n".join([*_failure_reasons(run, quiet), *chain, f"report: {run.report.absolute()}"]), pytrace=False)
         return run
 
+    def shipper_test(self, *inputs: str | Path | api.ShipperInput, out: str | Path | None = None, **options: Any) -> api.JudgedShipperTest:
+        """Run a shipper test with the arguments of `lab.api.run_shipper_test`; the test fails unless the command would exit with 0.
+
+        Raises:
+            LabError: the shipper test was refused, aborted or not healed.
+        """
+        __tracebackhide__ = True
+        try:
+            _refuse_parallel_tests("run a shipper test")
+            test = api.plan_shipper_request(ShipperRequest.of(*inputs, **options))
+            self._prepare_cluster()
+            judged = api.execute_shipper_plan(test, out)
+        except LabError as error:
+            raise error.with_traceback(None) from None  # The message is complete, so pytest need not print the lab's code.
+        if judged.scorecard.exit_code:
+            pytest.fail(f"{judged.summary()}\nreport: {judged.report.absolute()}", pytrace=False)
+        return judged
+
     def close(self) -> None:
         """Remove the cluster if this session created it."""
         if self._reaper is not None:
@@ -78,10 +97,8 @@ class CascadeLabFixture:
             self._reaper = None
 
     def _run_experiment(self, request: RunRequest) -> api.Run:
-        if request.world != "sim" and "PYTEST_XDIST_WORKER" in os.environ:
-            raise Refused(
-                "run an experiment on containers", "pytest-xdist runs tests in parallel, but a machine can only have one lab", "pytest -n 0"
-            )
+        if request.world != "sim":
+            _refuse_parallel_tests("run an experiment on containers")
         if request.world != "sim" and request.target is None:
             self._prepare_cluster()
         return api.execute_run_request(request)
@@ -99,6 +116,11 @@ class CascadeLabFixture:
             return
         leave = [reaper.KEEP_ENGINE_OPTION] if engine.find_running_engine() else []
         self._reaper = ChildProcess([sys.executable, "-m", reaper.__name__, *leave], log=Path(os.devnull))
+
+
+def _refuse_parallel_tests(tried: str) -> None:
+    if "PYTEST_XDIST_WORKER" in os.environ:
+        raise Refused(tried, "pytest-xdist runs tests in parallel, but a machine can only have one lab", "pytest -n 0")
 
 
 def _validate_links(quiet: Sequence[int]) -> list[int]:

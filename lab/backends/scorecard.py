@@ -24,6 +24,15 @@ class JudgedShipperTest(NamedTuple):
     test: ShipperTest
     scorecard: Scorecard
 
+    @property
+    def report(self) -> Path:
+        """Return the path of the report."""
+        return self.folder / "report.html"
+
+    def summary(self) -> str:
+        """Return the scorecard as `lab judge` prints it."""
+        return "\n".join("".join(text for text, _ in pieces) for pieces in scorecard_lines(self.scorecard)).strip()
+
 
 def judge_folder(folder: Path) -> JudgedShipperTest:
     """Read and judge a shipper test without writing files.
@@ -65,12 +74,14 @@ def finish_shipper_test(folder: Path, console: LabConsole) -> int:
     judged = judge_folder(folder)
     for pieces in scorecard_lines(judged.scorecard):
         console.styled_line(pieces)
-    if failed := [one.scenario for shipper in judged.scorecard.shippers for one in shipper.scenarios if one.outcome == "failed"]:
+    if failed := [
+        one.scenario for shipper in judged.scorecard.shippers for one in shipper.scenarios if one.outcome == "failed" and one.is_loss
+    ]:
         console.line(f"to accept a known loss, add for example: --accept {quote(failed[0])}")
     try:
         write_files(judged)
     except Refused as error:
         console.error(error)
     else:
-        console.line(f"report: {folder / 'report.html'}", f"for CI: junit.xml, summary.md and verdict.json in {folder}")
+        console.line(f"report: {judged.report}", f"for CI: junit.xml, summary.md and verdict.json in {folder}")
     return judged.scorecard.exit_code

@@ -1,20 +1,22 @@
 """Turns the inputs and options of a shipper test into its plan. This needs no cluster, so mistakes are refused within seconds."""
 
 import re
-import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import permutations
 
 from lab.backends import provenance, shipper_input
+from lab.backends.shipper_request import ShipperRequest
 from lab.clusters.kind.config import main_config
 from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.command_log import without_set_values
+from lab.live.console import LabConsole
 from lab.runner.shipper_rounds import late_lines_wait_s
 from lab.shippers.advice.fixes import describe_config
-from lab.shippers.deployment import Deployment, ShipperInput
+from lab.shippers.deployment import OWNER_LABEL, Deployment
 from lab.shippers.install import require_compatible
 from lab.shippers.load import load_deployment
 from lab.shippers.plan import plan_lines
@@ -22,57 +24,39 @@ from lab.shippers.results import Plan, PlannedScenario, PlannedShipper
 from lab.shippers.scenarios.control import CONTROL
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.table import arrange_rounds, parse_names, select_scenarios
+from lab.shippers.writer_pods import LAB_NAMESPACE
 
-WAIT_S_MAX = 2400.0
-"""Fluent Bit's pause between retries grows to 2,000 s."""
+FLUSH_S_MAX = 1200.0
+"""A test waits for a flush up to ten times, and must end within four hours."""
 _KAFKA_STATES = {"up": "Kafka is up", "away": "Kafka is away", "changed": "Kafka is up"}
 
 
 @dataclass(frozen=True, slots=True)
-class ShipperTestOptions:
-    """Holds the options of `lab shipper test` that choose scenarios and judge them. `wait_s` is None for each round's default."""
-
-    scenarios: Sequence[str] = ()
-    quick: bool = False
-    accept: Sequence[str] = ()
-    wait_s: float | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class PlannedTest:
-    """Holds the checked inputs of a shipper test. `sources` has the input of each deployment, as the user named it."""
+    """Holds the checked inputs of a shipper test."""
 
+    request: ShipperRequest
     deployments: Sequence[Deployment]
-    sources: Sequence[str]
     rounds: Sequence[Sequence[Scenario]]
     accepted: Sequence[str]
-    wait_s: float | None
 
     def lines(self) -> list[str]:
         """Describe the deployments and the rounds."""
-        lines = [line for deployment in self.deployments for line in (*plan_lines(deployment), "")]
+        lines = [line for deployment in self.deployments for line in (*plan_lines(deployment, coverage=True), "")]
+        lines.append(f"{'Writers':<13}{self.request.writers.describe()}")
         for number, scenarios in enumerate(self.rounds, 1):
             duration_s = max(scenario.duration_s for scenario in scenarios)
-            wait_s = late_lines_wait_s(scenarios) if self.wait_s is None else self.wait_s
+            wait_s = self.request.wait_s or late_lines_wait_s(scenarios, self.deployments)
             wait_s += max(deployment.flush_s for deployment in self.deployments)
             times = f"{_KAFKA_STATES[scenarios[0].kafka]}; about {duration_s:g} s, then up to {wait_s:.0f} s for late lines"
             lines.append(f"{f'Round {number}':<13}{', '.join(scenario.name for scenario in scenarios)} ({times})")
+        if self.request.max_duplicates is not None:
+            lines.append(f"{'Duplicates':<13}at most {self.request.max_duplicates:,} in each scenario")
         return [*lines, *([f"{'Accepted':<13}losses in {', '.join(self.accepted)}"] if self.accepted else [])]
 
-    def with_checked_images(self, show: Callable[[str], None], *, dry_run: bool = False) -> "PlannedTest":
-        """Check that each image can be had. For each one that the lab replaces, show a sentence and add it to the substitutions.
-
-        Raises:
-            Refused: an image cannot be had.
-        """
-        deployments, lines = shipper_input.with_checked_images(self.deployments, dry_run=dry_run)
-        for line in lines:
-            show(line)
-        return replace(self, deployments=deployments)
-
-    def stored_plan(self, command: str) -> Plan:
+    def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""
-        command = shlex.join(without_set_values(shlex.split(command)))
+        command = self.request.command()
         for deployment in self.deployments:
             command = deployment.redact(command)
         scenarios = [
@@ -81,33 +65,55 @@ class PlannedTest:
             for scenario in scenarios
         ]
         return Plan(
-            shippers=tuple(map(_planned_shipper, self.deployments, self.sources)),
+            shippers=tuple(map(_planned_shipper, self.deployments, (one.path for one in self.request.inputs))),
             scenarios=tuple(scenarios),
             accepted=tuple(self.accepted),
+            duplicates_max=self.request.max_duplicates,
+            writers=self.request.writers.describe(),
             command=command,
             git=dict(provenance.git_state()),
         )
 
 
-def plan_shipper_test(inputs: Sequence[ShipperInput], options: ShipperTestOptions, progress: Progress) -> PlannedTest:
-    """Read the inputs, and arrange the scenarios.
+def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: bool = False) -> PlannedTest:
+    """Read the inputs, arrange the scenarios, print the plan, and check that each image can be had.
 
     Raises:
-        Refused: an option or an input has a mistake, or the inputs cannot run side by side.
+        Refused: an option or an input has a mistake, the inputs cannot run side by side, or an image cannot be had.
     """
-    names, accepted = parse_names(options.scenarios), parse_names(options.accept)
-    if not inputs:
-        raise Refused("test a shipper", "no input is given", "name a chart, manifests or a config file")
-    if options.wait_s is not None and not 10 <= options.wait_s <= WAIT_S_MAX:
-        raise Refused(f"wait {options.wait_s:g} s for late lines", f"the wait must be from 10 to {WAIT_S_MAX:g} s", "--wait 120")
-    deployments = [load_deployment(one, helm=lambda: ensure_helm(progress), kubectl=lambda: ensure_kubectl(progress)) for one in inputs]
+    test = _plan(request, console)
+    console.line(*test.lines())
+    deployments, lines = shipper_input.with_checked_images(test.deployments, dry_run=dry_run)
+    for line in lines:
+        console.line(line)
+    return replace(test, deployments=deployments)
+
+
+def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
+    names, accepted = parse_names(request.scenarios), parse_names(request.accept)
+    helm, kubectl = partial(ensure_helm, progress), partial(ensure_kubectl, progress)
+    deployments = [load_deployment(one, helm=helm, kubectl=kubectl, writers=request.writers) for one in request.inputs]
+    for slow in (deployment for deployment in deployments if deployment.flush_s > FLUSH_S_MAX):
+        cause = f"its config holds lines back for up to {slow.flush_s:g} s, and the lab waits at most {FLUSH_S_MAX:g} s for a flush"
+        raise Refused(f"test {slow.name}", cause, "for the test, shorten its flush interval, or Fluentd's timekey and timekey_wait")
     require_compatible(deployments)
     _require_separate_topics(deployments)
-    scenarios = select_scenarios(names, quick=options.quick)
+    scenarios = select_scenarios(names, quick=request.quick)
     if CONTROL not in scenarios and any(deployment.filters for deployment in deployments):
-        scenarios = [CONTROL, *scenarios]  # Only the control shows what a filter drops on purpose.
+        scenarios = [CONTROL, *scenarios]  # Only the control shows what a filter drops without a fault.
     rounds = arrange_rounds(scenarios, list(main_config().roles.values()).count("app"))
-    return PlannedTest(deployments, [one.path for one in inputs], rounds, accepted, options.wait_s)
+    return PlannedTest(request, _with_namespace(deployments, request.writers.namespace), rounds, accepted)
+
+
+def _with_namespace(deployments: Sequence[Deployment], name: str) -> list[Deployment]:
+    """Add the writers' namespace to the first deployment, so that it is created and removed with the installation."""
+    first, *others = deployments
+    defined = {item["metadata"]["name"] for one in deployments for item in one.objects if item["kind"] == "Namespace"}
+    if name in {LAB_NAMESPACE, *defined}:
+        return list(deployments)
+    labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: first.name}
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
+    return [replace(first, objects=(namespace, *first.objects)), *others]
 
 
 def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
@@ -134,5 +140,6 @@ def _planned_shipper(deployment: Deployment, source: str) -> PlannedShipper:
         substitutions=deployment.substitutions,
         left_out=deployment.left_out,
         warnings=deployment.warnings,
+        untested=deployment.untested,
         **describe_config(deployment),
     )

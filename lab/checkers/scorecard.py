@@ -1,13 +1,15 @@
 """Judges a shipper test: an outcome for each shipper in each scenario, the advice, and the exit code."""
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal
 
 from pydantic import Field
 
+from lab.checkers.loss_extent import WORST_CASES, describe_extent
 from lab.checkers.own_metrics import MetricsAnswer, check_own_metrics
 from lab.checkers.result import VerdictPart
+from lab.core.formatting import pluralize
 from lab.shippers.advice.fixes import fixes_for, instruction, lines_to_add
 from lab.shippers.results import Count, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
 
@@ -28,11 +30,17 @@ class ScenarioVerdict(VerdictPart):
     evidence: str = Field("", description="what the lab observed of the scenario")
     notes: list[str] = Field(default_factory=list, description="why the outcome is unknown, and what else affected it")
     metrics: MetricsAnswer | None = Field(None, description="whether the shipper's metrics admitted the loss; null without a loss")
+    output: str = Field("", description="the topics of the output whose count this is, if the config has several outputs")
+    outputs: dict[str, Count] = Field(default_factory=dict, description="the count of each output, if the config has several")
+    silent_outputs: list[str] = Field(default_factory=list, description="the outputs that got no line, and are not tested")
+    excess_duplicates: int = Field(0, description="the duplicates above the limit, in the output with the most")
+    extent: str = Field("", description="the loss in terms that do not depend on the scenario's length")
+    worst_case: bool = Field(False, description="the loss occurred in a worst case that the lab forces")
 
     @property
     def is_loss(self) -> bool:
         """Return whether the shipper is known to have lost lines or to be stuck, whether or not that is accepted."""
-        return self.outcome in {"failed", "accepted"}
+        return self.outcome in {"failed", "accepted"} and self.count is not None and bool(self.count.missing or self.count.stuck)
 
 
 class Advice(VerdictPart):
@@ -50,6 +58,7 @@ class ShipperVerdict(VerdictPart):
 
     name: str
     program: str
+    kind: str = Field("config", description="the kind of input: chart, manifests or config")
     outcome: Outcome
     scenarios: list[ScenarioVerdict]
     advice: list[Advice]
@@ -92,7 +101,12 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
     verdicts = [_judge_scenario(test, shipper, scenario) for scenario in test.plan.scenarios]
     outcome = worst_outcome(verdict.outcome for verdict in verdicts)
     return ShipperVerdict(
-        name=shipper.name, program=shipper.program, outcome=outcome, scenarios=verdicts, advice=_advise(shipper, verdicts)
+        name=shipper.name,
+        program=shipper.program,
+        kind=shipper.kind,
+        outcome=outcome,
+        scenarios=verdicts,
+        advice=_advise(shipper, verdicts),
     )
 
 
@@ -103,8 +117,14 @@ def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: Planne
     count, is_accepted = measured.count, scenario.name in test.plan.accepted
     doubt = _doubt(result, measured)
     is_loss = not doubt and bool(count.missing or count.stuck)
-    outcome: Outcome = "unknown" if doubt else "passed" if not is_loss else "accepted" if is_accepted else "failed"
-    notes = [doubt] if doubt else []
+    duplicates = max(one.duplicates for one in (count, *measured.outputs.values()))
+    excess = 0 if test.plan.duplicates_max is None else max(0, duplicates - test.plan.duplicates_max)
+    outcome: Outcome = "unknown" if doubt else "passed" if not (is_loss or excess) else "accepted" if is_accepted else "failed"
+    notes = [*([doubt] if doubt else []), *_count_notes(shipper, measured)]
+    if excess:
+        notes.append(f"There were {pluralize(duplicates, 'duplicate')}, and the limit is {test.plan.duplicates_max:,}.")
+    if is_loss and scenario.name in WORST_CASES:
+        notes.append(f"This is a worst case. {WORST_CASES[scenario.name]}")
     if is_loss and not measured.proof.happened:
         notes.append("The scenario did not happen as planned, so the loss may have another cause.")
     if result.saturation and (count.missing or count.stuck):
@@ -124,7 +144,24 @@ def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: Planne
         evidence=_as_sentence(measured.proof.evidence),
         notes=notes,
         metrics=check_own_metrics(shipper, scrapes, count.missing) if is_loss else None,
+        output=next((title for title, one in measured.outputs.items() if one == count), ""),
+        outputs=measured.outputs,
+        silent_outputs=list(measured.silent_outputs),
+        excess_duplicates=excess,
+        extent=describe_extent(test, scenario.name, count) if is_loss else "",
+        worst_case=is_loss and scenario.name in WORST_CASES,
     )
+
+
+def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[str]:
+    """Yield what a reader must know about filters, joined lines and outputs to rely on the count."""
+    count = measured.count
+    if shipper.filters and count.lost:
+        yield "The config's filters do not explain this: the lab excuses only a sampler's share, and what is written above a rate limit."
+    if joined := max(one.joined for one in (count, *measured.outputs.values())):
+        yield f"{pluralize(joined, 'line')} arrived appended to the line before, so check the config's multiline rules."
+    for title in measured.silent_outputs:
+        yield f"The output to {title} got no line, so it is not tested. If it is meant for other pods, make the writers match those."
 
 
 def _doubt(result: ScenarioResult, measured: ShipperOutcome) -> str:

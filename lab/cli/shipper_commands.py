@@ -1,23 +1,23 @@
 """Defines `lab shipper test` and `lab shipper scenarios`."""
 
-import shlex
-import sys
 from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from lab.backends.shipper_request import ShipperRequest
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.output import path_option
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
 from lab.live.console import terminal
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.scenarios.table import SCENARIOS
+from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
 
 EXIT_CODES = (
-    "0 no line is lost, 1 lines are lost or the shipper is stuck, 2 usage or refused, 3 verdict unknown, 4 aborted or interrupted, "
-    "5 not healed"
+    "0 no line is lost, 1 lines are lost, the shipper is stuck or a limit is exceeded, 2 usage or refused, 3 verdict unknown, "
+    "4 aborted or interrupted, 5 not healed"
 )
 
 shipper_app = typer.Typer(
@@ -35,6 +35,10 @@ def _complete_scenario(typed: str) -> list[str]:
 
 def _scenario_option(name: str, meaning: str) -> object:
     return typer.Option(name, metavar="SCENARIO", help=f"{meaning}; can be repeated", autocompletion=_complete_scenario)
+
+
+def _writer_option(kind: str) -> object:
+    return typer.Option(f"--writer-{kind}", metavar="KEY=VALUE", help=f"{kind} of the pods that write lines; can be repeated")
 
 
 @register_subcommand(
@@ -75,8 +79,15 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     quick: Annotated[bool, typer.Option("--quick", help="run only the control, the updates and the kill")] = False,
     accept: Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")] = None,
     wait_s: Annotated[
-        float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines after each round; default: 30 to 100")
+        float | None,
+        typer.Option(
+            "--wait", metavar="SECONDS", help="time to wait for missing lines after each round; default: as the shipper's retries need"
+        ),
     ] = None,
+    max_duplicates: Annotated[int | None, typer.Option(metavar="LINES", help="fail a scenario with more duplicates than this")] = None,
+    writer_namespace: Annotated[str, typer.Option(metavar="NAME", help="namespace of the pods that write lines")] = LAB_NAMESPACE,
+    writer_labels: Annotated[list[str] | None, _writer_option("label")] = None,
+    writer_annotations: Annotated[list[str] | None, _writer_option("annotation")] = None,
     out: Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")] = None,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster and no registry")
@@ -94,19 +105,20 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     Several inputs run side by side if they write to different topics. The options apply to each of them.
     """
     from lab.backends.kind import shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
-    from lab.backends.shipper_plan import ShipperTestOptions, plan_shipper_test  # noqa: PLC0415
+    from lab.backends.shipper_plan import plan_shipper_test  # noqa: PLC0415
 
     console = terminal()
     shared = {"values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}
     shared |= {"release": release, "skip_init_containers": skip_init_containers or []}
     sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
-    test = plan_shipper_test(sources, ShipperTestOptions(scenarios or (), quick, accept or (), wait_s), console)
-    console.line(*test.lines())
-    test = test.with_checked_images(console.line, dry_run=dry_run)
+    labels, annotations = parse_pairs("--writer-label", writer_labels or ()), parse_pairs("--writer-annotation", writer_annotations or ())
+    writers = WriterPods(writer_namespace, labels, annotations)
+    request = ShipperRequest(sources, scenarios or (), quick, accept or (), wait_s, max_duplicates, writers)
+    test = plan_shipper_test(request, console, dry_run=dry_run)
     if dry_run:
         return
     with serve_and_announce_live_page(console, open_page=open_page):
-        _, exit_code = shipper_test.run(test, out, shlex.join(["lab", *sys.argv[1:]]), console, live_page=True)
+        _, exit_code = shipper_test.run(test, out, console, live_page=True)
     raise typer.Exit(exit_code)
 
 

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from lab.core.clock import Clock
 from lab.history.recorder import Recorder
 from lab.shippers import results
+from lab.shippers.deployment import Output
+from lab.shippers.filtering import Baseline
 from lab.shippers.results import Count, Proof, ScenarioResult, ShipperOutcome
 from lab.shippers.scenario_count import ScenarioCount
 from lab.shippers.scenarios.scenario import HEARTBEATS_PER_S, Scenario, ScenarioContext, Steps
@@ -14,6 +16,10 @@ from lab.shippers.testbed import Order, ShipperPod, Testbed
 SAMPLE_INTERVAL_S = 2.0
 SCRAPE_INTERVAL_S = 30.0
 """There are also scrapes at the start, before a restart and at the end, so this only limits what a crash takes with it."""
+Baselines = Mapping[tuple[str, Output], Baseline]
+"""This has the share that a sampler leaves out, by shipper and output."""
+Counts = Mapping[str, Mapping[Output, Count]]
+"""This has the count of each counted output, by shipper."""
 
 
 class ScenarioRun:
@@ -21,7 +27,7 @@ class ScenarioRun:
 
     Attributes:
         context: what the scenario acts through.
-        counts: follows the lines of each shipper.
+        counts: follows the lines of each output, by shipper.
         began_s: when it began, on the run clock.
         is_over: whether its steps have ended. Its pod then writes only heartbeats.
     """
@@ -31,8 +37,11 @@ class ScenarioRun:
         self.scenario = scenario
         self.context = context = ScenarioContext(testbed, clock, node, pods, self._mark, self._scrape)
         self.counts = {
-            name: ScenarioCount(testbed.topics.arrivals[name], context.pods, context.oversized, deployment.flush_s)
-            for name, deployment in testbed.deployments.items()
+            name: {
+                output: ScenarioCount(lines, context.pods, context.oversized, one.flush_s, one.samples, one.rate_limit)
+                for output, lines in testbed.arrivals[name].by_output.items()
+            }
+            for name, one in testbed.deployments.items()
         }
         self.began_s = 0.0
         self.is_over = False
@@ -47,7 +56,7 @@ class ScenarioRun:
     @property
     def written(self) -> int:
         """Return the lines that its pods have written."""
-        return max(lines.written for lines in self.counts.values())
+        return max(lines.written for own in self.counts.values() for lines in own.values())
 
     def order_all(self, order: Order) -> None:
         """Give all its pods the same order."""
@@ -56,7 +65,7 @@ class ScenarioRun:
 
     def is_drained(self, tallies: Mapping[str, int]) -> bool:
         """Return whether the last heartbeat of each pod has arrived from each shipper that does not filter."""
-        arrivals = [lines.arrivals for name, lines in self.counts.items() if not self._testbed.deployments[name].filters]
+        arrivals = [lines for name, lines in self._testbed.arrivals.items() if not self._testbed.deployments[name].filters]
         streams = [pod + HEARTBEAT_SUFFIX for pod in self.context.pods]
         return all(lines.highest_number(stream) >= tallies[stream] for lines in arrivals for stream in streams)
 
@@ -86,19 +95,35 @@ class ScenarioRun:
         """Update the counts, and record a sample and a scrape when they are due. This does nothing before the start or after the count."""
         if self._steps is None or self._is_counted:
             return
-        for lines in self.counts.values():
+        for lines in (lines for own in self.counts.values() for lines in own.values()):
             lines.update(tallies, self.context.clock.now_s())
         if self._recorder.now_s() - self._sampled_s >= SAMPLE_INTERVAL_S:
             self._sample()
         if self._recorder.now_s() - self._scraped_s >= SCRAPE_INTERVAL_S:
             self._scrape()
 
-    def begin_wait(self, tallies: Mapping[str, int]) -> None:
-        """Note that the round's faults are over."""
-        for lines in self.counts.values():
-            lines.begin_wait(tallies, self.context.clock.now_s())
+    def begin_wait(self, tallies: Mapping[str, int], retry_pauses_s: Mapping[str, float]) -> None:
+        """Note that the round's faults are over, and how long each shipper may now pause before its next retry."""
+        for name, own in self.counts.items():
+            for lines in own.values():
+                lines.begin_wait(tallies, self.context.clock.now_s(), retry_pauses_s[name])
 
-    def finish(self, counts: Mapping[str, Count], waited_s: float, saturation: str) -> ScenarioResult:
+    def baselines(self) -> Baselines:
+        """Return what the samplers have left out in this scenario."""
+        return {(name, output): lines.baseline() for name, own in self.counts.items() for output, lines in own.items()}
+
+    def count(self, baselines: Baselines, wait_s: float) -> Counts:
+        """Return the counts as they stand. `wait_s` is the planned wait for late lines."""
+        now_s = self.context.clock.now_s()
+        return {
+            name: {
+                output: own[output].count(baselines.get((name, output), Baseline()), now_s, wait_s)
+                for output in self._testbed.arrivals[name].counted
+            }
+            for name, own in self.counts.items()
+        }
+
+    def finish(self, counts: Counts, waited_s: float, saturation: str) -> ScenarioResult:
         """Record a last sample and scrape, and return the result with these counts."""
         self._sample()
         self._scrape()
@@ -110,7 +135,7 @@ class ScenarioRun:
             began_s=round(self.began_s, 1),
             waited_s=round(waited_s, 1),
             saturation=saturation,
-            shippers={name: self._outcome(name, count) for name, count in counts.items()},
+            shippers={name: self._outcome(name, by_output) for name, by_output in counts.items()},
         )
 
     def remove_pods(self) -> None:
@@ -119,7 +144,8 @@ class ScenarioRun:
             self._testbed.delete_writer(pod)
         self._testbed.remove_logs(self.context.node, self.context.pods)
 
-    def _outcome(self, name: str, count: Count) -> ShipperOutcome:
+    def _outcome(self, name: str, by_output: Mapping[Output, Count]) -> ShipperOutcome:
+        count, outputs = max(by_output.values(), key=_severity), self.counts[name]
         proofs, seen = self._proofs[name], self._pods_seen[name]
         before = seen[0].restarts if seen else 0
         restarts = sum({pod.uid: pod.restarts for pod in seen}.values()) - before
@@ -131,6 +157,8 @@ class ScenarioRun:
             restarts=max(0, restarts - self.context.restarts),
             oom_killed=any(pod.oom_killed and (pod.uid != seen[0].uid or pod.restarts > before) for pod in seen),
             log_tail=self._testbed.log_tail(name, seen[-1]) if seen and (count.missing or count.stuck) else "",
+            outputs={output.title: one for output, one in by_output.items() if len(outputs) > 1},
+            silent_outputs=tuple(output.title for output in outputs if output not in by_output),
         )
 
     def _mark(self, label: str) -> None:
@@ -138,7 +166,10 @@ class ScenarioRun:
 
     def _sample(self) -> None:
         self._sampled_s = self._recorder.now_s()
-        arrived = {name: min(lines.arrived, lines.written) for name, lines in self.counts.items()}
+        arrived = {
+            name: min(self.written, *(own[output].arrived for output in self._testbed.arrivals[name].counted))
+            for name, own in self.counts.items()
+        }
         self._recorder.record(results.LINES_EVENT, scenario=self.scenario.name, written=self.written, arrived=arrived)
 
     def _scrape(self) -> None:
@@ -149,3 +180,9 @@ class ScenarioRun:
                 if values := self._testbed.scrape(name, self.context.node, pod):
                     process = f"{pod.name}/{pod.restarts}"
                     self._recorder.record(results.SCRAPE_EVENT, scenario=self.scenario.name, shipper=name, process=process, values=values)
+
+
+def _severity(count: Count) -> tuple[int, ...]:
+    """Rank the count of an output. A certain loss is worse than lines that may only be late."""
+    is_certain = bool(count.cut or count.stuck or (count.missing and not count.still_arriving))
+    return is_certain, count.missing, count.stuck, count.duplicates, count.joined, count.filtered

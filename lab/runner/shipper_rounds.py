@@ -2,7 +2,7 @@
 
 import contextlib
 import itertools
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from pydantic import BaseModel
@@ -16,11 +16,11 @@ from lab.faults.pause_broker import WITNESS_TIMEOUT_S, PauseBroker
 from lab.history.recorder import Recorder
 from lab.runner.heal import not_healed_error
 from lab.runner.injector import FaultInjector
-from lab.runner.scenario_run import ScenarioRun
+from lab.runner.scenario_run import Baselines, Counts, ScenarioRun
 from lab.shippers import results
-from lab.shippers.filtering import Baseline
+from lab.shippers.deployment import Deployment
 from lab.shippers.no_lines import FIRST_LINE_TIMEOUT_S
-from lab.shippers.results import Count, Mark, Proof
+from lab.shippers.results import Mark, Proof
 from lab.shippers.saturation import IdleCpu
 from lab.shippers.scenarios.control import CONTROL
 from lab.shippers.scenarios.scenario import HEARTBEATS_PER_S, Scenario
@@ -31,7 +31,9 @@ TICK_S = 0.5
 POLL_TIMEOUT_S = 1.0
 """A longer read of the topics would delay the scenarios' steps. The next tick continues it."""
 WAIT_S_BY_KAFKA = {"up": 30.0, "away": 100.0, "changed": 60.0}
-"""This is how long missing lines are waited for. Filebeat pauses for up to 60 s between retries, and the Collector for 45 s."""
+"""Missing lines are waited for this long, unless a shipper's config pauses longer between its retries."""
+RETRY_MARGIN_S = 15.0
+"""After its pause, a shipper gets this long to reconnect and to deliver its first line."""
 WAIT_MIN_S = 2.0
 """The writers read their orders five times a second, so their tallies are final after this time."""
 WAIT_EXTENSION_S = 180.0
@@ -44,10 +46,19 @@ OVERRUN_S = 300.0
 TEST_S_MAX = 4 * 3600.0
 
 
-def late_lines_wait_s(scenarios: Sequence[Scenario]) -> float:
+def late_lines_wait_s(scenarios: Sequence[Scenario], deployments: Iterable[Deployment]) -> float:
     """Return the default wait for the late lines of a round. Pauses between retries grow with the outage, so a short one needs less."""
     kafka, duration_s = scenarios[0].kafka, max(scenario.duration_s for scenario in scenarios)
-    return min(WAIT_S_BY_KAFKA[kafka], duration_s + 15) if kafka == "away" else WAIT_S_BY_KAFKA[kafka]
+    if kafka != "away":
+        return WAIT_S_BY_KAFKA[kafka]
+    pause_s = max(_retry_pause_s(scenarios, deployment) for deployment in deployments)
+    return max(min(WAIT_S_BY_KAFKA[kafka], duration_s + RETRY_MARGIN_S), pause_s + RETRY_MARGIN_S)
+
+
+def _retry_pause_s(scenarios: Sequence[Scenario], deployment: Deployment) -> float:
+    """Return how long a shipper may pause after a round. A pause that doubles with each retry reaches about twice the outage."""
+    outage_s = max(scenario.duration_s for scenario in scenarios) if scenarios[0].kafka == "away" else 0.0
+    return min(deployment.retry_pause_s, 2 * outage_s)
 
 
 @dataclass(slots=True)
@@ -73,7 +84,7 @@ class Rounds:
     wait_s: float | None = None
     _rounds: list[list[ScenarioRun]] = field(default_factory=list)
     _idle: IdleCpu = field(default_factory=IdleCpu)
-    _baselines: dict[str, Baseline] = field(default_factory=dict)
+    _baselines: Baselines = field(default_factory=dict)
     _disturbed_nodes: set[str] = field(default_factory=set)
     _fault_numbers: Iterator[int] = field(default_factory=itertools.count)
     _stage_event: int = 0
@@ -82,7 +93,7 @@ class Rounds:
 
     def create_writers(self, rounds: Sequence[Sequence[Scenario]]) -> None:
         """Create the pods of all rounds. Do this before the shippers start, because some look for new files only once a minute."""
-        self._inject(LineWriters(fault="line-writers"), TEST_S_MAX)
+        self._inject(LineWriters(fault="line-writers", namespace=self.testbed.writers.namespace), TEST_S_MAX)
         self.testbed.install_writer_script()
         for scenarios in rounds:
             placed = zip(scenarios, self.cluster.app_nodes, strict=False)
@@ -147,7 +158,7 @@ class Rounds:
                 run.order_all(Order(heartbeats_per_s=HEARTBEATS_PER_S))
 
             def silent() -> list[tuple[str, str]]:
-                arrivals = testbed.topics.arrivals.items()
+                arrivals = testbed.arrivals.items()
                 pairs = [(name, stream) for name, lines in arrivals for stream in streams if lines.highest_number(stream) <= before[stream]]
                 step.set_detail(", ".join(dict(pairs)))
                 return pairs
@@ -155,11 +166,16 @@ class Rounds:
             timeout_s = self._flush_s() + max(
                 FIRST_LINE_TIMEOUT_S, *(one.discovery_s + DRAIN_TIMEOUT_S for one in testbed.deployments.values())
             )
-            self._wait_for(lambda: not silent(), timeout_s)
+            if self._wait_for(lambda: not silent(), timeout_s) and runs is self._rounds[0]:
+                # A shipper's other outputs get a little longer, before they are taken to be meant for other pods.
+                self._wait_for(lambda: self._all_outputs_deliver() and not silent(), DRAIN_TIMEOUT_S + self._flush_s())
             for name, stream in silent():
-                if not testbed.topics.arrivals[name].seen:
+                if not testbed.arrivals[name].delivering:
                     raise testbed.nothing_delivered_error(name, timeout_s)
                 streams[stream].fail_proof(name, f"It delivered no line from this node in the {timeout_s:g} s before the scenario.")
+
+    def _all_outputs_deliver(self) -> bool:
+        return all(len(lines.delivering) == len(lines.by_output) for lines in self.testbed.arrivals.values())
 
     def _run_in_outage(self, runs: Sequence[ScenarioRun], step: Step) -> None:
         """Freeze Kafka until all scenarios are over. They end together, and no shipper holds a line before its scenario begins."""
@@ -198,11 +214,11 @@ class Rounds:
 
     def _count(self, runs: Sequence[ScenarioRun], title: str) -> None:
         """Wait until all lines are there, or the wait is over and none is still coming. Then record the results."""
-        clock = self.cluster.clock
-        wait_s = self._flush_s() + (late_lines_wait_s([run.scenario for run in runs]) if self.wait_s is None else self.wait_s)
+        clock, scenarios, deployments = self.cluster.clock, [run.scenario for run in runs], self.testbed.deployments
+        wait_s = self._flush_s() + (late_lines_wait_s(scenarios, deployments.values()) if self.wait_s is None else self.wait_s)
         begun_s = clock.now_s()
         for run in runs:
-            run.begin_wait(self.testbed.written())
+            run.begin_wait(self.testbed.written(), {name: _retry_pause_s(scenarios, one) for name, one in deployments.items()})
         with self._stage(f"{title}: waiting for late lines") as step:
             while True:
                 is_read = self._tick()
@@ -211,7 +227,7 @@ class Rounds:
                 if is_overdue and not is_read:
                     self.testbed.topics.poll(START_TIMEOUT_S)
                 counts = self._counts(runs, wait_s)
-                rows = [count for by_shipper in counts.values() for count in by_shipper.values()]
+                rows = [count for by_shipper in counts.values() for own in by_shipper.values() for count in own.values()]
                 missing = sum(count.missing for count in rows)
                 step.set_detail(f"{missing:,} lines are missing; the wait is {wait_s:.0f} s" if missing else "none is missing")
                 is_settled = is_read and not any(count.still_arriving for count in rows)
@@ -220,19 +236,16 @@ class Rounds:
         for run, by_shipper in counts.items():
             saturation = self._idle.describe_saturation(run.began_s, self.recorder.now_s())
             self._record(results.SCENARIO_EVENT, run.finish(by_shipper, waited_s, saturation))
-            if any(count.missing or count.excused or count.stuck or count.still_arriving for count in by_shipper.values()):
+            rows = [count for own in by_shipper.values() for count in own.values()]
+            if any(count.missing or count.excused or count.stuck or count.still_arriving for count in rows):
                 self._disturbed_nodes.add(run.context.node)
 
-    def _counts(self, runs: Sequence[ScenarioRun], wait_s: float) -> dict[ScenarioRun, dict[str, Count]]:
-        """Return the counts as they stand. For a config that filters on purpose, the control shows how much it leaves out."""
+    def _counts(self, runs: Sequence[ScenarioRun], wait_s: float) -> dict[ScenarioRun, Counts]:
+        """Return the counts as they stand. For a config with a sampler, the control shows how much it leaves out."""
         for run in runs:
             if run.scenario is CONTROL:
-                self._baselines = {name: lines.baseline() for name, lines in run.counts.items() if self.testbed.deployments[name].filters}
-        now_s = self.cluster.clock.now_s()
-        return {
-            run: {name: lines.count(self._baselines.get(name, Baseline()), now_s, wait_s) for name, lines in run.counts.items()}
-            for run in runs
-        }
+                self._baselines = run.baselines()
+        return {run: run.count(self._baselines, wait_s) for run in runs}
 
     def _wait_for(self, condition: Callable[[], bool], timeout_s: float) -> bool:
         deadline_s = self.cluster.clock.now_s() + timeout_s

@@ -16,8 +16,14 @@ LINE_ID_PATTERN = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
 these characters unchanged, at any depth and in any order of fields."""
 LINE_START_PATTERN = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
 """A logger that drops the message can still be counted if it keeps the start of the line."""
-SIZED_LINE_PATTERN = re.compile(LINE_ID_PATTERN.pattern + rb"(?:([0-9]{1,9}):([a-z ]*\.)?)?")
+_GROUPED_NUMBER = rb"([0-9]{1,9}(?:_[0-9]{3}){0,2})"
+_GROUPED_ID = rb"line:([a-z0-9.-]{1,253}):" + _GROUPED_NUMBER + b":"
+SIZED_LINE_PATTERN = re.compile(_GROUPED_ID + b"(?:" + _GROUPED_NUMBER + rb":([a-z ]*\.)?)?")
 """In a shipper test, the id is followed by the length of the remaining text, which ends with a full stop (scenarios/writer.py)."""
+JOINED_LINE_PATTERN = re.compile(
+    rb'"\}(?:\\{1,4}[nr]|\s){0,4}(?:[0-9][0-9TZ:.+-]{18,40} stdout F )?\{\\{0,7}"level[^{}]{20,90}?' + _GROUPED_ID
+)
+"""This finds a line that directly follows another in one text, with or without JSON's escapes and the runtime's prefix."""
 UNREADABLE_SAMPLE_BYTES = 400
 CHECKPOINT_INTERVAL_S = 3.0
 """The time at which a lost line was written is known to this precision."""
@@ -43,6 +49,7 @@ class LineArrivals:
         distinct: counts the different lines of each pod.
         repeated: counts the lines of each pod that arrived again.
         cut: has the numbers of each pod's lines that have only arrived in part.
+        joined: has the numbers of each pod's lines that arrived appended to another line, as a multiline rule does it.
         cursors: has the position in each partition.
         unreadable: holds the start of the latest batch without any line of the app.
         arrived_s: gives the time at which a new line last arrived.
@@ -54,6 +61,7 @@ class LineArrivals:
         self.distinct: Counter[str] = Counter()
         self.repeated: Counter[str] = Counter()
         self.cut: defaultdict[str, set[int]] = defaultdict(set)
+        self.joined: defaultdict[str, set[int]] = defaultdict(set)
         self.cursors: dict[Partition, Cursor] = {}
         self.unreadable = b""
         self.arrived_s = self.gaps_changed_s = now_s
@@ -99,6 +107,9 @@ class LineArrivals:
         if self._sized:
             found = SIZED_LINE_PATTERN.findall(batch.payload)
             lines = [((pod, number), bool(size) and len(text) == int(size)) for pod, number, size, text in found]
+            for pod, number in JOINED_LINE_PATTERN.findall(batch.payload):
+                if pod in self._written:
+                    self.joined[pod.decode()].add(int(number))
         else:
             lines = [(line, True) for line in LINE_ID_PATTERN.findall(batch.payload)]
         if not self._sized and not any(pod in self._written for (pod, _), _ in lines):

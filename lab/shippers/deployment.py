@@ -13,6 +13,7 @@ InputKind = Literal["chart", "manifests", "config"]
 SecurityProtocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 OWNER_LABEL = "cascade-lab/shipper"
 """All objects and pods of a deployment have this label, with its name."""
+EVERY_LINE = "*"
 
 
 class ShipperInput(Strict):
@@ -61,6 +62,32 @@ class BrokerCertificate:
 
 
 @dataclass(frozen=True, slots=True)
+class Output:
+    """Describes a Kafka output, whose lines are counted by themselves.
+
+    Args:
+        topics: the topics among which it chooses for each line; `*` stands for a part that is computed at run time.
+        route: is equal for outputs that get the same lines. It is `EVERY_LINE` for one that gets all, and empty if it is unknown.
+    """
+
+    topics: tuple[str, ...]
+    route: str = ""
+
+    @property
+    def title(self) -> str:
+        """Return its name in results."""
+        return ", ".join(self.topics)
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RateLimit:
+    """Describes a filter that drops the lines above an average rate, which it measures over `window_s`."""
+
+    lines_per_s: float
+    window_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class ShipperWorkload:
     """Locates the shipper's container among the objects. `selector` has the labels of its pods."""
 
@@ -90,6 +117,12 @@ class Deployment:
         metrics_port: the port of the shipper's own metrics, if its config turns them on.
         flush_s: the longest time for which its config holds a line back.
         filters: a sentence for each setting that drops or samples lines on purpose.
+        samples: whether one of these settings may drop lines by chance or by a count.
+        rate_limit: the lowest limit on the rate among these settings.
+        retry_pause_s: the longest pause between its retries, which is infinite if the pauses grow without a limit.
+        outputs: its Kafka outputs. Those whose lines cannot be told apart are merged.
+        tested: the paths of its inputs that read the logs of the lab's pods.
+        untested: a sentence for each part of its config about which a shipper test says nothing.
         substitutions: a sentence for each thing that the lab supplies or changes.
         left_out: a sentence for each object that is not installed.
         secrets: the values that must not appear in any output.
@@ -115,6 +148,12 @@ class Deployment:
     metrics_port: int | None = None
     flush_s: float = 0.0
     filters: tuple[str, ...] = ()
+    samples: bool = False
+    rate_limit: RateLimit | None = None
+    retry_pause_s: float = 0.0
+    outputs: tuple[Output, ...] = ()
+    tested: tuple[str, ...] = ()
+    untested: tuple[str, ...] = ()
     substitutions: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     secrets: frozenset[str] = field(default=frozenset(), repr=False)

@@ -2,7 +2,6 @@
 
 import hashlib
 import ipaddress
-import re
 
 from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl as installed_kubectl
@@ -16,11 +15,13 @@ from lab.shippers.inputs.container import Container
 from lab.shippers.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
 from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import Draft, containers, pod_spec
-from lab.shippers.inputs.logs import connect_pod_logs
+from lab.shippers.inputs.logs import connect_pod_logs, untested_sentences
 from lab.shippers.inputs.shapes import WORKLOAD_KINDS
 from lab.shippers.inputs.shipper import FoundShipper, NoKafkaOutput, find_shipper
 from lab.shippers.inputs.variables import LAB_BROKER_HOST, lab_password
 from lab.shippers.inputs.wrappers.renderer import FindProgram
+from lab.shippers.topics import separate_outputs, topic_pattern
+from lab.shippers.writer_pods import DEFAULT_WRITERS, WriterPods
 
 
 def installed_helm() -> str:
@@ -30,13 +31,20 @@ def installed_helm() -> str:
     raise Refused("find helm", "it is not installed", "install it, or render the chart elsewhere and give the manifests")
 
 
-def load_deployment(source: ShipperInput, *, helm: FindProgram = installed_helm, kubectl: FindProgram = installed_kubectl) -> Deployment:
+def load_deployment(
+    source: ShipperInput,
+    *,
+    helm: FindProgram = installed_helm,
+    kubectl: FindProgram = installed_kubectl,
+    writers: WriterPods = DEFAULT_WRITERS,
+) -> Deployment:
     """Read an input, and adapt its objects to the lab. Two loads in one process give the same passwords and keys.
 
     Args:
         source: the input. Relative paths start in the current folder.
         helm: returns the path of helm; it is called only for a chart.
         kubectl: returns the path of kubectl; it is called only for a kustomization.
+        writers: the pods whose logs it must read.
 
     Raises:
         Refused: the input has a mistake, or needs something for which the lab has no stand-in. The message has no secret.
@@ -44,14 +52,14 @@ def load_deployment(source: ShipperInput, *, helm: FindProgram = installed_helm,
     draft = read_input(source, helm, kubectl)
     draft.secrets |= secret_values(draft)
     try:
-        return _adapt(draft, source)
+        return _adapt(draft, source, writers)
     except Refused as error:
         hints = draft.unknown_keys() if isinstance(error, NoKafkaOutput) else []
         advice = f"if it should write to Kafka, correct the key in the values; otherwise, {error.next_step}" if hints else error.next_step
         raise Refused(*(redact(text, draft.secrets) for text in (error.tried, "; ".join([error.cause, *hints[:3]]), advice))) from None
 
 
-def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
+def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods) -> Deployment:
     selection.remove_generated_objects(draft)
     selection.assign_namespaces(draft, source.namespace)
     for workload in (item for item in draft.objects if item["kind"] in WORKLOAD_KINDS and draft.kind != "chart"):
@@ -69,7 +77,7 @@ def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
     init_warnings = pod.skip_init_containers(container, source.skip_init_containers)
     selection.keep_objects_of(draft, container.workload)
     pod.replace_foreign_volumes(container)
-    connect_pod_logs(container, settings)
+    reading = connect_pod_logs(container, settings, writers)
     shipper.variables.apply()
     certificate = supply_certificates(container, settings)
     pod.supply_missing_objects(container)
@@ -89,13 +97,19 @@ def _adapt(draft: Draft, source: ShipperInput) -> Deployment:
         workload=ShipperWorkload("DaemonSet", container.namespace, name, container.spec["name"], {OWNER_LABEL: draft.name}),
         images=tuple(dict.fromkeys(spec["image"] for spec in [container.spec, *containers(container.pod)])),
         brokers=tuple(dict.fromkeys(settings.brokers)),
-        topics=tuple(map(_topic_pattern, topics)),
+        topics=tuple(map(topic_pattern, topics)),
         digest=_digest(draft, source),
         certificate=certificate,
         state_paths=pod.state_on_node(container, settings),
         metrics_port=settings.metrics_port,
         flush_s=settings.flush_s,
         filters=sentences(settings.filters),
+        samples=settings.samples,
+        rate_limit=min(settings.rate_limits, default=None),
+        retry_pause_s=settings.retry_pause_s,
+        outputs=separate_outputs(settings.outputs, share_lines=settings.outputs_share_lines),
+        tested=sentences([f"{path.pattern} ({path.pattern.where})" for path in reading]),
+        untested=sentences([*untested_sentences(container, settings, reading, writers), *settings.untested]),
         substitutions=sentences(draft.substitutions),
         left_out=sentences(draft.left_out),
         secrets=frozenset(draft.secrets),
@@ -138,12 +152,6 @@ def _is_loopback(host: str) -> bool:
     except ValueError:
         return False
     return address.is_loopback or address.is_unspecified
-
-
-def _topic_pattern(topic: str) -> str:
-    """Return the regular expression for a topic with wildcards. It never matches Kafka's own topics, which start with `__`."""
-    pattern = ".*".join(map(re.escape, re.split(r"\*+", topic)))
-    return f"(?!__){pattern}" if topic.startswith("*") else pattern
 
 
 def _other_output_warning(output: Text) -> str:

@@ -2,6 +2,7 @@
 
 from lab.adapters.kube import Kube
 from lab.core.errors import Aborted
+from lab.shippers import writer_pods
 from lab.shippers.arrivals import LineArrivals
 from lab.shippers.containers import SHIPPER_POD_SELECTOR, indented, log_tail, read_log, shipper_containers
 from lab.shippers.deployment import Deployment
@@ -36,7 +37,8 @@ def nothing_delivered_error(kube: Kube, deployment: Deployment, arrivals: LineAr
         f"get log lines from the shipper {deployment.name}",
         f"none arrived in {', '.join(deployment.topics)} within {waited_s:.0f} s{filters}; "
         f"its log ends with:\n{log_tail(kube, deployment)}",
-        "check that it reads and keeps the logs of the pods app-* in the namespace lab, and that its client supports Kafka 4 "
+        f"check that it reads and keeps the logs of the pods app-*, which a shipper test adapts with {writer_pods.OPTIONS}, "
+        "and that its client supports Kafka 4 "
         "(Filebeat before 9 needs `version: 2.1.0`; SCRAM needs librdkafka 2.6.1 or later)",
     )
 
@@ -45,5 +47,5 @@ def _unreadable_error(shipper: str, sample: str) -> Aborted:
     return Aborted(
         f"count the lines of the shipper {shipper}",
         f"its records do not have the text line:POD:NUMBER: of the app's lines; one starts with\n{indented(sample)}",
-        "let it read the pods app-* in the namespace lab and keep the field `message`, without encoding, encrypting or compressing it",
+        "let it read the pods app-* and keep the field `message`, without encoding, encrypting or compressing it",
     )

@@ -7,8 +7,8 @@ _KINDS = {"chart": "a Helm chart", "manifests": "manifests", "config": "a config
 _LABEL_WIDTH = 13
 
 
-def plan_lines(deployment: Deployment) -> list[str]:
-    """Return what the lab found in the input, what it supplies and what it leaves out. The lines have no secret."""
+def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
+    """Return what the lab found in the input, supplies and leaves out, and with `coverage` what is tested. The lines have no secret."""
     workload = deployment.workload
     program = FORMATS[deployment.program].title if deployment.program in FORMATS else deployment.program
     rows = {
@@ -21,6 +21,8 @@ def plan_lines(deployment: Deployment) -> list[str]:
         "Node state": deployment.state_paths or ["none, so offsets and buffers end with the pod"],
         "Flush": [f"after at most {deployment.flush_s:g} s"] if deployment.flush_s else [],
         "Filters": deployment.filters,
+        "Tested": deployment.tested if coverage else (),
+        "Not tested": deployment.untested if coverage else (),
         "Substituted": deployment.substitutions,
         "Left out": deployment.left_out,
         "Warnings": deployment.warnings,

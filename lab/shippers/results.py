@@ -40,6 +40,7 @@ class PlannedShipper(_Stored):
     substitutions: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    untested: tuple[str, ...] = ()
     classic_syntax: bool = False
     applied_fixes: tuple[str, ...] = ()
     other_chart: bool = False
@@ -55,11 +56,17 @@ class PlannedScenario(_Stored):
 
 
 class Plan(_Stored):
-    """Describes a shipper test. `accepted` names the scenarios whose losses the user accepts."""
+    """Describes a shipper test.
+
+    `accepted` names the scenarios whose losses the user accepts, and `duplicates_max` limits the duplicates in each scenario. `writers`
+    describes the pods that write the lines.
+    """
 
     shippers: tuple[PlannedShipper, ...]
     scenarios: tuple[PlannedScenario, ...]
     accepted: tuple[str, ...] = ()
+    duplicates_max: NonNegativeInt | None = None
+    writers: str = ""
     command: str = ""
     started_utc: str = ""
     git: dict[str, Any] = Field(default_factory=dict)
@@ -108,13 +115,16 @@ class Count(_Stored):
         written: lines that the scenario's pods wrote.
         whole: lines that arrived complete.
         cut: lines of which only a part arrived.
-        filtered: lines that the config drops on purpose, estimated from the control.
+        filtered: lines that the config drops on purpose, estimated from a sampler's share in the control or from a limit on the rate.
         lost: missing lines that the shipper has passed: it delivered later ones, or their pod is gone.
         never_arrived: missing lines after the last one that arrived.
         excused: lines that are too large for Kafka, and are missing or cut. No shipper can deliver them whole.
         duplicates: additional copies, which are not part of the sum.
         stuck: the shipper has stopped sending, although the pod still writes.
         still_arriving: lines were still coming when the wait ended, so the missing ones may only be late.
+        joined: lines that arrived appended to another line. They also count as whole or cut.
+        longest_gap: the most lines in a row that are missing or filtered, of the pod that stays.
+        lines_before_gap: the lines that this pod wrote before that gap.
     """
 
     written: NonNegativeInt = 0
@@ -127,6 +137,9 @@ class Count(_Stored):
     duplicates: NonNegativeInt = 0
     stuck: bool = False
     still_arriving: bool = False
+    joined: NonNegativeInt = 0
+    longest_gap: NonNegativeInt = 0
+    lines_before_gap: NonNegativeInt = 0
 
     @property
     def missing(self) -> int:
@@ -145,11 +158,13 @@ class ShipperOutcome(_Stored):
     """Holds the result of one shipper in one scenario.
 
     Args:
-        count: where the lines went.
+        count: where the lines went. With several outputs, this is the count of the worst.
         proof: whether the scenario happened to this shipper. If not, the count says nothing about the scenario.
         restarts: restarts of its container that the scenario did not cause.
         oom_killed: the container was killed for exceeding its memory limit.
         log_tail: the end of its log, without secrets, if lines are missing.
+        outputs: the count of each output by its topics, if the config has several.
+        silent_outputs: the outputs that got no line and are not counted, because the config may mean them for other pods.
     """
 
     count: Count
@@ -157,6 +172,8 @@ class ShipperOutcome(_Stored):
     restarts: NonNegativeInt = 0
     oom_killed: bool = False
     log_tail: str = ""
+    outputs: dict[str, Count] = Field(default_factory=dict)
+    silent_outputs: tuple[str, ...] = ()
 
 
 class ScenarioResult(_Stored):

@@ -1,34 +1,44 @@
-"""Counts the lines of one scenario and one shipper, and decides how long to wait for late ones."""
+"""Counts the lines of one scenario and one output of a shipper, and decides how long to wait for late ones."""
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from lab.shippers.arrivals import LineArrivals
-from lab.shippers.filtering import Baseline
+from lab.shippers.deployment import RateLimit
+from lab.shippers.filtering import Baseline, rate_limited, sampler_baseline
 from lab.shippers.results import Count
+from lab.shippers.scenarios.scenario import HEARTBEATS_PER_S
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 QUIET_S = 10.0
 """Lines are still coming if one has arrived within this time, plus the shipper's flush interval."""
 STUCK_S = 45.0
-"""A shipper that sends nothing for this long, plus its flush interval, is stuck. This is the Collector's longest pause between retries."""
+"""A shipper that sends nothing for this long, plus its flush interval, is stuck, unless its config pauses longer between retries."""
 
 
 @dataclass(slots=True)
 class ScenarioCount:
-    """Follows what arrives from one shipper in one scenario. Call `update` after each poll of the topics.
+    """Follows what arrives from one output of a shipper in one scenario. Call `update` after each poll of the topics.
 
     Args:
-        arrivals: the shipper's lines.
+        arrivals: the output's lines.
         pods: the scenario's pods. Only the first one is not deleted, and its heartbeats show whether the shipper still sends.
         oversized: the numbers of the first pod's lines that Kafka cannot take.
         flush_s: the longest time for which the shipper's config holds a line back.
+        samples: whether the config may have a sampler. A filter by a condition excuses nothing, because all lines have the same text.
+        rate_limit: the config's limit on the rate of lines.
     """
 
     arrivals: LineArrivals
     pods: Sequence[str]
     oversized: Collection[int] = ()
     flush_s: float = 0.0
+    samples: bool = False
+    rate_limit: RateLimit | None = None
+    _retry_pause_s: float = 0.0
+    _writing_s: float = 0.0
+    _updated_s: float | None = None
     _written: dict[str, int] = field(default_factory=dict)
     _last_heartbeat: int = 0
     _heartbeats: int = 0
@@ -57,8 +67,12 @@ class ScenarioCount:
 
     def update(self, tallies: Mapping[str, int], now_s: float) -> None:
         """Note what has been written and what has arrived by now."""
+        written_before = self.written
         if (written := {pod: tallies.get(pod, 0) for pod in self.pods}) != self._written:
             self._written, self._last_heartbeat = written, tallies.get(self._heartbeat, 0)
+        if self.written > written_before and self._updated_s is not None:
+            self._writing_s += now_s - self._updated_s
+        self._updated_s = now_s
         lines, heartbeats = self.arrived, self.arrivals.distinct[self._heartbeat]
         if lines > self._lines:
             self._line_arrived_s = now_s
@@ -66,17 +80,18 @@ class ScenarioCount:
             self._anything_arrived_s = now_s
         self._lines, self._heartbeats = lines, heartbeats
 
-    def begin_wait(self, tallies: Mapping[str, int], now_s: float) -> None:
+    def begin_wait(self, tallies: Mapping[str, int], now_s: float, retry_pause_s: float) -> None:
         """Note that the scenario and its fault are over. Silence counts from now, and only a later heartbeat shows a recovery."""
+        self._retry_pause_s = retry_pause_s
         self._last_heartbeat = tallies.get(self._heartbeat, 0)
         self._anything_arrived_s = now_s
 
     def baseline(self) -> Baseline:
-        """Return what the shipper has left out in this scenario, once it has caught up."""
-        return Baseline(self.written, max(0, self.written - self.arrived)) if self.has_caught_up else Baseline()
+        """Return what the config's sampler has left out in this scenario, once the shipper has caught up."""
+        return sampler_baseline(self.written, self._gaps()) if self.samples and self.has_caught_up else Baseline()
 
     def count(self, baseline: Baseline, now_s: float, wait_s: float) -> Count:
-        """Return the count as it stands. `baseline` is what the config drops on purpose, and `wait_s` the planned wait for late lines."""
+        """Return the count as it stands. `baseline` is the share of a sampler, and `wait_s` the planned wait for late lines."""
         first = self.pods[0]
         whole = cut = absent = excused = 0
         for pod, written in self._written.items():
@@ -89,11 +104,12 @@ class ScenarioCount:
             cut += len(cut_here - too_large)
             absent += written - arrived - absent_too_large
             excused += absent_too_large + len(cut_here & too_large)
-        stuck = now_s - self._anything_arrived_s >= min(wait_s, STUCK_S + self.flush_s)
-        filtered = baseline.filtered(self.written, absent)
+        stuck = now_s - self._anything_arrived_s >= min(wait_s, max(STUCK_S, self._retry_pause_s) + self.flush_s)
+        filtered = self._filtered(baseline) if absent else 0
         never_arrived = min(absent - filtered, round(self._unpassed_lines() * (1 - filtered / max(1, self.written))))
         missing = absent - filtered + cut
         is_coming = now_s - self._line_arrived_s < QUIET_S + self.flush_s
+        longest_gap = max(self._gaps_of(first) if absent else (), key=len, default=range(1, 1))
         return Count(
             written=self.written,
             whole=whole,
@@ -105,7 +121,28 @@ class ScenarioCount:
             duplicates=sum(self.arrivals.repeated[pod] for pod in self.pods),
             stuck=stuck,
             still_arriving=not stuck and (not self.has_caught_up or (missing > 0 and is_coming)),
+            joined=sum(len(self.arrivals.joined[pod]) for pod in self.pods),
+            longest_gap=len(longest_gap),
+            lines_before_gap=longest_gap.start - 1,
         )
+
+    def _filtered(self, baseline: Baseline) -> int:
+        if not baseline.missing and self.rate_limit is None:
+            return 0
+        gaps = self._gaps()
+        limited = rate_limited(self.rate_limit, self.written, self._writing_s, HEARTBEATS_PER_S, gaps) if self.rate_limit else 0
+        return max(limited, baseline.sampled_out(self.written, gaps))
+
+    def _gaps(self) -> list[int]:
+        return [len(gap) for pod in self._written for gap in self._gaps_of(pod)]
+
+    def _gaps_of(self, pod: str) -> list[range]:
+        """Return the numbers in each run of a pod's lines that have not arrived, without the lines that Kafka cannot take."""
+        written = self._written.get(pod, 0)
+        seen = self.arrivals.seen.get(pod, bytearray(b"\1"))[: written + 1].ljust(written + 1, b"\0")
+        for number in (number for number in self.oversized if pod == self.pods[0] and number <= written):
+            seen[number] = 1
+        return [range(*gap.span()) for gap in re.finditer(rb"\0+", seen)]
 
     def _unpassed_lines(self) -> int:
         """Return the lines of the remaining pod after the last one that arrived, unless a later heartbeat shows that they were skipped."""

@@ -10,23 +10,27 @@ from importlib import resources
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.kafka_topic import FETCH_TIMEOUT_S, TopicReader
-from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, PODS, Kube, Object
+from lab.adapters.kube import NAME_LABEL, NAMESPACES, Kube, Object
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
+from lab.core.polling import poll
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
 from lab.shippers import containers, host_paths
-from lab.shippers.arrivals import TopicFollower
 from lab.shippers.deployment import OWNER_LABEL, Deployment
 from lab.shippers.metrics import metrics_path, parse_metrics
 from lab.shippers.no_lines import nothing_delivered_error
-from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, Shipper
+from lab.shippers.output_arrivals import follow_outputs
+from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS
 from lab.shippers.tally import parse_tallies
+from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods
 
 PODS_CACHE_S = 1.0
 """Scenarios ask for the shippers' pods twice a second, and each list costs the API server CPU."""
 SCRAPE_TIMEOUT_S = 2.0
 SHELL_TIMEOUT_S = 30.0
 """A short script takes 0.1 s in an idle node, and many seconds on a saturated machine."""
+ACCOUNT_TIMEOUT_S = 60.0
+"""Kubernetes gives a new namespace its service account within a second on an idle machine."""
 _TALLY_FOLDER = "/var/lib/cascade-lab/tally"
 _SCRIPT_FOLDER = "/etc/line-writer"
 _retried = retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True)
@@ -61,15 +65,18 @@ class Testbed:
 
     Attributes:
         deployments: the installed shippers, by name.
-        topics: counts what arrives from each of them.
+        writers: the namespace, labels and annotations of the pods that write lines.
+        topics: reads the topics of all shippers.
+        arrivals: the lines that have arrived from each shipper, by name.
     """
 
     __test__ = False  # pytest collects classes by this name.
 
-    def __init__(self, cluster: Cluster, kube: Kube, reader: TopicReader, deployments: Sequence[Deployment]) -> None:
+    def __init__(self, cluster: Cluster, kube: Kube, reader: TopicReader, deployments: Sequence[Deployment], writers: WriterPods) -> None:
         self.deployments = {deployment.name: deployment for deployment in deployments}
-        patterns = {deployment.name: deployment.topics for deployment in deployments}
-        self.topics = TopicFollower([Shipper(name) for name in patterns], reader, cluster.clock, patterns, sized=True)
+        self.writers = writers
+        self.topics, self.arrivals = follow_outputs(deployments, reader, cluster.clock)
+        self._namespace_path = f"{NAMESPACES}/{writers.namespace}"
         self._cluster = cluster
         self._kube = kube
         self._reader = reader
@@ -82,11 +89,13 @@ class Testbed:
         self._cluster.nodes.delete_counters()
         script = resources.files("lab.shippers.scenarios").joinpath("writer.py").read_text(encoding="utf-8")
         config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata(WRITER_NAME), "data": {"writer.py": script}}
-        self._kube.create(f"{NAMESPACES}/{NAMESPACE}/configmaps", config_map)
+        self._kube.create(f"{self._namespace_path}/configmaps", config_map)
+        if self.writers.namespace != LAB_NAMESPACE:
+            self._await_service_account()
 
     def create_writer(self, node: str, pod: str) -> None:
         """Create a pod that writes what `order` tells it."""
-        self._kube.create(PODS, _writer_pod(node, pod))
+        self._kube.create(f"{self._namespace_path}/pods", _writer_pod(node, pod, self.writers))
 
     @_retried
     def order(self, node: str, pod: str, order: Order) -> None:
@@ -96,7 +105,7 @@ class Testbed:
     @_retried
     def delete_writer(self, pod: str) -> None:
         """Delete a pod, if it exists. The kubelet then removes its logs."""
-        self._kube.delete(f"{PODS}/{pod}")
+        self._kube.delete(f"{self._namespace_path}/pods/{pod}")
 
     @_retried
     def written(self) -> dict[str, int]:
@@ -105,15 +114,15 @@ class Testbed:
 
     def log_files(self, node: str, pod: str) -> list[str]:
         """Return the names of a pod's log files."""
-        return self._shell(node, f"ls {_log_folder(pod)} 2>/dev/null || true").split()
+        return self._shell(node, f"ls {self._log_folder(pod)} 2>/dev/null || true").split()
 
     def count_partial_lines(self, node: str, pod: str) -> int:
         """Return how many entries in a pod's log are pieces of a line that continues in the next entry."""
-        return int(self._shell(node, f"cat {_log_folder(pod)}/*.log | grep -c '^[^ ]* stdout P ' || true"))
+        return int(self._shell(node, f"cat {self._log_folder(pod)}/*.log | grep -c '^[^ ]* stdout P ' || true"))
 
     def remove_logs(self, node: str, pods: Sequence[str]) -> None:
         """Remove the logs of deleted pods at once, so that no later shipper reads them."""
-        self._shell(node, "rm -f " + " ".join(f"{_log_folder(pod)}/*" for pod in pods))
+        self._shell(node, "rm -f " + " ".join(f"{self._log_folder(pod)}/*" for pod in pods))
 
     # These methods concern the shippers.
 
@@ -186,7 +195,8 @@ class Testbed:
 
     def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
         """Return the error for a shipper from which no line has arrived."""
-        return nothing_delivered_error(self._kube, self.deployments[name], self.topics.arrivals[name], waited_s)
+        arrivals = max(self.arrivals[name].by_output.values(), key=lambda lines: len(lines.unreadable))
+        return nothing_delivered_error(self._kube, self.deployments[name], arrivals, waited_s)
 
     # These methods concern Kafka.
 
@@ -203,6 +213,22 @@ class Testbed:
     def create_topics(self, names: Sequence[str]) -> None:
         """Create these topics, unless a shipper has already made Kafka do so."""
         self._reader.create_topics(names, FETCH_TIMEOUT_S)
+
+    def _await_service_account(self) -> None:
+        """Wait until the writers' namespace has its default account. The API server rejects pods before that."""
+
+        def check() -> str | None:
+            try:
+                self._kube.get(f"{self._namespace_path}/serviceaccounts/default")
+            except Unavailable as error:
+                return error.cause
+            return None
+
+        if problem := poll(self._cluster.clock, check, ACCOUNT_TIMEOUT_S, 0.5):
+            raise Aborted(f"prepare the namespace {self.writers.namespace} for the writers", problem, "lab status; then run again")
+
+    def _log_folder(self, pod: str) -> str:
+        return f"/var/log/pods/{self.writers.namespace}_{pod}_*/app"
 
     @_retried
     def _list_pods(self, node: str) -> list[Object]:
@@ -238,15 +264,11 @@ def _shipper_pod(pod: Object, container: str) -> ShipperPod:
     )
 
 
-def _log_folder(pod: str) -> str:
-    return f"/var/log/pods/{NAMESPACE}_{pod}_*/app"
-
-
 def _metadata(name: str) -> Object:
     return {"name": name, "labels": {NAME_LABEL: WRITER_NAME, "app.kubernetes.io/part-of": "cascade-lab"}}
 
 
-def _writer_pod(node: str, pod: str) -> Object:
+def _writer_pod(node: str, pod: str, writers: WriterPods) -> Object:
     """Return a pod whose log has the same path as that of a workload pod."""
     folders = {"orders": ORDERS_FOLDER, "tally": _TALLY_FOLDER}
     container = {
@@ -267,4 +289,6 @@ def _writer_pod(node: str, pod: str) -> Object:
         "containers": [container],
         "volumes": [*volumes, {"name": "script", "configMap": {"name": WRITER_NAME}}],
     }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": _metadata(pod), "spec": spec}
+    metadata = _metadata(pod)
+    metadata |= {"labels": {**writers.labels, **metadata["labels"]}, "annotations": dict(writers.annotations)}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

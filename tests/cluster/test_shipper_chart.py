@@ -1,4 +1,4 @@
-"""Tests `lab shipper test` with a chart that has three broker names, TLS, SCRAM and hostNetwork."""
+"""Tests `lab shipper test` with a chart that has three broker names, two outputs, TLS, SCRAM and hostNetwork, and reads one namespace."""
 
 import json
 import re
@@ -28,11 +28,12 @@ pytestmark = pytest.mark.cluster
 
 CHART = Path(__file__).with_name("shipper-chart")
 IMAGE, NAMESPACE, TOPIC = "log-agent:1", "logging", "shop.logs"
+WRITERS = ("--writer-namespace", "shop", "--writer-label", "team=shop", "--writer-annotation", "example.com/logs=on")
 PASSWORD = "planted-4f7c1e9b"
 KAFKA = {"bootstrap.servers": "127.0.0.1:19092", "log_level": 0}
 NODE_STATE = "iptables -S; ip route; cat /etc/hosts; ls -d /var/lib/* /var/lib/cascade-lab/* 2>/dev/null || true"
 TRACES = [f"namespace/{NAMESPACE}", "k8s.io/log-agent", "secret/kafka-listeners", "service/shipper-broker", TOPIC, "user lab-shipper"]
-TRACES += ["-N LAB-EGRESS", "# LAB-EGRESS", "198.19.192.0/21", "/var/lib/log-agent", "/var/lib/cascade-lab/host-paths"]
+TRACES += ["-N LAB-EGRESS", "# LAB-EGRESS", "198.19.192.0/21", "/var/lib/log-agent", "/var/lib/cascade-lab/host-paths", "namespace/shop"]
 
 
 def kubectl(*words):
@@ -54,7 +55,7 @@ def command(up, tmp_path_factory):
     (folder / "Dockerfile").write_text(f"FROM {stock.image}\nCOPY librdkafka.so.1 /opt/lib/\nENV LD_LIBRARY_PATH=/opt/lib\n")
     docker("build", "--tag", IMAGE, str(folder))
     (folder / "values.yaml").write_text(f"kafka:\n  password: {PASSWORD}\n")
-    yield [*LAB, "shipper", "test", CHART, "-f", folder / "values.yaml", "--namespace", NAMESPACE, "--scenario", "control"]
+    yield [*LAB, "shipper", "test", CHART, "-f", folder / "values.yaml", "--namespace", NAMESPACE, "--scenario", "control", *WRITERS]
     docker("rmi", IMAGE)
 
 
@@ -101,6 +102,7 @@ def consume_until_exit(process):
 def test_a_chart_runs_unchanged_inside_the_lab_and_leaves_nothing(command, tmp_path):
     with socket.create_server((GATEWAY, 0)) as server:
         with running(command, tmp_path) as (process, pod):
+            writers = kubectl("get", "pods", "--namespace=shop", "--selector=team=shop", "--output=json")
             blocked = kubectl("exec", "--namespace", NAMESPACE, pod, "--", "bash", "-c", connect_script(server))
             lines = consume_until_exit(process)
         output = (tmp_path / "output.txt").read_text()
@@ -115,8 +117,10 @@ def test_a_chart_runs_unchanged_inside_the_lab_and_leaves_nothing(command, tmp_p
 
     (outcome,) = read_shipper_test(tmp_path / "run").results["control"].shippers.values()
     of_control = [line for line in lines if line[0] == b"app-control"]
-    assert outcome.count.written == outcome.count.whole == len(set(of_control)) > 1000
-    assert outcome.count.duplicates == len(of_control) - len(set(of_control))
+    assert outcome.outputs.keys() == {TOPIC, "archive"}, outcome
+    assert outcome.count.written == outcome.outputs["archive"].whole == outcome.outputs[TOPIC].whole == len(set(of_control)) > 1000
+    assert outcome.outputs[TOPIC].duplicates == len(of_control) - len(set(of_control))
+    assert [pod["metadata"]["annotations"]["example.com/logs"] for pod in json.loads(writers.stdout)["items"]] == ["on"]
 
     assert "kafka-2.events.example:9096 (SASL_SSL, SCRAM-SHA-512)" in output
     stored = [file for folder in (tmp_path, paths.STATE, log_folder()) for file in folder.rglob("*") if file.is_file()]

@@ -1,7 +1,7 @@
 """Runs a shipper test on the lab's kind cluster."""
 
 import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
@@ -22,17 +22,16 @@ from lab.platform import overlays, reset
 from lab.runner.folder import choose_folder
 from lab.runner.shipper_test import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
 from lab.runner.watchdog_client import Watchdog
-from lab.shippers.deployment import Deployment
 from lab.shippers.testbed import Testbed
 
 
 class _KindLab:
     """Implements `lab.runner.shipper_test.ShipperLab`. `resources` closes what it opens."""
 
-    def __init__(self, console: LabConsole, shippers: Sequence[Deployment], resources: contextlib.ExitStack, *, live_page: bool) -> None:
+    def __init__(self, console: LabConsole, test: PlannedTest, resources: contextlib.ExitStack, *, live_page: bool) -> None:
         self.cluster = open_all()[0]
         self._console = console
-        self._shippers = shippers
+        self._shippers, self._writers = test.deployments, test.request.writers
         self._resources = resources
         self._live_page = live_page
 
@@ -48,7 +47,7 @@ class _KindLab:
         cluster.mark_dirty()
         kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
         reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
-        return Testbed(cluster, kube, reader, self._shippers)
+        return Testbed(cluster, kube, reader, self._shippers, self._writers)
 
     def opened(self, folder: Path) -> None:
         if self._live_page:
@@ -64,13 +63,12 @@ class _KindLab:
         deployments.uninstall(self._console, self.cluster)
 
 
-def run(test: PlannedTest, out: Path | None, command: str, console: LabConsole, *, live_page: bool = False) -> tuple[Path, int]:
+def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> tuple[Path, int]:
     """Start the lab if needed, run the test, write its files and print its scorecard. Return its folder and its exit code.
 
     Args:
         test: the checked inputs.
         out: the folder of the run, or None for `runs/UTC-shipper-test`.
-        command: the command that repeats the test, for the history.
         console: shows the test.
         live_page: whether the caller is inside `serve_live_page`.
 
@@ -81,10 +79,10 @@ def run(test: PlannedTest, out: Path | None, command: str, console: LabConsole, 
     choose_folder(FOLDER_NAME, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
     local_lab.ensure_up(console, _kafka_only())
     with contextlib.ExitStack() as resources:
-        lab = _KindLab(console, test.deployments, resources, live_page=live_page)
+        lab = _KindLab(console, test, resources, live_page=live_page)
         engine = lab.cluster.docker.info()
         host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
-        request = ShipperTestRequest(test.stored_plan(command).model_copy(update={"host": host}), test.rounds, test.wait_s, out)
+        request = ShipperTestRequest(test.stored_plan().model_copy(update={"host": host}), test.rounds, test.request.wait_s, out)
         outcome = execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
     if outcome.error is None:
         return outcome.folder, finish_shipper_test(outcome.folder, console)

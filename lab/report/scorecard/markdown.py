@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and
-from lab.report.scorecard.wording import OUTCOME_TITLES, explain, short_result, summarize
+from lab.report.scorecard.wording import OUTCOME_TITLES, describe_loss, explain, short_result, summarize
 from lab.shippers.results import Plan
 
 _MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
@@ -21,6 +21,9 @@ def render_markdown(plan: Plan, card: Scorecard) -> str:
         lines.append(_table_row(escape(scenario.name), *(_cell(shipper.scenarios[place]) for shipper in card.shippers)))
     if any(verdict.metrics for shipper in card.shippers for verdict in shipper.scenarios):
         lines.append(_table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
+    for planned in plan.shippers:
+        if planned.untested:
+            lines += ["", f"Not tested in {escape(planned.name)}: {escape(' '.join(planned.untested))}"]
     for shipper in card.shippers:
         if details := list(_detail_lines(shipper)):
             title = _escape_html(shipper.name)
@@ -46,7 +49,8 @@ def _table_row(*cells: str) -> str:
 
 def _cell(verdict: ScenarioVerdict) -> str:
     text = escape(short_result(verdict))
-    return f"**{text}**" if verdict.outcome == "failed" else text
+    loss = escape(describe_loss(verdict))
+    return (f"**{text}**" if verdict.outcome == "failed" else text) + (f": {loss}" if loss else "")
 
 
 def _admitted_cell(shipper: ShipperVerdict) -> str:

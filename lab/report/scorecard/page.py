@@ -48,7 +48,7 @@ def _render(test: ShipperTest, card: Scorecard, live: dict[str, Any] | None) -> 
         "rows": _scorecard_rows(test, card, is_live=live is not None),
         "ruler": {"clock": TIME_AXIS_LABEL, "shades": [], "ticks": time.ticks(), "phases": _round_spans(test, time)},
         "charts": [(panel, _legend_rows(panel), chart["marks"]) for panel, chart in zip(panels, chart_data["panels"], strict=True)],
-        "note_headings": DEPLOYMENT_NOTE_HEADINGS,
+        "note_headings": {"untested": "Not tested", **DEPLOYMENT_NOTE_HEADINGS},
     }
     parts = render_template("scorecard_live_parts.html.j2", None, **context) if live else ""
     return render_template("scorecard.html.j2", chart_data, **context), parts
@@ -112,5 +112,4 @@ def _cell(shipper: str, verdict: ScenarioVerdict, samples: Sequence[LinesSample]
     if is_live and verdict.count is None:
         progress = f"{samples[-1].arrived.get(shipper, 0):,} of {samples[-1].written:,} arrived" if samples else "not started"
         return {"shipper": shipper, "state": "running" if samples else "waiting", "text": progress, "detail": ""}
-    detail = f"in its metrics: {verdict.metrics.admitted}" if verdict.metrics else ""
-    return {"shipper": shipper, "state": verdict.outcome, "text": wording.short_result(verdict), "detail": detail}
+    return {"shipper": shipper, "state": verdict.outcome, "text": wording.short_result(verdict), "detail": wording.cell_detail(verdict)}

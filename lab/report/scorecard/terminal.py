@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from lab.checkers.scorecard import Scorecard, ShipperVerdict
 from lab.core.formatting import join_with_and
-from lab.report.scorecard.wording import OUTCOME_TITLES, explain, short_result, summarize
+from lab.report.scorecard.wording import OUTCOME_TITLES, cell_detail, explain, short_result, summarize
 
 StyledLine = list[tuple[str, str]]
 STYLES = {"failed": "bold red", "unknown": "yellow", "accepted": "yellow", "passed": "green"}
@@ -17,11 +17,11 @@ def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
         yield from _detail_lines(shipper)
     for shipper in card.shippers:
         yield []
-        yield [(f"Scorecard of {shipper.name}", "bold")]
+        yield [(f"Scorecard of {shipper.name}", "bold"), (f" ({shipper.kind})", "dim")]
         width = max((len(verdict.scenario) for verdict in shipper.scenarios), default=0)
         results = [short_result(verdict) for verdict in shipper.scenarios]
         for verdict, result in zip(shipper.scenarios, results, strict=True):
-            known = f"{'':<{max(map(len, results)) - len(result)}}  in its metrics: {verdict.metrics.admitted}" if verdict.metrics else ""
+            known = f"{'':<{max(map(len, results)) - len(result)}}  {cell_detail(verdict)}" if verdict.metrics else ""
             style = STYLES[verdict.outcome]
             yield [(f"  {MARKS[verdict.outcome]:<5}", style), (f"{verdict.scenario:<{width}}  ", ""), (result, style), (known, "dim")]
     yield []

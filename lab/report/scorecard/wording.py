@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
+from lab.shippers.results import Count
 
 OUTCOME_TITLES = {"failed": "Failed", "unknown": "No verdict", "accepted": "Passed with accepted losses", "passed": "Passed"}
 
@@ -21,28 +22,46 @@ def _describe_shipper(shipper: ShipperVerdict) -> str:
     total = pluralize(len(shipper.scenarios), "scenario")
     losses = [verdict for verdict in shipper.scenarios if verdict.is_loss and verdict.count]
     unknown = sum(verdict.outcome == "unknown" for verdict in shipper.scenarios)
+    repeating = [verdict.scenario for verdict in shipper.scenarios if verdict.excess_duplicates]
+    silent = list(dict.fromkeys(title for verdict in shipper.scenarios for title in verdict.silent_outputs))
+    others = [f"sent too many duplicates in {join_with_and(repeating)}"] if repeating else []
+    others += [f"wrote nothing to {join_with_and(silent)}"] if silent else []
     if not losses:
-        return f"has no verdict in {unknown} of {total}" if unknown else f"lost no line in {total}"
+        return join_with_and([f"has no verdict in {unknown} of {total}" if unknown else f"lost no line in {total}", *others])
     missing = sum(verdict.count.missing for verdict in losses if verdict.count)
     parts = [f"failed to deliver {pluralize(missing, 'line')} in {len(losses)} of {total}"] if missing else []
     if accepted := sum(verdict.outcome == "accepted" for verdict in losses):
         parts = [f"{part} ({accepted} accepted)" for part in parts]
     if stuck := [verdict.scenario for verdict in losses if verdict.count and verdict.count.stuck]:
         parts.append(f"was stuck in {join_with_and(stuck)}")
-    return join_with_and([*parts, *([f"has no verdict in {unknown}"] if unknown else [])])
+    return join_with_and([*parts, *others, *([f"has no verdict in {unknown}"] if unknown else [])])
 
 
 def short_result(verdict: ScenarioVerdict) -> str:
     """Return the text of a cell of the scorecard, such as `1,840 lost (0.8 %)`."""
     if (count := verdict.count) is None:
         return "not counted"
-    if verdict.outcome == "passed":
-        return f"no loss, {pluralize(count.duplicates, 'duplicate')}" if count.duplicates else "no loss"
+    counts = [count, *verdict.outputs.values()]
+    others = [f"{lines:,} {fate}" for fate in ("filtered", "joined") if (lines := max(getattr(one, fate) for one in counts))]
+    others += [f"nothing in {title}" for title in verdict.silent_outputs]
+    if (duplicates := max(one.duplicates for one in counts)) and (verdict.outcome == "passed" or verdict.excess_duplicates):
+        others.insert(0, pluralize(duplicates, "duplicate") + (" (too many)" if verdict.excess_duplicates else ""))
+    prefix = "" if verdict.outcome in ("failed", "passed") else f"{verdict.outcome}: "
     if not count.missing and not count.stuck:
-        return "unknown: not proven"
+        return "unknown: not proven" if verdict.outcome == "unknown" else prefix + ", ".join(["no loss", *others])
     fate = "cut" if count.cut == count.missing else "lost" if verdict.is_loss and not count.stuck and not count.cut else "missing"
     parts = [*(["stuck"] if count.stuck else []), *([f"{count.missing:,} {fate} ({missing_share(verdict)})"] if count.missing else [])]
-    return ("" if verdict.outcome == "failed" else f"{verdict.outcome}: ") + ", ".join(parts)
+    return prefix + ", ".join([", ".join(parts) + (f" in {verdict.output}" if verdict.output else ""), *others])
+
+
+def describe_loss(verdict: ScenarioVerdict) -> str:
+    """Return what a loss means outside the lab, such as `2 s of logs at each update`, or an empty text."""
+    return ", ".join(filter(None, ["worst case" if verdict.worst_case else "", verdict.extent]))
+
+
+def cell_detail(verdict: ScenarioVerdict) -> str:
+    """Return the text beside a cell of the scorecard."""
+    return "; ".join(filter(None, [f"in its metrics: {verdict.metrics.admitted}" if verdict.metrics else "", describe_loss(verdict)]))
 
 
 def missing_share(verdict: ScenarioVerdict) -> str:
@@ -53,10 +72,8 @@ def missing_share(verdict: ScenarioVerdict) -> str:
     return f"<0.01{NBSP}%" if 0 < share < 0.0001 else number(min(share, 0.99) if share < 1 else share, "share")
 
 
-def describe_count(verdict: ScenarioVerdict) -> str:
-    """Return a sentence that accounts for every line, or an empty text if they were not counted."""
-    if (count := verdict.count) is None:
-        return ""
+def describe_count(count: Count) -> str:
+    """Return a sentence that accounts for every line."""
     fates = {
         "arrived cut": count.cut,
         "lost": count.lost,
@@ -71,8 +88,11 @@ def describe_count(verdict: ScenarioVerdict) -> str:
 
 def explain(verdict: ScenarioVerdict) -> Iterator[str]:
     """Yield the sentences on a scenario: the count, the notes, what was observed if that was not enough, and the shipper's metrics."""
-    if verdict.count:
-        yield describe_count(verdict)
+    yield from (f"Output to {title}: {describe_count(count)}" for title, count in verdict.outputs.items())
+    if verdict.count and not verdict.outputs:
+        yield describe_count(verdict.count)
+    if verdict.extent:
+        yield f"It loses {verdict.extent}."
     yield from verdict.notes
     if verdict.evidence and not verdict.happened:
         yield verdict.evidence

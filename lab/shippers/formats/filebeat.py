@@ -5,11 +5,12 @@ from collections.abc import Iterator, Sequence
 from functools import reduce
 from typing import Any
 
+from lab.shippers import writer_pods
 from lab.shippers.formats.format import Format
 from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
 from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
-from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config, yaml_tree
+from lab.shippers.formats.text import Text, TextFile, listed, merge, section, sections, where, yaml_config, yaml_tree
 
 _HOME = "/usr/share/filebeat"
 _FILE_INPUTS = ("filestream", "log", "container")
@@ -90,12 +91,12 @@ def _discovered_inputs(reader: Reader, provider: dict[str, Any]) -> Iterator[dic
             yield default if "default_config" in hints else default | {"symlinks": "true"}
             return
         if not templates:
-            cause = "it reads only pods with the annotation co.elastic.logs/enabled, which the lab's pods lack"
-            raise mistake(hints["default_config"], cause, "for the test, set hints.default_config.enabled to true")
+            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", where(hints["default_config"]))
+            yield default | {"enabled": "true"}
     if templates and all("condition" in template for template in templates):
         reader.settings.warnings.append(
             f"Each autodiscover template has a condition ({where(templates)}). "
-            "If none matches the lab's pods (namespace lab, container app), no line arrives; remove it for the test."
+            f"If none matches the lab's pods, no line arrives; a shipper test adapts them with {writer_pods.OPTIONS}."
         )
 
 
@@ -123,7 +124,9 @@ def _processors(reader: Reader, processors: Any) -> None:
         if name not in ("if", "then", "else"):
             reader.settings.components.add(f"processors.{name}")
         if name in _DROPPING_PROCESSORS:
-            reader.drops_lines(f"processor {name}", name)
+            reader.drops_lines(f"processor {name}", name, settings)
+            lines, _, unit = reader.value(section(settings).get("limit"), "tuning").partition("/")
+            reader.limits_rate(reader.number(lines, 0.0), reader.seconds(f"1{unit.strip()}", 0.0))
         elif name in ("then", "else"):
             _processors(reader, settings)
         elif name == "script":
@@ -137,6 +140,8 @@ def _kafka(reader: Reader, name: str, settings: dict[str, Any]) -> None:
     raw_topics = [*listed(settings.get("topic")), *(rule.get("topic") for rule in sections(settings.get("topics")))]
     topics = [topic_with_wildcards(reader, topic, r"%\{[^}]*\}") for topic in raw_topics or [Text("", where(name))]]
     output = KafkaOutput(name, settings.get("hosts"), topics, user=settings.get("username"), password=settings.get("password"))
+    output.acks = settings.get("required_acks", "1")
+    reader.pauses_between_retries(reader.seconds(section(settings, "backoff").get("max"), 60.0))
     mechanism = section(settings, "sasl").get("mechanism")
     if output.user or reader.value(mechanism, "mechanism").upper().startswith(("OAUTH", "AWS")):
         output.mechanism = mechanism or "PLAIN"

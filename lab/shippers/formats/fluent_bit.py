@@ -1,5 +1,6 @@
 """Reads the configs of Fluent Bit, in the classic format and in YAML."""
 
+import math
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
@@ -37,9 +38,19 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     for parsers in reader.options("-R", "--parser"):
         reader.open(parsers, parsed=False)
     reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
+    outputs = [settings for kind, settings in found if kind == "output" and reader.value(settings.get("name")).lower() == "kafka"]
+    reader.pauses_between_retries(max((_retry_pause_s(reader, service, output) for output in outputs), default=0.0))
     reader.keeps_state(folder=service.get("storage.path"))
     if reader.flag(service.get("http_server")):
         reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
+
+
+def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, Any]) -> float:
+    """Return the longest pause before an output's last retry. It doubles with each retry, up to a cap (src/flb_scheduler.c)."""
+    base_s, cap_s = reader.seconds(service.get("scheduler.base"), 5.0), reader.seconds(service.get("scheduler.cap"), 2000.0)
+    if reader.value(output.get("retry_limit"), "tuning").lower() in ("no_limits", "false", "off"):
+        return cap_s
+    return min(cap_s, base_s * math.pow(2, min(reader.number(output.get("retry_limit"), 1.0), 32)))
 
 
 def _include(reader: Reader, name: Any, folder: str) -> Iterator[Section]:
@@ -107,7 +118,10 @@ def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
     for variable in re.findall(r"os\.getenv\(\s*[\"'](\w+)[\"']\s*\)(?!\s*or\b)", code):
         reader.variables.get(Text(variable, name.where), "", None)
     if name.lower() in _DROPPING_FILTERS or _LUA_DROP.search(code):
-        reader.drops_lines(f"filter {name}", name)
+        reader.drops_lines(f"filter {name}", name, [settings, code], samples=name.lower() not in ("grep", "throttle", "throttle_size"))
+    if name.lower() == "throttle":
+        intervals = reader.number(settings.get("window"), 5.0)
+        reader.limits_rate(reader.number(settings.get("rate"), 1.0) * intervals, reader.seconds(settings.get("interval"), 1.0) * intervals)
 
 
 def _output(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
@@ -121,6 +135,8 @@ def _output(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
     if "topic_key" in settings and reader.flag(settings.get("dynamic_topic")):
         topics.append(Text("*"))
     output = KafkaOutput(name, settings.get("brokers"), topics)
+    if "processors" not in settings:  # These may drop lines that other outputs get.
+        output.route = str(reader.value(settings.get("match")))
     options = {key.removeprefix("rdkafka."): value for key, value in settings.items() if key.startswith("rdkafka.")}
     apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
     add_output(reader, output)

@@ -1,6 +1,7 @@
 """Reads the configs of Fluentd."""
 
 import json
+import math
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
@@ -52,14 +53,16 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     root = _Directive(Text(""))
     for file in reader.open(paths[-1]):
         _parse(reader, file, root)
+    copies = [directive for directive in root.descendants() if directive.settings.get("@type") == "copy"]
+    copied_by = {id(store): copy.name.where for copy in copies for store in copy.children}
     for directive in sorted(root.descendants(), key=lambda directive: directive.name == "source"):
         kind = reader.value(directive.settings.get("@type") or directive.settings.get("type"))
         if directive.name in ("match", "store"):
-            _output(reader, kind, directive)
+            _output(reader, kind, directive, copied_by.get(id(directive), ""))
         elif directive.name == "source":
             _source(reader, kind, directive.settings)
         elif directive.name == "filter" and kind in _DROPPING_FILTERS:
-            reader.drops_lines(f"filter {kind}", kind)
+            _filter(reader, kind, directive)
         elif directive.name in ("buffer", "storage") and (path := directive.settings.get("path")):
             _buffer_path(reader, path)
     reader.keeps_state(folder=root.child("system").settings.get("root_dir"))
@@ -118,6 +121,14 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
         reader.settings.other_inputs.append(kind)
 
 
+def _filter(reader: Reader, kind: Text, directive: _Directive) -> None:
+    settings = directive.settings
+    reader.drops_lines(f"filter {kind}", kind, [rule.settings for rule in directive.descendants()], samples=kind.startswith("sampling"))
+    if kind == "throttle":
+        lines = reader.number(settings.get("group_bucket_limit"), 6000.0)
+        reader.limits_rate(lines, reader.seconds(settings.get("group_bucket_period_s"), 60.0))
+
+
 def _buffer_path(reader: Reader, raw: Text) -> None:
     """Record a buffer's folder. A path with a star is the pattern of its files, and a plugin's storage may be one JSON file."""
     path = _with_wildcards(reader, raw)
@@ -133,8 +144,9 @@ def _with_wildcards(reader: Reader, raw: Any) -> Text:
     return Text(re.sub(r"#\{[^}]*\}", "*", path), where(raw))
 
 
-def _output(reader: Reader, kind: Text, directive: _Directive) -> None:
+def _output(reader: Reader, kind: Text, directive: _Directive, route: str) -> None:
     settings, buffer = directive.settings, directive.child("buffer")
+    reader.settings.outputs_share_lines |= kind == "roundrobin"
     if kind not in _KAFKA_OUTPUTS:
         if kind and kind not in _LOCAL_OUTPUTS:
             reader.settings.other_outputs.append(other_output(kind, directive.child("server").settings | settings))
@@ -144,14 +156,29 @@ def _output(reader: Reader, kind: Text, directive: _Directive) -> None:
     if not any(topics) or ("topic" not in settings and ("topic_key" in settings or "topic" in buffer.argument)):
         topics = [*filter(None, topics), Text("*")]
     output = KafkaOutput(kind, settings.get("brokers") or Text("localhost:9092", kind.where), topics)
+    output.route, output.acks = route, settings.get("required_acks")
     _security(reader, output, settings)
     if "rdkafka_options" in settings:
         apply_librdkafka_options(reader, output, _hash(settings["rdkafka_options"]))
     add_output(reader, output)
     if path := settings.get("buffer_path"):
         _buffer_path(reader, path)
-    if buffer.settings.get("flush_mode") != "immediate":
-        reader.holds_lines(reader.seconds(buffer.settings.get("flush_interval") or settings.get("flush_interval"), 60.0))
+    options = settings | buffer.settings  # Older configs have the buffer's options in the output itself.
+    reader.holds_lines(_flush_s(reader, options, by_time="time" in re.split(r"[\s,]+", buffer.argument)))
+    if options.get("retry_type") == "periodic":
+        reader.pauses_between_retries(reader.seconds(options.get("retry_wait"), 1.0))
+    else:
+        reader.pauses_between_retries(reader.seconds(options.get("retry_max_interval") or options.get("max_retry_wait"), math.inf))
+
+
+def _flush_s(reader: Reader, options: dict[str, Any], *, by_time: bool) -> float:
+    """Return how long a buffer holds a line. Chunks by time wait for the end of their period, unless an interval is asked for."""
+    mode = reader.value(options.get("flush_mode"), "tuning", "default")
+    if mode == "immediate":
+        return 0.0
+    if by_time and (mode == "lazy" or (mode == "default" and "flush_interval" not in options)):
+        return reader.seconds(options.get("timekey"), 0.0) + reader.seconds(options.get("timekey_wait"), 600.0)
+    return reader.seconds(options.get("flush_interval"), 60.0)
 
 
 def _security(reader: Reader, output: KafkaOutput, settings: dict[str, Any]) -> None:

@@ -6,10 +6,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import BrokerAddress, Login, SecurityProtocol
+from lab.shippers.deployment import BrokerAddress, Login, Output, SecurityProtocol
 from lab.shippers.formats.reader import Reader, Role
 from lab.shippers.formats.settings import TlsFile, TlsRole
 from lab.shippers.formats.text import Text, mistake, where
+from lab.shippers.topics import shared_topic_sentences
 
 DEFAULT_PORT = 9092
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -28,7 +29,10 @@ _LIBRDKAFKA_TLS: Mapping[str, TlsRole] = {"ssl.ca": "ca", "ssl.certificate": "ce
 
 @dataclass(slots=True, repr=False)
 class KafkaOutput:
-    """Holds the settings of one Kafka output as the config writes them. `mechanism` is None without SASL."""
+    """Holds the settings of one Kafka output as the config writes them. `mechanism` is None without SASL.
+
+    `route` is as in `Output`. `acks` is the setting `acks_key`, and None if the client waits for all replicas by default.
+    """
 
     place: Any
     brokers: Any
@@ -39,6 +43,9 @@ class KafkaOutput:
     mechanism: Any = None
     user: Any = None
     password: Any = None
+    route: str = ""
+    acks: Any = None
+    acks_key: str = "required_acks"
 
 
 def no_stand_in(place: Any, what: str) -> Refused:
@@ -66,6 +73,11 @@ def apply_librdkafka_options(reader: Reader, output: KafkaOutput, options: Mappi
         output.tls_files[role] = options.get(f"{prefix}.location", output.tls_files.get(role))
         output.tls_texts[role] = options.get(f"{prefix}.pem")
     reader.holds_lines(reader.seconds(options.get("linger.ms") or options.get("queue.buffering.max.ms"), 0.0, 0.001))
+    for key in ("reconnect.backoff.max.ms", "retry.backoff.max.ms"):
+        reader.pauses_between_retries(reader.seconds(options.get(key), 0.0, 0.001))
+    for key in options:
+        if key.removeprefix("topic.") in ("acks", "request.required.acks"):
+            output.acks, output.acks_key = options[key], str(key)
 
 
 def add_output(reader: Reader, output: KafkaOutput) -> None:
@@ -89,6 +101,11 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
             cause = "a topic's name is empty, or has characters other than letters, digits, dots, hyphens and underscores"
             raise mistake(topic if where(topic) else output.place, cause, "correct the topic")
     settings.topics += map(str, output.topics)
+    if output.topics:
+        added = Output(tuple(map(str, output.topics)), output.route)
+        settings.untested += shared_topic_sentences(added, settings.outputs)
+        settings.outputs.append(added)
+        _warn_of_few_acks(reader, output)
     settings.tls_files += files
     settings.public_ca |= output.tls and "ca" not in roles
 
@@ -104,6 +121,15 @@ def warn_of_old_protocol(reader: Reader, version: Text, setting: str) -> None:
         reader.settings.warnings.append(
             f"The Kafka output ({version.where}) speaks protocol {version}, and the lab's Kafka needs 2.1.0 or later. "
             f"If no line arrives, set `{setting}: 2.1.0` for the test."
+        )
+
+
+def _warn_of_few_acks(reader: Reader, output: KafkaOutput) -> None:
+    acks = reader.value(output.acks, "tuning")
+    if waits_for := {"0": "no broker", "1": "only the partition's leader"}.get(acks):
+        reader.settings.untested.append(
+            f"The Kafka output ({acks.where or where(output.place)}) has acks={acks}: it waits for {waits_for}, so a broker's failure "
+            f"can lose lines that it counts as sent. The lab has one broker and does not test that. Set `{output.acks_key}` to -1."
         )
 
 

@@ -13,6 +13,7 @@ from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, se
 
 _LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")
 _DROPPING_PROCESSORS = ("filter", "probabilistic_sampler", "logdedup", "log_dedup")
+_SHARING_CONNECTORS = ("failover", "roundrobin", "round_robin")
 _WHOLE_FILE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
 _Component = tuple[Text, Text, dict[str, Any]]
 """This is a component's type, its full name and its settings."""
@@ -27,6 +28,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
         _receiver(reader, *component)
     for component in _components(tree, "processors", logs):
         _processor(reader, *component)
+    reader.settings.outputs_share_lines = any(name.partition("/")[0] in _SHARING_CONNECTORS for name in section(tree, "connectors"))
     _service(reader, tree)
     for group in ("receivers", "processors", "exporters", "connectors", "extensions"):  # An unknown type fails even if it is unused.
         reader.settings.components |= {f"{group}.{name.partition('/')[0]}" for name in section(tree, group)}
@@ -40,12 +42,13 @@ def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, An
             raise mistake(name, f"no logs pipeline uses the exporter {name}", "add it to service.pipelines.logs.exporters")
     for kind, name, settings in exporters:
         if kind == "kafka":
-            _kafka(reader, name, settings, logs=True)
+            users = [str(place) for place, pipeline in enumerate(logs) if name in listed(pipeline.get("exporters"))]
+            _kafka(reader, name, settings, route=",".join(users))
         elif kind not in _LOCAL_EXPORTERS:
             reader.settings.other_outputs.append(other_output(name, settings))
     for kind, name, settings in _components(tree, "exporters", sections(list(pipelines.values()))):
         if kind == "kafka" and (kind, name, settings) not in exporters:
-            _kafka(reader, name, settings, logs=False)
+            _kafka(reader, name, settings, route="")
 
 
 def _with_includes(reader: Reader, tree: Any) -> Any:
@@ -78,12 +81,12 @@ def _receiver(reader: Reader, kind: Text, name: Text, settings: dict[str, Any]) 
         reader.settings.other_inputs.append(name)
     for operator in sections(settings.get("operators")):
         if operator.get("type") == "filter":
-            reader.drops_lines("operator filter", operator)
+            reader.drops_lines("operator filter", operator, operator, samples="drop_ratio" in operator)
 
 
 def _processor(reader: Reader, kind: Text, name: Text, settings: dict[str, Any]) -> None:
     if kind in _DROPPING_PROCESSORS:
-        reader.drops_lines(f"processor {name}", name)
+        reader.drops_lines(f"processor {name}", name, settings, samples=kind == "probabilistic_sampler")
     elif kind == "batch":
         reader.holds_lines(reader.seconds(settings.get("timeout"), 0.2))
     if variable := section(settings, "filter").get("node_from_env_var"):
@@ -101,14 +104,21 @@ def _service(reader: Reader, tree: dict[str, Any]) -> None:
         reader.settings.metrics_port = reader.port(next(filter(None, [*ports, metrics.get("address")]), None))
 
 
-def _kafka(reader: Reader, name: Text, settings: dict[str, Any], *, logs: bool) -> None:
+def _kafka(reader: Reader, name: Text, settings: dict[str, Any], *, route: str) -> None:
+    """Read an exporter. `route` names the logs pipelines that use it, and is empty if it exports only other signals."""
     auth, signal = section(settings, "auth"), section(settings, "logs")
     if "kerberos" in auth:
         raise no_stand_in(auth, "Kerberos")
     topics = [reader.value(signal.get("topic") or settings.get("topic"), "topic", "otlp_logs")]
     if settings.get("topic_from_attribute") or signal.get("topic_from_metadata_key"):
         topics.append(Text("*"))
-    output = KafkaOutput(name, settings.get("brokers") or Text("localhost:9092", name.where), topics if logs else ())
+    output = KafkaOutput(name, settings.get("brokers") or Text("localhost:9092", name.where), topics if route else ())
+    output.route, output.acks_key = route, "producer.required_acks"
+    output.acks = section(settings, "producer").get("required_acks", "1")
+    retry = section(settings, "retry_on_failure")
+    if route and reader.flag(retry.get("enabled"), default=True):
+        jitter = reader.number(retry.get("randomization_factor"), 0.5)
+        reader.pauses_between_retries(reader.seconds(retry.get("max_interval"), 30.0) * (1 + jitter))
     if login := section(auth, "sasl") or section(auth, "plain_text"):
         output.mechanism, output.user, output.password = login.get("mechanism") or "PLAIN", login.get("username"), login.get("password")
     tls = settings.get("tls", auth.get("tls"))

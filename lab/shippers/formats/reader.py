@@ -8,7 +8,8 @@ from fnmatch import fnmatchcase
 from typing import Any, Literal, Protocol
 
 from lab.core.durations import parse_duration_s
-from lab.shippers.formats.settings import Settings
+from lab.shippers.deployment import RateLimit
+from lab.shippers.formats.settings import LogPath, Settings
 from lab.shippers.formats.text import Text, TextFile, listed, mistake, where
 
 Role = Literal[
@@ -18,6 +19,7 @@ Role = Literal[
 FILES_MAX = 200
 """A config with more included files than this most likely includes itself."""
 _TLS_PATH = re.compile(r"(?<![\w/}*.:-])/[\w./-]{1,200}\.(?:pem|crt|cer|key)\b(?![./])")
+_NUMBER = re.compile(r"[0-9]{1,12}(\.[0-9]+)?")
 _TRUE_WORDS = ("true", "on", "yes", "1")
 
 
@@ -99,10 +101,17 @@ class Reader:
     def seconds(self, raw: Any, default: float, unit_s: float = 1.0) -> float:
         """Return a duration. A plain number counts in `unit_s`."""
         text = self.value(raw, "tuning").strip()
-        if re.fullmatch(r"[0-9]{1,12}(\.[0-9]+)?", text):
+        if _NUMBER.fullmatch(text):
             return float(text) * unit_s
+        if text.endswith("d") and _NUMBER.fullmatch(text[:-1]):
+            return float(text[:-1]) * 86_400
         parsed = parse_duration_s(text)
         return default if parsed is None else parsed
+
+    def number(self, raw: Any, default: float) -> float:
+        """Return a setting that is a plain number, or the default for anything else."""
+        text = self.value(raw, "tuning").strip()
+        return float(text) if _NUMBER.fullmatch(text) else default
 
     def port(self, raw: Any, default: int | None = None) -> int | None:
         """Return the port of a setting that is a port or an address."""
@@ -116,8 +125,9 @@ class Reader:
 
     def reads_files(self, patterns: Iterable[Any], excluded: Iterable[Any] = (), discovery_s: float = 0.0) -> None:
         """Record a file input."""
-        self.settings.log_patterns += [self.path(pattern, role="logs") for pattern in patterns]
-        self.settings.excluded_patterns += [self.value(pattern) for pattern in excluded]
+        paths = [self.path(pattern, role="logs") for pattern in patterns]
+        skipped = tuple(self.value(pattern) for pattern in excluded)
+        self.settings.log_paths += [LogPath(path, skipped) for path in paths]
         self.settings.discovery_s = max(self.settings.discovery_s, discovery_s)
 
     def keeps_state(self, *, folder: Any = None, file: Any = None) -> None:
@@ -130,9 +140,21 @@ class Reader:
         """Record for how long a step holds a line back."""
         self.settings.flush_s = max(self.settings.flush_s, seconds)
 
-    def drops_lines(self, what: str, place: Any) -> None:
-        """Record a setting that drops lines on purpose."""
+    def pauses_between_retries(self, seconds: float) -> None:
+        """Record the longest pause between the retries of a Kafka output."""
+        self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
+
+    def drops_lines(self, what: str, place: Any, rule: Any = "", *, samples: bool = False) -> None:
+        """Record a setting that drops lines on purpose. `rule` has its options, and `samples` says that it may be a sampler."""
         self.settings.filters.append(f"The {what} ({where(place)}) can drop lines on purpose.")
+        self.settings.samples |= samples
+        if re.search(r"(?i)namespace|label|annotation", f"{what} {rule}"):
+            self.settings.pod_selectors.append(Text(what, where(place)))
+
+    def limits_rate(self, lines: float, window_s: float) -> None:
+        """Record a filter that lets this many lines pass in each window."""
+        if lines > 0 and window_s > 0:
+            self.settings.rate_limits.append(RateLimit(lines / window_s, window_s))
 
     def options(self, *names: str) -> list[str]:
         """Return the values of these options on the container's command line."""

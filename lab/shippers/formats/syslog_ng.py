@@ -51,6 +51,8 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
                 reader.drops_lines("filter", driver.name)
         if block.name == "disk-buffer":
             reader.keeps_state(folder=block.option("dir"))
+    for call in (call for call in root.descendants() if call.name == "time-reopen" and call.values):
+        reader.pauses_between_retries(reader.seconds(call.values[0], 0.0))
     persist = reader.options("-R", "--persist-file")
     reader.keeps_state(folder=posixpath.dirname(persist[-1]) if persist else "/var/lib/syslog-ng")
 

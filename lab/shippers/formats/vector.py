@@ -56,7 +56,9 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if kind == "file":
         reader.reads_files(listed(settings.get("include")), listed(settings.get("exclude")), reader.seconds(cooldown, 1.0, 0.001))
     elif kind == "kubernetes_logs":
-        reader.reads_files([Text("/var/log/pods/*/*/*.log", kind.where)], (), reader.seconds(cooldown, 60.0, 0.001))
+        included = [_below_pods_folder(pattern) for pattern in listed(settings.get("include_paths_glob_patterns"))]
+        excluded = listed(settings.get("exclude_paths_glob_patterns"))
+        reader.reads_files(included or [Text("/var/log/pods/*/*/*.log", kind.where)], excluded, reader.seconds(cooldown, 60.0, 0.001))
         if "self_node_name" not in settings:
             reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
         for key in (key for key in settings if key.endswith("_selector")):
@@ -65,12 +67,22 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
         reader.settings.other_inputs.append(kind)
 
 
+def _below_pods_folder(pattern: Any) -> Any:
+    """Make a pattern that starts with `**` absolute. Vector applies it only to the files below the pods' folder."""
+    if not isinstance(pattern, str) or not pattern.startswith("**"):
+        return pattern
+    return Text(re.sub(r"^\*\*(?:(?:(?:/var)?/log)?/pods(?=/)|(?=/))", "/var/log/pods/**", pattern), where(pattern))
+
+
 def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     names = [*listed(settings.get("file")), *listed(settings.get("files"))] if kind == "remap" else []
     code = [str(settings.get("source", "")), *(file.text for name in names for file in reader.open(name, parsed=False))]
     aborts = kind == "remap" and (re.search(r"\babort\b", "\n".join(code)) or reader.flag(settings.get("drop_on_error")))
     if kind in _DROPPING_TRANSFORMS or aborts:
-        reader.drops_lines(f"transform {kind}", kind)
+        rule = [*code, settings.get("condition")]
+        reader.drops_lines(f"transform {kind}", kind, rule, samples=kind in ("sample", "remap") or "random_" in str(rule))
+    if kind == "throttle":
+        reader.limits_rate(reader.number(settings.get("threshold"), 0.0), reader.seconds(settings.get("window_secs"), 0.0))
 
 
 def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
@@ -85,6 +97,7 @@ def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
             text, "the lab has no stand-in for Vector's secret backends", "for the test, use a variable such as ${KAFKA_PASSWORD}"
         )
     output = KafkaOutput(kind, settings.get("bootstrap_servers"), [topic_with_wildcards(reader, settings.get("topic"), r"\{\{.*?\}\}|%\w")])
+    output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
     sasl, tls = section(settings, "sasl"), section(settings, "tls")
     output.user, output.password = sasl.get("username"), sasl.get("password")
     if reader.flag(sasl.get("enabled")):

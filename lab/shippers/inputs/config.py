@@ -20,7 +20,7 @@ from lab.shippers.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.shippers.inputs.manifests import read_text_file
 from lab.shippers.inputs.shipper import check_inputs_and_outputs
 from lab.shippers.inputs.unsupported import unsupported_config
-from lab.shippers.inputs.variables import LAB_BROKER, POD_LOGS, STATE_FOLDER, ContainerVariables
+from lab.shippers.inputs.variables import LAB_BROKER, POD_LOG_LINKS, POD_LOGS, STATE_FOLDER, ContainerVariables
 from lab.shippers.table import SHIPPERS
 
 CONFIG_BYTES_MAX = 900_000
@@ -124,7 +124,7 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
     config_format, name = recognise(file, source.program), dns_label(name)
     namespace, main_path = source.namespace or f"shipper-{name}", _main_path(file, config_format)
     variables = {"KAFKA": LAB_BROKER, "KAFKA_TOPIC": f"logs-{name}", "STATE_DIR": STATE_FOLDER}
-    variables |= {"LOG_FILE": POD_LOGS, "LOG_DIR": LINKS_FOLDER, "LOG_PATTERN": "app-*_lab_app-*.log"}
+    variables |= {"LOG_FILE": POD_LOGS, "LOG_DIR": LINKS_FOLDER, "LOG_PATTERN": POD_LOG_LINKS}
     given = dict(entry.partition("=")[::2] for entry in source.set_values)
     inspected = _inspect(file, folder, config_format, {"POD_NAME": "*", "NODE_NAME": "*"} | variables | given)
     draft = Draft(file.label, name, "config", [], [each.text.encode() for each in inspected.files], config_format.name)

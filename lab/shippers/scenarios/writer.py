@@ -20,7 +20,23 @@ INTERVAL_S = 0.2
 FIRST_HEARTBEATS = 10
 """Filebeat ignores a file until it has 1,024 bytes."""
 TEXT = "served from memory with the upstreams catalog and cart and price in less time than the budget allows for this page."
+WORD_LETTERS = 15
+"""Rules that mask keys usually start at 16 characters or more. Shorter words would compress the oversized line below Kafka's limit."""
 _LETTERS = bytes(b"abcdefghijklmnopqrstuvwxyz"[byte % 26] for byte in range(256))
+
+
+def format_line(name: str, number: int, size: int | None = None) -> str:
+    """Return a line with a text of this many bytes, or the usual text. Its message has no long word or number, which a config may mask."""
+    text = TEXT
+    if size:  # A long line is random, because Kafka's limit applies after compression.
+        letters = bytearray(os.urandom(size - 1).translate(_LETTERS))
+        letters[WORD_LETTERS :: WORD_LETTERS + 1] = b" " * (len(letters) // (WORD_LETTERS + 1))
+        text = letters.decode() + "."
+    return f'{{"level": "info", "seq": {number}, "message": "line:{name}:{_grouped(number)}:{_grouped(len(text))}:{text}"}}\n'
+
+
+def _grouped(number: int) -> str:
+    return str(number) if number < 10_000 else f"{number:_}"
 
 
 class Stream:
@@ -40,14 +56,9 @@ class Stream:
         last = min(first + int(self._due) - 1, order.get("lines_max") or sys.maxsize)
         self._due %= 1
         sizes = order.get("sizes") or {}
-        sys.stdout.write("".join(self._line(number, sizes.get(str(number))) for number in range(first, last + 1)))
+        sys.stdout.write("".join(format_line(self._name, number, sizes.get(str(number))) for number in range(first, last + 1)))
         sys.stdout.flush()
         self._tally[0] = max(last, first - 1)
-
-    def _line(self, number: int, size: int | None) -> str:
-        # A long line is random, because Kafka's limit applies after compression.
-        text = os.urandom(size - 1).translate(_LETTERS).decode() + "." if size else TEXT
-        return f'{{"level": "info", "seq": {number}, "message": "line:{self._name}:{number}:{len(text)}:{text}"}}\n'
 
 
 def read_order(path: str) -> dict[str, Any]:

@@ -1,8 +1,12 @@
 """Tests the verdict of a shipper test, from its history to the exit code."""
 
+from dataclasses import replace
+
 import pytest
 
 from lab.backends.scorecard import judge_folder
+from lab.checkers.scorecard import judge_shipper_test
+from lab.report.scorecard.wording import summarize
 from lab.shippers.results import PlannedShipper
 from tests.shipper_tests import FLUENT_BIT, outcome, store
 
@@ -47,6 +51,22 @@ def test_outcome_and_exit_code(tmp_path, result, options, expected):
 def test_advice_says_where_no_setting_helps(tmp_path):
     (advice,) = judge(tmp_path, outcome(lost=10), "topic-recreated").shippers[0].advice
     assert (advice.instruction, advice.lines) == ("No setting prevents this.", "")
+
+
+@pytest.mark.parametrize(
+    ("lines_before_gap", "longest_gap", "expected"),
+    [(0, 125, "what is older than about 50 s"), (25, 125, "what is older than about 50 s"), (500, 125, "10 s of"), (0, 20, "10 s of")],
+)
+def test_loss_has_an_age_only_if_it_is_that_of_the_oldest_lines(tmp_path, lines_before_gap, longest_gap, expected):
+    card = judge(tmp_path, outcome(lost=125, lines_before_gap=lines_before_gap, longest_gap=longest_gap))
+    assert card.shippers[0].scenarios[1].extent.startswith(expected)
+
+
+def test_too_many_duplicates_are_no_loss_and_get_no_advice(tmp_path):
+    test = judge_folder(store(tmp_path, {"rolling-update": [outcome(duplicates=11)]})).test
+    card = judge_shipper_test(replace(test, plan=test.plan.model_copy(update={"duplicates_max": 10})))
+    assert (card.exit_code, card.shippers[0].advice) == (1, [])
+    assert summarize(card) == "fluent-bit lost no line in 1 scenario and sent too many duplicates in rolling-update."
 
 
 def test_one_shippers_loss_is_not_charged_to_another(tmp_path):

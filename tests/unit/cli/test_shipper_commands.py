@@ -1,12 +1,17 @@
 """Tests `lab shipper`: its plan, the mistakes that it refuses before the cluster starts, and its exit code."""
 
+import shlex
+
 import pytest
 
+from lab import api
 from lab.adapters import registry
 from lab.backends.kind import local_lab, shipper_test
 from lab.images import deployment_images
 from lab.live import command_log
 from lab.shippers.scenarios.table import SCENARIOS
+from lab.testing import CascadeLabFixture
+from tests.shipper_tests import outcome, store
 
 CONFIG = """
 [INPUT]
@@ -67,6 +72,12 @@ def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
         (["one.conf", "two.conf"], "both can write to the topic logs"),
         (["one.conf", "--out", "."], "it is not empty"),
         (["missing.conf"], "missing.conf"),
+        (["one.conf", "--max-duplicates", "-1"], "0 or more"),
+        (["one.conf", "--writer-namespace", "Shop; ls"], "not a valid name"),
+        (["one.conf", "--writer-label", "team"], "KEY=VALUE"),
+        (["one.conf", "--writer-label", "team=a b"], "value is not valid"),
+        (["one.conf", "--writer-annotation", "a b=c"], "not a valid key"),
+        (["one.conf", "--writer-label", "app.kubernetes.io/name=shop"], "removes its pods by this label"),
     ],
 )
 def test_mistake_is_refused_before_the_lab_starts(lab, words, message):
@@ -79,8 +90,45 @@ def test_exit_code_is_that_of_the_scorecard_and_a_password_is_neither_stored_nor
     (tmp_path / "one.conf").write_text(CONFIG + login + "    rdkafka.sasl.password ${PASSWORD}\n")
     monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "logs")
     plans = []
-    monkeypatch.setattr(shipper_test, "run", lambda test, out, command, *_, **__: (plans.append(test.stored_plan(command)), 1))
+    monkeypatch.setattr(shipper_test, "run", lambda test, *_, **__: (plans.append(test.stored_plan()), 1))
     answer = lab("shipper", "test", "one.conf", "--set", "PASSWORD=planted-9731", "--accept", "backlog")
     logs = "".join(file.read_text() for file in command_log.log_folder().glob("shipper-*"))
     assert (answer.code, plans[0].accepted, "PASSWORD=***" in logs) == (1, ("backlog",), True)
     assert "planted-9731" not in answer.text + plans[0].model_dump_json() + logs
+
+
+def test_config_that_flushes_too_rarely_is_refused(lab, tmp_path):
+    (tmp_path / "one.conf").write_text("[SERVICE]\n    Flush 3600\n" + CONFIG)
+    answer = lab("shipper", "test", "one.conf")
+    assert (answer.code, "up to 3600 s" in answer.text) == (2, True)
+
+
+@pytest.fixture
+def planned(monkeypatch, tmp_path):
+    """Replace the run on the cluster by a stored test that loses lines unless that is accepted, and collect what was planned."""
+    tests = []
+
+    def run(test, *_, **__):
+        tests.append(test)
+        return store(tmp_path / f"run-{len(tests)}", {"outage": [outcome(lost=200)]}, accepted=test.accepted), 0
+
+    monkeypatch.setattr(shipper_test, "run", run)
+    monkeypatch.setattr(CascadeLabFixture, "_prepare_cluster", lambda _: None)
+    monkeypatch.delenv("PYTEST_XDIST_WORKER", raising=False)
+    return tests
+
+
+def test_api_fixture_and_the_stored_command_make_the_same_plan(lab, planned):
+    source = api.ShipperInput(path="one.conf", namespace="logging", program="fluent-bit")
+    writers = api.WriterPods("shop", {"team": "a"}, {"example.com/note": "two words"})
+    options = {"scenarios": "backlog", "quick": True, "accept": ["outage"], "wait_s": 45, "max_duplicates": 0, "writers": writers}
+    judged = [api.run_shipper_test(source, **options), CascadeLabFixture(keep=True, say=print).shipper_test(source, **options)]
+    assert lab(*shlex.split(planned[0].stored_plan().command)[1:]).code == 0
+    assert [one.scorecard.outcome for one in judged] == ["accepted"] * 2
+    assert planned[0] == planned[1] == planned[2]
+    assert [item["metadata"]["name"] for item in planned[2].deployments[0].objects if item["kind"] == "Namespace"] == ["shop", "logging"]
+
+
+def test_fixture_fails_the_test_with_the_scorecard(lab, planned):
+    with pytest.raises(pytest.fail.Exception, match="FAIL outage  200 lost"):
+        CascadeLabFixture(keep=True, say=print).shipper_test("one.conf")

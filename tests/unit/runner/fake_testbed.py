@@ -6,10 +6,11 @@ from types import SimpleNamespace
 
 from lab.adapters.kafka_topic import Partition
 from lab.core.errors import Aborted
-from lab.shippers.arrivals import TopicFollower
+from lab.shippers.deployment import Output
+from lab.shippers.output_arrivals import follow_outputs
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
-from lab.shippers.table import Shipper
 from lab.shippers.testbed import Order, ShipperPod
+from lab.shippers.writer_pods import DEFAULT_WRITERS
 from tests.topics import batch
 
 
@@ -25,6 +26,7 @@ class Habits:
         queue_in_memory: a restart loses what it holds.
         line_bytes_max: it cuts longer lines.
         keeps: it keeps only the lines whose number passes this test.
+        copies: its further outputs, each with the age in seconds at which it gives a line up.
     """
 
     timeout_s: float = 1e9
@@ -36,6 +38,10 @@ class Habits:
     keeps: object = lambda number: True
     filters: tuple = ()
     flush_s: float = 0.0
+    samples: bool = False
+    rate_limit: object = None
+    retry_pause_s: float = 0.0
+    copies: dict = field(default_factory=dict)
 
 
 @dataclass
@@ -49,12 +55,14 @@ class FakeTestbed:
     def __init__(self, cluster, habits):
         self.cluster, self.clock, self.habits = cluster, cluster.clock, habits
         self.deployments = {
-            name: SimpleNamespace(filters=one.filters, flush_s=one.flush_s, discovery_s=0.0) for name, one in habits.items()
+            name: SimpleNamespace(**vars(one), name=name, discovery_s=0.0, outputs=[Output((name,), "pods"), *one.copies])
+            for name, one in habits.items()
         }
-        self.topics = TopicFollower([Shipper(name, topic=name) for name in habits], self, self.clock, sized=True)
-        self.log = {name: [] for name in habits}
-        self.ids = dict.fromkeys(habits, "old")
-        self.writers, self.orders, self.counts, self.due = {}, {}, Counter(), defaultdict(float)
+        self.topics, self.arrivals = follow_outputs(list(self.deployments.values()), self, self.clock)
+        self.writers = DEFAULT_WRITERS
+        self.log = defaultdict(list)
+        self.ids = {output.title: "old" for one in self.deployments.values() for output in one.outputs}
+        self.nodes, self.orders, self.counts, self.due = {}, {}, Counter(), defaultdict(float)
         self.processes = {
             (name, node): Process(ShipperPod(name, f"{name}-{node}", "id", True)) for name in habits for node in cluster.app_nodes
         }
@@ -64,7 +72,7 @@ class FakeTestbed:
     def written(self):
         now_s = self.clock.now_s()
         elapsed_s, self.stepped_s = now_s - self.stepped_s, now_s
-        for pod, node in self.writers.items():
+        for pod, node in self.nodes.items():
             order = self.orders.get(pod, Order())
             self._write(node, pod, order.lines_per_s * elapsed_s, order)
             self._write(node, pod + HEARTBEAT_SUFFIX, order.heartbeats_per_s * elapsed_s, Order())
@@ -91,8 +99,9 @@ class FakeTestbed:
         held = sum(line[0] <= self.away_s for line in waiting) if now_s < self.away_s + habits.late_s else 0
         sent, process.queue = waiting[held : held + lines_max], waiting[:held] + waiting[held + lines_max :]
         texts = [f"line:{pod}:{number}:2:{'a.' if size <= habits.line_bytes_max else 'a'}" for _, pod, number, size in sent]
-        if texts:
-            self.log[name].append("\n".join(texts).encode())
+        for output, age_s_max in {Output((name,)): habits.timeout_s, **habits.copies}.items():
+            if kept := [text for text, line in zip(texts, sent, strict=True) if now_s - line[0] < age_s_max]:
+                self.log[output.title].append("\n".join(kept).encode())
 
     def partitions(self):
         return [Partition(name, 0, topic_id) for name, topic_id in self.ids.items()]
@@ -105,16 +114,16 @@ class FakeTestbed:
         pass
 
     def create_writer(self, node, pod):
-        self.writers[pod] = node
+        self.nodes[pod] = node
 
     def order(self, node, pod, order):
         self.orders[pod] = order
 
     def delete_writer(self, pod):
-        self.writers.pop(pod, None)
+        self.nodes.pop(pod, None)
 
     def log_files(self, node, pod):
-        return ["0.log", f"0.log.{self.clock.now_s() // 20}"] if pod in self.writers else []
+        return ["0.log", f"0.log.{self.clock.now_s() // 20}"] if pod in self.nodes else []
 
     def count_partial_lines(self, node, pod):
         return sum(size // 16384 for size in self.orders[pod].sizes.values())
@@ -162,7 +171,7 @@ class FakeTestbed:
         return dict(self.ids)
 
     def delete_topics(self, names):
-        self.ids, self.log = {}, {name: [] for name in self.habits}
+        self.ids, self.log = {}, defaultdict(list)
 
     def create_topics(self, names):
         self.ids = dict.fromkeys(names, "new")

@@ -12,7 +12,9 @@ from lab.core.errors import Refused
 from lab.core.ledger import Ledger
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.faults.line_writers import ORDERS_FOLDER
+from lab.report.scorecard.wording import short_result
 from lab.runner.shipper_test import ShipperTestRequest, execute_shipper_test
+from lab.shippers.deployment import Output, RateLimit
 from lab.shippers.results import Plan, PlannedScenario, PlannedShipper, Proof
 from lab.shippers.scenarios import table
 from lab.shippers.scenarios.scenario import Scenario
@@ -152,12 +154,65 @@ def test_lines_dropped_on_purpose_are_told_from_losses(tmp_path):
     def sampler(**habits):
         return Habits(keeps=lambda number: number % 10 == 0, **habits)
 
-    habits = {"it": sampler(filters=("It samples.",), queue_in_memory=True), "undeclared": sampler()}
+    habits = {"it": sampler(filters=("It samples.",), samples=True, queue_in_memory=True), "undeclared": sampler()}
     judged = Lab(habits).run(tmp_path, "control", "rolling-update", "kill-in-outage")
     killed = counts(judged)["kill-in-outage"]
     assert losing(judged, "it") == {"kill-in-outage"}
     assert (killed.lost, killed.filtered) == (pytest.approx(75, abs=4), pytest.approx(0.9 * killed.written, abs=4))
     assert "control" in losing(judged, "undeclared")
+
+
+def cells(judged):
+    return {
+        verdict.scenario: short_result(verdict).replace("\N{NO-BREAK SPACE}", " ") for verdict in judged.scorecard.shippers[0].scenarios
+    }
+
+
+def test_output_that_gives_up_is_not_hidden_by_one_that_does_not(tmp_path):
+    judged = Lab({"it": Habits(copies={Output(("archive",), "pods"): 30})}).run(tmp_path, "control", "outage")
+    outputs = judged.test.results["outage"].shippers["it"].outputs
+    assert (outputs["it"].missing, outputs["archive"].lost) == (0, pytest.approx((315 - 30) * 20, abs=60))
+    assert (cells(judged)["control"], cells(judged)["outage"].endswith(" in archive"), judged.scorecard.exit_code) == ("no loss", True, 1)
+    assert judged.scorecard.shippers[0].scenarios[1].extent == "what is older than about 30 s"
+
+
+@pytest.mark.parametrize(
+    ("route", "cell", "exit_code"),
+    [("pods", "missing (100 %) in archive", 1), ("*", "missing (100 %) in archive", 1), ("shop", "no loss, nothing in archive", 0)],
+)
+def test_output_without_lines_fails_unless_it_may_be_meant_for_other_pods(tmp_path, route, cell, exit_code):
+    judged = Lab({"it": Habits(copies={Output(("archive",), route): -1})}).run(tmp_path, "control")
+    assert (cells(judged)["control"].endswith(cell), judged.scorecard.exit_code) == (True, exit_code)
+
+
+def test_rate_limit_excuses_the_control_but_not_a_kill_at_a_lower_rate(tmp_path):
+    lab = Lab({"it": Habits(filters=("It throttles.",), rate_limit=RateLimit(100, 1), queue_in_memory=True)})
+    write = lab.testbed._write
+
+    def throttled(node, stream, lines, order):
+        lab.testbed.habits["it"].keeps = lambda number: order.lines_per_s <= 100 or number % 200 < 100
+        write(node, stream, lines, order)
+
+    lab.testbed._write = throttled
+    judged = lab.run(tmp_path, "control", "kill-in-outage")
+    control, killed = counts(judged).values()
+    assert (control.missing, control.filtered) == (0, pytest.approx(1000, abs=100))
+    assert (killed.filtered, killed.lost) == (0, pytest.approx(750, abs=30))
+
+
+@pytest.mark.parametrize(("pause_s", "exit_code"), [(0, 1), (2000, 0)])
+def test_wait_follows_the_pause_between_the_shippers_retries(tmp_path, pause_s, exit_code):
+    lab = Lab({"it": Habits(retry_pause_s=pause_s)})
+    ship = lab.testbed._ship
+    lab.testbed._ship = lambda *args: lab.cluster.clock.now_s() > lab.testbed.away_s + 400 and ship(*args)
+    judged = lab.run(tmp_path, "outage")
+    assert (counts(judged)["outage"].stuck, judged.scorecard.exit_code) == (bool(exit_code), exit_code)
+
+
+def test_losses_are_restated_in_terms_that_do_not_depend_on_the_scenario(full, tmp_path):
+    killed = Lab({"it": Habits(queue_in_memory=True)}).run(tmp_path, "kill-in-outage")
+    extents = [verdict.extent for judged in (full, killed) for verdict in judged.scorecard.shippers[0].scenarios if verdict.is_loss]
+    assert extents == ["what is older than about 300 s", "all that it held at a kill in an outage"]
 
 
 def test_saturated_machine_is_said(tmp_path):

@@ -105,7 +105,7 @@ def test_other_folder_gets_the_pods_logs(tmp_path, path, folder):
 
 def test_path_that_selects_other_pods_is_replaced(tmp_path):
     deployment = load(tmp_path, {"main.yaml": fluent_bit(tail="path: /var/log/containers/*_shop_*.log")})
-    assert files_of(deployment)["/fluent-bit/etc/fluent-bit.yaml"] == fluent_bit(tail="path: /var/log/containers/app-*_lab_app-*.log")
+    assert files_of(deployment)["/fluent-bit/etc/fluent-bit.yaml"] == fluent_bit(tail="path: /var/log/containers/app-*_*_app-*.log")
     assert any("selects other pods" in sentence for sentence in deployment.substitutions)
 
 

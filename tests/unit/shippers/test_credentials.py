@@ -6,9 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.backends.shipper_plan import PlannedTest
+from lab.backends.shipper_request import ShipperRequest
+from lab.shippers.deployment import ShipperInput
 from lab.shippers.inputs.credentials import inline_credentials
-from tests.shipper_inputs import fluent_bit, load, manifests
+from tests.shipper_inputs import load, manifests
 
 SECRET = "pl4nted.Zq-81"
 CLASSIC = "[INPUT]\n Name tail\n Path /var/log/containers/*.log\n[OUTPUT]\n Name kafka\n Brokers b.example\n[OUTPUT]\n Name http\n "
@@ -35,16 +36,15 @@ def test_scheme_before_a_variable_is_no_secret():
 
 
 @pytest.mark.parametrize(
-    ("words", "stored"),
+    ("source", "stored"),
     [
-        (["--set", rf"kafka.password=a\,{SECRET}"], ["--set", "kafka.password=***"]),
-        ([f"--set=replicas=1,unused={SECRET}", "--quick"], ["--set=replicas=***", "--quick"]),
-        ([f"https://me:{SECRET}@charts.example/a.tgz"], ["https://me:***@charts.example/a.tgz"]),
+        ({"path": "chart", "set_values": [rf"kafka.password=a\,{SECRET}"]}, ["chart", "--set", "kafka.password=***"]),
+        ({"path": "chart", "set_values": [f"replicas=1,unused={SECRET}"]}, ["chart", "--set", "replicas=***"]),
+        ({"path": f"https://me:{SECRET}@charts.example/a.tgz"}, ["https://me:***@charts.example/a.tgz"]),
     ],
 )
-def test_stored_command_has_no_value_of_set(tmp_path, words, stored):
-    test = PlannedTest([load(tmp_path, {"agent.yaml": fluent_bit()})], ["agent.yaml"], [], (), None)
-    assert shlex.split(test.stored_plan(shlex.join(words)).command) == stored
+def test_stored_command_has_no_value_of_set(source, stored):
+    assert shlex.split(ShipperRequest([ShipperInput(**source)]).command()) == ["lab", "shipper", "test", *stored]
 
 
 @settings(max_examples=100, derandomize=True, deadline=None)

@@ -12,11 +12,12 @@ data:
   syslog-ng.conf: |
     @version: 3.38
     log {
-      source { wildcard-file(base-dir("/var/log/containers") filename-pattern("app-*.log") monitor-method("poll") flags(no-parse)); };
+      source { wildcard-file(base-dir("/var/log/containers") filename-pattern("app-*_shop_*.log") monitor-method("poll") flags(no-parse)); };
+      {{- range .Values.kafka.topics }}
       destination {
         kafka-c(
-          bootstrap-servers("{{ join "," .Values.kafka.brokers }}")
-          topic("{{ .Values.kafka.topic }}")
+          bootstrap-servers("{{ join "," $.Values.kafka.brokers }}")
+          topic("{{ . }}")
           message("$MESSAGE")
           config(
             "security.protocol" => "SASL_SSL",
@@ -28,5 +29,6 @@ data:
           )
         );
       };
+      {{- end }}
       flags(flow-control);
     };

@@ -1,0 +1,85 @@
+"""Defines what `lab shipper test`, `lab.api` and the pytest plugin ask for."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from lab.core.errors import Refused
+from lab.live.command_log import without_set_values
+from lab.shippers.deployment import ShipperInput
+from lab.shippers.writer_pods import DEFAULT_WRITERS, WriterPods
+
+WAIT_S_MAX = 2400.0
+"""Fluent Bit's pause between retries grows to 2,000 s."""
+_OPTIONS_BY_FIELD = {"set_values": "--set", "skip_init_containers": "--skip-init-container"}
+"""The option of any other field of `ShipperInput` has the field's name."""
+
+
+@dataclass(frozen=True, slots=True)
+class ShipperRequest:
+    """Holds the arguments of a shipper test.
+
+    Args:
+        inputs: the shippers, which run side by side.
+        scenarios: the scenarios to run; default: all.
+        quick: runs the short selection.
+        accept: the scenarios whose losses do not fail the test.
+        wait_s: how long to wait for missing lines after each round, or None to follow the shippers' retries.
+        max_duplicates: fails a scenario with more duplicates.
+        writers: the namespace, labels and annotations of the pods that write lines.
+
+    Raises:
+        Refused: there is no input, or a number is out of range.
+    """
+
+    inputs: Sequence[ShipperInput]
+    scenarios: Sequence[str] = ()
+    quick: bool = False
+    accept: Sequence[str] = ()
+    wait_s: float | None = None
+    max_duplicates: int | None = None
+    writers: WriterPods = DEFAULT_WRITERS
+
+    def __post_init__(self) -> None:
+        if not self.inputs:
+            raise Refused("test a shipper", "no input is given", "name a chart, manifests or a config file")
+        if self.wait_s is not None and not 10 <= self.wait_s <= WAIT_S_MAX:
+            raise Refused(f"wait {self.wait_s:g} s for late lines", f"the wait must be from 10 to {WAIT_S_MAX:g} s", "--wait 120")
+        if self.max_duplicates is not None and not (isinstance(self.max_duplicates, int) and self.max_duplicates >= 0):
+            raise Refused(f"allow {self.max_duplicates} duplicates", "the limit must be a whole number, 0 or more", "--max-duplicates 1000")
+
+    @classmethod
+    def of(cls, *inputs: str | Path | ShipperInput, **options: Any) -> "ShipperRequest":
+        """Return the request of a Python caller, who may give a path for an input, and one name for a list."""
+        lists = {name: [value] for name, value in options.items() if name in ("scenarios", "accept") and isinstance(value, str)}
+        return cls([one if isinstance(one, ShipperInput) else ShipperInput(path=str(one)) for one in inputs], **options | lists)
+
+    def command(self) -> str:
+        """Return the command that repeats the test, without the values of `--set`. Inputs with their own options get a line each."""
+        paths_by_options: dict[tuple[str, ...], list[str]] = {}
+        for one in self.inputs:
+            paths_by_options.setdefault(tuple(_input_options(one)), []).append(one.path)
+        commands = (["lab", "shipper", "test", *paths, *options, *self._options()] for options, paths in paths_by_options.items())
+        return "\n".join(shlex.join(without_set_values(words)) for words in commands)
+
+    def _options(self) -> list[str]:
+        writers = self.writers
+        values_by_option = {
+            "--scenario": self.scenarios,
+            "--accept": self.accept,
+            "--wait": [] if self.wait_s is None else [f"{self.wait_s:g}"],
+            "--max-duplicates": [] if self.max_duplicates is None else [str(self.max_duplicates)],
+            "--writer-namespace": [] if writers.namespace == DEFAULT_WRITERS.namespace else [writers.namespace],
+            "--writer-label": [f"{key}={value}" for key, value in writers.labels.items()],
+            "--writer-annotation": [f"{key}={value}" for key, value in writers.annotations.items()],
+        }
+        words = [word for option, values in values_by_option.items() for value in values for word in (option, value)]
+        return ["--quick", *words] if self.quick else words
+
+
+def _input_options(source: ShipperInput) -> Iterator[str]:
+    for name, value in source.model_dump(exclude={"path"}, exclude_defaults=True).items():
+        for entry in value if isinstance(value, list) else [value]:
+            yield from (_OPTIONS_BY_FIELD.get(name, f"--{name}"), entry)

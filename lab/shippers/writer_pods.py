@@ -1,0 +1,65 @@
+"""Defines the namespace, labels and annotations of the pods that write the lines of a shipper test."""
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from lab.core.errors import Refused
+
+LAB_NAMESPACE = "lab"
+OPTIONS = "--writer-namespace, --writer-label and --writer-annotation"
+_DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+_NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){_DNS_LABEL}(?:\.{_DNS_LABEL})*/)?{_NAME}")
+_LAB_LABEL = re.compile(r"app\.kubernetes\.io/(?:name|part-of)|cascade-lab/.*")
+
+
+@dataclass(frozen=True, slots=True)
+class WriterPods:
+    """Holds what a config can select the writers by.
+
+    Raises:
+        Refused: Kubernetes would reject a name or a value, or a label is one of the lab's own.
+    """
+
+    namespace: str = LAB_NAMESPACE
+    labels: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        if not re.fullmatch(_DNS_LABEL, self.namespace):
+            advice = "use up to 63 lower-case letters, digits and hyphens"
+            raise Refused(f"run the writers in the namespace {self.namespace!r}", "it is not a valid name", advice)
+        for kind, entries in (("label", self.labels), ("annotation", self.annotations)):
+            for key, value in entries.items():
+                tried = f"give the writers the {kind} {key!r}"
+                if not _KEY.fullmatch(key):
+                    raise Refused(tried, "it is not a valid key", "use a key such as team or example.com/team")
+                if not isinstance(value, str) or (kind == "label" and not re.fullmatch(f"(?:{_NAME})?", value)):
+                    raise Refused(tried, "its value is not valid", "use a text; a label has up to 63 letters, digits, dots and hyphens")
+                if kind == "label" and _LAB_LABEL.fullmatch(key):
+                    raise Refused(tried, "the lab finds and removes its pods by this label", "for the test, select the pods by another")
+
+    def describe(self) -> str:
+        """Return the pods in a few words."""
+        kinds = (("label", self.labels), ("annotation", self.annotations))
+        entries = [f"{kind} {key}={value}" for kind, pairs in kinds for key, value in pairs.items()]
+        return ", ".join([f"namespace {self.namespace}", "pods app-*", "container app", *entries])
+
+
+DEFAULT_WRITERS = WriterPods()
+
+
+def parse_pairs(option: str, texts: Iterable[str]) -> dict[str, str]:
+    """Return the values of an option that takes KEY=VALUE, by key.
+
+    Raises:
+        Refused: a text has no equals sign.
+    """
+    pairs = {}
+    for text in texts:
+        key, equals, value = text.partition("=")
+        if not equals:
+            raise Refused(f"use {option} {text!r}", "it has no value", f"{option} KEY=VALUE")
+        pairs[key] = value
+    return pairs
