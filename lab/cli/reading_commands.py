@@ -21,6 +21,7 @@ from lab.history.history import HISTORY_FILE
 from lab.history.shipper_test import is_shipper_test
 from lab.live.console import terminal
 from lab.report.diff import page as comparison
+from lab.report.diff import scorecards
 from lab.report.diff.sides import align_run
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT, ExportFormat
@@ -78,14 +79,21 @@ def diff(
     second: RunFolderArgument,
     page: Annotated[Path | None, path_option("file for the page; default: SECOND/diff-FIRST.html")] = None,
 ) -> None:
-    """Compare two stored runs.
+    """Compare two stored runs, or two shipper tests.
 
-    Prints a table, and writes a page with both runs in the same charts, aligned at the time when Kafka returned.
+    Prints a table, and writes a page with both runs in the same charts, aligned at the time when Kafka returned. For shipper tests,
+    the table and the page have both scorecards.
     """
+    target = page or second / f"diff-{first.resolve().name}.html"
+    if is_shipper_test(first) and is_shipper_test(second):
+        judged = zip("AB", map(judge_folder, (first, second)), strict=True)
+        tests = [scorecards.ComparedTest(letter, display_name(run.resolve().name), test.plan, card) for letter, (run, test, card) in judged]
+        write_output(target, scorecards.render_page(*tests))
+        terminal().line(*scorecards.format_text(*tests), f"page: {target}")
+        return
     sides = [
         align_run(letter, display_name(run.resolve().name), *read_and_judge(run)) for letter, run in zip("AB", (first, second), strict=True)
     ]
-    target = page or second / f"diff-{first.resolve().name}.html"
     write_output(target, comparison.render_diff_page(*sides))
     terminal().line(*comparison.format_diff_text(*sides), f"page: {target}")
 

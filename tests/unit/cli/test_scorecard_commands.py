@@ -3,13 +3,16 @@
 import io
 import json
 import re
+import shutil
 import xml.etree.ElementTree as ET
+from pathlib import Path
 
 import pytest
 from markdown_it import MarkdownIt
 from rich.console import Console
 from typer.testing import CliRunner
 
+from lab import api
 from lab.backends.scorecard import finish_shipper_test
 from lab.cli.main import app
 from lab.core.errors import Refused
@@ -26,6 +29,16 @@ MIXED = {
     "topic-recreated": [outcome(never_arrived=700, stuck=True)],
     "long-lines": [outcome(happened=False)],
 }
+RELEASED_LOSSES = {
+    "rolling-update": 91,
+    "short-lived-pods": 300,
+    "oversized-line": 58,
+    "outage": 321,
+    "update-in-outage": 552,
+    "kill-in-outage": 822,
+    "backlog": 49556,
+}
+"""The version that stored the recorded test gave these counts for its first shipper."""
 
 
 def finish(folder):
@@ -86,3 +99,27 @@ def test_site_lists_and_shows_a_shipper_test(tmp_path):
     assert b'<b class="status fired">failed</b>' in site.answer("/").body
     assert site.answer("/runs/run/summary.md").body.startswith(b"## Shipper test: failed")
     assert (site.answer("/metrics").status, site.answer("/runs/run/replay").status) == (200, 200)
+
+
+def test_diff_shows_both_scorecards_and_the_change(tmp_path):
+    other = FLUENT_BIT.model_copy(update={"name": "<i>fixed", "digest": "b2"})
+    first = store(tmp_path / "a", MIXED)
+    second = store(tmp_path / "b", {"outage": [outcome()], "long-lines": [outcome(cut=3)]}, shippers=(other,))
+    answer = lab("diff", first, second)
+    rows = {cells[0]: cells[1:] for line in answer.output.splitlines() if (cells := re.split(" {2,}", line.strip()))}
+    assert (answer.exit_code, rows["outage"][1:], rows["backlog"][1:], rows["digest"]) == (0, ["no loss", "-200"], ["not run"], ["b2"])
+    assert len(rows["long-lines"]) == 2  # An unknown outcome has no difference.
+    page = (second / "diff-a.html").read_text()
+    assert ("<td>-200</td>" in page, "<i>fixed" in page) == (True, False)
+
+
+def test_stored_test_of_the_first_format_keeps_its_counts_in_the_api(tmp_path):
+    folder = shutil.copytree(Path(__file__).parents[2] / "recorded" / "shipper-test-format-1", tmp_path / "run")
+    opened = api.open_run(folder)
+    assert not opened.report.exists()
+    assert api.judge(folder).scorecard == opened.scorecard
+    losses = {one.scenario: one for one in opened.scorecard.shippers[0].scenarios if one.outcome != "passed"}
+    assert {name: one.count.missing for name, one in losses.items()} == RELEASED_LOSSES
+    assert re.fullmatch(r"\d s of logs at each update", losses["rolling-update"].extent)
+    assert [name for name, one in losses.items() if one.worst_case] == ["short-lived-pods", "backlog"]
+    assert ("worst case" in opened.summary(), "worst case" in opened.report.read_text()) == (True, True)
