@@ -200,6 +200,7 @@ def run_shipper_test(  # The arguments mirror the options of `lab shipper test`.
     wait_s: float | None = None,
     max_duplicates: int | None = None,
     writers: WriterPods = DEFAULT_WRITERS,
+    variants: Sequence[str | Path] = (),
     out: str | Path | None = None,
 ) -> JudgedShipperTest:
     """Test log shippers side by side, like `lab shipper test`, and return `folder`, the counts in `test`, and the verdict in `scorecard`.
@@ -214,6 +215,7 @@ def run_shipper_test(  # The arguments mirror the options of `lab shipper test`.
         wait_s: how long to wait for missing lines after each round; default: as the shippers' retries need.
         max_duplicates: fails a scenario with more duplicates.
         writers: the namespace, labels and annotations of the pods that write lines.
+        variants: values files, each of which makes a release of the chart with its values added last.
         out: folder of the run; default: runs/UTC-shipper-test.
 
     Raises:
@@ -221,7 +223,7 @@ def run_shipper_test(  # The arguments mirror the options of `lab shipper test`.
         KeyboardInterrupt: Ctrl-C; everything is removed first.
     """
     options = {"scenarios": scenarios, "quick": quick, "accept": accept, "wait_s": wait_s, "max_duplicates": max_duplicates}
-    return execute_shipper_plan(plan_shipper_request(ShipperRequest.of(*inputs, writers=writers, **options)), out)
+    return execute_shipper_plan(plan_shipper_request(ShipperRequest.of(*inputs, writers=writers, variants=variants, **options)), out)
 
 
 def plan_shipper_request(request: ShipperRequest) -> "PlannedTest":

@@ -65,7 +65,7 @@ class PlannedTest:
             for scenario in scenarios
         ]
         return Plan(
-            shippers=tuple(map(_planned_shipper, self.deployments, (one.path for one in self.request.inputs))),
+            shippers=tuple(map(_planned_shipper, self.deployments, (one.path for one in self.request.sources()))),
             scenarios=tuple(scenarios),
             accepted=tuple(self.accepted),
             duplicates_max=self.request.max_duplicates,
@@ -92,7 +92,7 @@ def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: 
 def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
     names, accepted = parse_names(request.scenarios), parse_names(request.accept)
     helm, kubectl = partial(ensure_helm, progress), partial(ensure_kubectl, progress)
-    deployments = [load_deployment(one, helm=helm, kubectl=kubectl, writers=request.writers) for one in request.inputs]
+    deployments = [load_deployment(one, helm=helm, kubectl=kubectl, writers=request.writers) for one in request.sources()]
     for slow in (deployment for deployment in deployments if deployment.flush_s > FLUSH_S_MAX):
         cause = f"its config holds lines back for up to {slow.flush_s:g} s, and the lab waits at most {FLUSH_S_MAX:g} s for a flush"
         raise Refused(f"test {slow.name}", cause, "for the test, shorten its flush interval, or Fluentd's timekey and timekey_wait")
@@ -122,7 +122,7 @@ def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
         names = [name for name in other.topic_names if any(re.fullmatch(pattern, name) for pattern in one.topics)]
         if shared := names or sorted(set(one.topics) & set(other.topics)):
             cause = f"both can write to the topic {shared[0]}, so their lines cannot be told apart"
-            raise Refused(f"run {one.name} next to {other.name}", cause, "test one of them at a time, or give them different topics")
+            raise Refused(f"run {one.name} next to {other.name}", cause, "give them different topics, or compare two tests with lab diff")
 
 
 def _planned_shipper(deployment: Deployment, source: str) -> PlannedShipper:

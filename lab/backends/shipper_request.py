@@ -9,10 +9,12 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.live.command_log import without_set_values
 from lab.shippers.deployment import ShipperInput
+from lab.shippers.inputs.draft import dns_label
 from lab.shippers.writer_pods import DEFAULT_WRITERS, WriterPods
 
 WAIT_S_MAX = 2400.0
 """Fluent Bit's pause between retries grows to 2,000 s."""
+_LIST_FIELDS = ("scenarios", "accept", "variants")
 _OPTIONS_BY_FIELD = {"set_values": "--set", "skip_init_containers": "--skip-init-container"}
 """The option of any other field of `ShipperInput` has the field's name."""
 
@@ -29,6 +31,7 @@ class ShipperRequest:
         wait_s: how long to wait for missing lines after each round, or None to follow the shippers' retries.
         max_duplicates: fails a scenario with more duplicates.
         writers: the namespace, labels and annotations of the pods that write lines.
+        variants: values files, each of which makes a release of the chart with its values added last.
 
     Raises:
         Refused: there is no input, or a number is out of range.
@@ -41,6 +44,7 @@ class ShipperRequest:
     wait_s: float | None = None
     max_duplicates: int | None = None
     writers: WriterPods = DEFAULT_WRITERS
+    variants: Sequence[str | Path] = ()
 
     def __post_init__(self) -> None:
         if not self.inputs:
@@ -53,8 +57,21 @@ class ShipperRequest:
     @classmethod
     def of(cls, *inputs: str | Path | ShipperInput, **options: Any) -> "ShipperRequest":
         """Return the request of a Python caller, who may give a path for an input, and one name for a list."""
-        lists = {name: [value] for name, value in options.items() if name in ("scenarios", "accept") and isinstance(value, str)}
+        lists = {name: [value] for name, value in options.items() if name in _LIST_FIELDS and isinstance(value, str | Path)}
         return cls([one if isinstance(one, ShipperInput) else ShipperInput(path=str(one)) for one in inputs], **options | lists)
+
+    def sources(self) -> list[ShipperInput]:
+        """Return what is installed. A variant's release is named after its file, and after its folder if the files have one name."""
+        if not self.variants:
+            return list(self.inputs)
+        files = [Path(file) for file in self.variants]
+        have_own_names = len({file.stem for file in files}) == len(files)
+        names = [file.stem if have_own_names else f"{file.parent.name}-{file.stem}" for file in files]
+        return [
+            one.model_copy(update={"values": [*one.values, str(file)], "release": dns_label(f"{one.release}-{name}")})
+            for one in self.inputs
+            for file, name in zip(files, names, strict=True)
+        ]
 
     def command(self) -> str:
         """Return the command that repeats the test, without the values of `--set`. Inputs with their own options get a line each."""
@@ -67,6 +84,7 @@ class ShipperRequest:
     def _options(self) -> list[str]:
         writers = self.writers
         values_by_option = {
+            "--variant": [str(file) for file in self.variants],
             "--scenario": self.scenarios,
             "--accept": self.accept,
             "--wait": [] if self.wait_s is None else [f"{self.wait_s:g}"],

@@ -79,9 +79,9 @@ def diff(
     second: RunFolderArgument,
     page: Annotated[Path | None, path_option("file for the page; default: SECOND/diff-FIRST.html")] = None,
 ) -> None:
-    """Compare two stored runs, or two shipper tests.
+    """Compare two stored runs.
 
-    Prints a table, and writes a page with both runs in the same charts, aligned at the time when Kafka returned. For shipper tests,
+    Prints a table, and writes a page with both runs in the same charts, aligned at the time when Kafka returned. For two shipper tests,
     the table and the page have both scorecards.
     """
     target = page or second / f"diff-{first.resolve().name}.html"

@@ -44,6 +44,7 @@ def _writer_option(kind: str) -> object:
 @register_subcommand(
     "lab shipper test fluent-bit --quick",
     "lab shipper test ./chart -f values.yaml",
+    "lab shipper test ./chart --variant today.yaml --variant proposed.yaml",
     "lab shipper test helmrelease.yaml --dry-run",
     "lab shipper test fluent-bit.conf --scenario outage --scenario backlog",
     "lab shipper test collector.yaml --accept short-lived-pods --out result",
@@ -67,6 +68,9 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         list[str] | None,
         typer.Option("--set", metavar="KEY=VALUE", help="a chart's value, or else a variable of the shipper; can be repeated"),
     ] = None,
+    variants: Annotated[
+        list[str] | None, typer.Option("--variant", metavar="FILE", help="further values for a release of its own; repeat it to compare")
+    ] = None,
     version: Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)] = "",
     namespace: Annotated[str, typer.Option("--namespace", "-n", help="namespace of the objects that name none", show_default=False)] = "",
     program: Annotated[str, typer.Option(help="program that reads the config, if the lab does not recognise it", show_default=False)] = "",
@@ -79,10 +83,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     quick: Annotated[bool, typer.Option("--quick", help="run only the control, the updates and the kill")] = False,
     accept: Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")] = None,
     wait_s: Annotated[
-        float | None,
-        typer.Option(
-            "--wait", metavar="SECONDS", help="time to wait for missing lines after each round; default: as the shipper's retries need"
-        ),
+        float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines; default: by the config's retries")
     ] = None,
     max_duplicates: Annotated[int | None, typer.Option(metavar="LINES", help="fail a scenario with more duplicates than this")] = None,
     writer_namespace: Annotated[str, typer.Option(metavar="NAME", help="namespace of the pods that write lines")] = LAB_NAMESPACE,
@@ -113,7 +114,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
     labels, annotations = parse_pairs("--writer-label", writer_labels or ()), parse_pairs("--writer-annotation", writer_annotations or ())
     writers = WriterPods(writer_namespace, labels, annotations)
-    request = ShipperRequest(sources, scenarios or (), quick, accept or (), wait_s, max_duplicates, writers)
+    request = ShipperRequest(sources, scenarios or (), quick, accept or (), wait_s, max_duplicates, writers, variants or ())
     test = plan_shipper_test(request, console, dry_run=dry_run)
     if dry_run:
         return

@@ -64,7 +64,7 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
         for part in (f"name {deployment.name}", *objects, *(f"state path {path}" for path in deployment.state_paths)):
             if (owner := owners.setdefault(part, number)) != number:
                 tried = f"run {deployments[owner].name} next to {deployment.name}"
-                raise Refused(tried, f"both have the {part}", "test one of them at a time")
+                raise Refused(tried, f"both have the {part}", "change it in one, or compare two tests with lab diff")
     listeners.plan_brokers(deployments)
 
 

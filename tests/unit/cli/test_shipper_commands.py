@@ -6,11 +6,13 @@ import pytest
 
 from lab import api
 from lab.adapters import registry
+from lab.backends import shipper_plan
 from lab.backends.kind import local_lab, shipper_test
 from lab.images import deployment_images
 from lab.live import command_log
 from lab.shippers.scenarios.table import SCENARIOS
 from lab.testing import CascadeLabFixture
+from tests.shipper_inputs import HELM, fluent_bit, manifests, needs_helm, write
 from tests.shipper_tests import outcome, store
 
 CONFIG = """
@@ -132,3 +134,22 @@ def test_api_fixture_and_the_stored_command_make_the_same_plan(lab, planned):
 def test_fixture_fails_the_test_with_the_scorecard(lab, planned):
     with pytest.raises(pytest.fail.Exception, match="FAIL outage  200 lost"):
         CascadeLabFixture(keep=True, say=print).shipper_test("one.conf")
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("files", "names"), [(["today.yaml", "Next.yaml"], ["today", "next"]), (["a/values.yaml", "b/values.yaml"], ["a-values", "b-values"])]
+)
+def test_two_sets_of_values_for_one_chart_run_side_by_side(lab, planned, monkeypatch, tmp_path, files, names):
+    monkeypatch.setattr(shipper_plan, "ensure_helm", lambda _: HELM)
+    objects = manifests(fluent_bit().replace("events", "{{ .Values.topic }}-{{ .Values.team }}"), namespace="")
+    chart = {"chart/Chart.yaml": "apiVersion: v2\nname: agent\nversion: 1.0.0\n", "chart/templates/agent.yaml": objects}
+    write(tmp_path, chart | {"base.yaml": "{team: shop, topic: base}", files[0]: "topic: one", files[1]: "topic: two"})
+    command = ["shipper", "test", "chart", "--values", "base.yaml", "--variant", files[0], "--variant", files[1]]
+    answer = lab(*command)
+    assert answer.code == 0, answer.text
+    plan = planned[0].stored_plan()
+    assert [(one.name, one.topics) for one in plan.shippers] == [(names[0], (r"one\-shop",)), (names[1], (r"two\-shop",))]
+    assert shlex.split(plan.command)[1:] == command
+    write(tmp_path, {files[1]: "topic: one"})
+    assert "both can write to the topic one-shop" in lab(*command).text
