@@ -192,7 +192,7 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
     )
 
 
-def run_shipper_test(  # The arguments mirror the options of `lab shipper test`.
+def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `lab shipper test`.
     *inputs: str | Path | ShipperInput,
     scenarios: Sequence[str] = (),
     quick: bool = False,

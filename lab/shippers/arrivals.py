@@ -18,7 +18,7 @@ LINE_START_PATTERN = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]
 """A logger that drops the message can still be counted if it keeps the start of the line."""
 _GROUPED_NUMBER = rb"([0-9]{1,9}(?:_[0-9]{3}){0,2})"
 _GROUPED_ID = rb"line:([a-z0-9.-]{1,253}):" + _GROUPED_NUMBER + b":"
-SIZED_LINE_PATTERN = re.compile(_GROUPED_ID + b"(?:" + _GROUPED_NUMBER + rb":([a-z ]*\.)?)?")
+SIZED_LINE_PATTERN = re.compile(_GROUPED_ID + b"(?:" + _GROUPED_NUMBER + rb":([a-z ,]*\.)?)?")
 """In a shipper test, the id is followed by the length of the remaining text, which ends with a full stop (scenarios/writer.py)."""
 JOINED_LINE_PATTERN = re.compile(
     rb'"\}(?:\\{1,4}[nr]|\s){0,4}(?:[0-9][0-9TZ:.+-]{18,40} stdout F )?\{\\{0,7}"level[^{}]{20,90}?' + _GROUPED_ID

@@ -30,7 +30,8 @@ def format_line(name: str, number: int, size: int | None = None) -> str:
     text = TEXT
     if size:  # A long line is random, because Kafka's limit applies after compression.
         letters = bytearray(os.urandom(size - 1).translate(_LETTERS))
-        letters[WORD_LETTERS :: WORD_LETTERS + 1] = b" " * (len(letters) // (WORD_LETTERS + 1))
+        # Commas separate the words, because a shipper may trim a space at which the runtime splits the line.
+        letters[WORD_LETTERS :: WORD_LETTERS + 1] = b"," * (len(letters) // (WORD_LETTERS + 1))
         text = letters.decode() + "."
     return f'{{"level": "info", "seq": {number}, "message": "line:{name}:{_grouped(number)}:{_grouped(len(text))}:{text}"}}\n'
 

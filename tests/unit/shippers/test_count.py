@@ -143,6 +143,12 @@ def test_masked_lines_are_not_lost(mask, written):
     )
 
 
+def test_long_line_stays_whole_if_the_shipper_trims_the_runtimes_pieces():
+    texts = lines(300, sizes=dict.fromkeys(range(1, 301), 200))
+    trimmed = ["".join(piece.strip() for piece in (text[: 100 + place % 32], text[100 + place % 32 :])) for place, text in enumerate(texts)]
+    assert cell(follow(300, trimmed)) == ("no loss", 0)
+
+
 @settings(max_examples=150, derandomize=True, deadline=None)
 @given(st.lists(st.sampled_from([b"line:app-x:", b"1", b"_000", b"_", b":", b"a.", b'"}', b'{"level": "info", "seq": 1, "', b"\\n"])))
 def test_count_adds_up_for_any_record(parts):
