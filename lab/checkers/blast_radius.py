@@ -11,6 +11,7 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers.links.nodes_not_ready import ready_intervals
+from lab.checkers.recovery import stable_time_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
@@ -21,6 +22,9 @@ REQUESTS_PER_GAP_MIN = 9.0
 """A pod must get this many requests in `POD_DOWN_AFTER_S` on average. With fewer, a healthy pod may get none by chance."""
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
+
+
+_Outcome = Literal["unaffected", "recovered", "may have recovered", "not recovered"]
 
 
 class PodResult(VerdictPart):
@@ -40,7 +44,7 @@ class ClusterResult(VerdictPart):
     nodes_lost: int
     pods: int
     pods_down: int
-    outcome: Literal["unaffected", "recovered", "not recovered"]
+    outcome: _Outcome
     recovered_after_s: float | None = Field(
         description="time from the end of the steady phase until all nodes were Ready and all pods answered again; null for other outcomes"
     )
@@ -131,16 +135,23 @@ def _judge_cluster(
         (node, part.end_s) for node in nodes for part in intervals.get(node, ()) if part.ready != "True" and times.is_judged(part.end_s)
     ]
     last_s = max([*trouble_ends_s, *(end_s for _, end_s in lost)], default=None)
+    outcome: _Outcome = "unaffected" if last_s is None else _recovery_outcome(times.end_s - last_s, stable_time_s(history))
     return ClusterResult(
         cluster=number,
         app_nodes=len(nodes),
         nodes_lost=len(dict(lost)),
         pods=len(results),
         pods_down=sum(bool(result.gaps_s) for result in results),
-        outcome="unaffected" if last_s is None else "recovered" if last_s < times.end_s else "not recovered",
-        recovered_after_s=round(last_s - times.steady_end_s, 1) if last_s is not None and last_s < times.end_s else None,
+        outcome=outcome,
+        recovered_after_s=round(last_s - times.steady_end_s, 1) if last_s is not None and outcome == "recovered" else None,
         pod_results=results,
     )
+
+
+def _recovery_outcome(steady_s: float, needed_s: float) -> _Outcome:
+    if steady_s <= 0:
+        return "not recovered"
+    return "recovered" if steady_s >= needed_s else "may have recovered"
 
 
 def _by_node(pod_and_node: tuple[str, str]) -> tuple[str, str]:

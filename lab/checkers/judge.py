@@ -10,7 +10,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, simulated_order_warnings, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
-from lab.checkers.recovery import events_until_early_end, judge_recovery
+from lab.checkers.recovery import events_until_early_end, judge_recovery, measure_recovery
 from lab.checkers.requests import summarize_requests
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_consul
@@ -72,7 +72,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             ],
             "links": links,
             "limits": limited,
-            "metastable": _metastable_verdict(links),
+            "metastable": _metastable_verdict(history, links),
             "recovery": recovery,
             "logs": logs,
             "shippers": shipper_results(history, times),
@@ -158,12 +158,15 @@ def _missed_link_reasons(history: History, links: Sequence[LinkResult], expected
     ]
 
 
-def _metastable_verdict(links: Sequence[LinkResult]) -> Metastable:
+def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:
+    """Follow link 10, but deny a lasting failure only if the whole platform has recovered, and not just the links."""
     last = next(result for result in links if result.link == metastable.LINK_NUMBER)
     out = [result for result in links if result.link in metastable.LINKS_THAT_MUST_RECOVER and result.status == "fired"]
+    recovery = measure_recovery(history, links) if out and last.status == "quiet" else None
+    doubt = f", but {recovery.reason}" if recovery and recovery.status != "recovered" else ""
     return Metastable(
-        verdict=None if last.status == "unknown" else last.status == "fired",
-        reason=last.reason,
+        verdict=None if last.status == "unknown" or doubt else last.status == "fired",
+        reason=f"{last.reason}{doubt}",
         judged_at_s=last.evidence.get("judged_at_s"),
         recovered_at_s=latest_time_s([result.recovered_at_s for result in out]),
     )

@@ -27,7 +27,7 @@ def count_orderly_departures(history: History, moments_s: Sequence[float], after
             begins_s.append(begin_s)
             ends_s.append(event.at_s)
         cause = pod.cause if pod else None
-        if event["state"] == "left" or (event["state"] == "failed" and cause in ("update", "other")):
+        if event["state"] == "left" or (event["state"] == "failed" and cause in ("update", "lab", "outside")):
             counted_from_s[member] = min(begin_s, event.at_s + (0.0 if cause == "update" else after_s))
     begins_s = sorted([*begins_s, *counted_from_s.values()])
     return [bisect_right(begins_s, at_s) - bisect_right(ends_s, at_s) for at_s in moments_s]

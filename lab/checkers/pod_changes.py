@@ -1,6 +1,12 @@
-"""Finds why each pod was created or ended: an eviction, the lab's rolling update, or something else, such as a user's kubectl."""
+"""Finds why each pod was created or ended.
+
+The cause is an eviction, a failure of the pod, the lab's rolling update, another step of the lab, or something outside the lab, such as a
+user's kubectl.
+"""
 
 import math
+from collections import deque
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -12,7 +18,10 @@ ROLLING_UPDATE = "rolling-update"
 UPDATE_OVERRUN_S = 30.0
 """The last replacement may finish this long after the heal. Chosen: a pod takes up to 30 s to start on a capped node."""
 
-Cause = Literal["eviction", "update", "other"]
+POD_CHANGING_STEPS = ("churn-pods", "redeploy-agents", "scale-app")
+"""These faults, remedies and actions also create and delete pods, and go on doing so after their end."""
+
+Cause = Literal["eviction", "failure", "update", "lab", "outside"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,22 +53,45 @@ def update_periods_s(history: History) -> list[tuple[float, float]]:
 def find_pod_changes(history: History) -> list[PodChange]:
     """Return the creations and ends of pods in order of time.
 
-    Kubernetes does not record which pod replaces which, so the next pod that is created after an eviction counts as its replacement.
+    Kubernetes does not record which pod replaces which, so the next pod that is created after an eviction or a failure counts as its
+    replacement.
     """
-    updates = update_periods_s(history)
+    updates, lab_since_s = update_periods_s(history), _first_pod_changing_step_s(history)
+
+    def deliberate_cause(at_s: float) -> Cause:
+        if any(begin_s <= at_s <= end_s + UPDATE_OVERRUN_S for begin_s, end_s in updates):
+            return "update"
+        return "lab" if at_s >= lab_since_s else "outside"
+
     changes = []
     ended: set[str] = set()
-    unreplaced = 0
+    unreplaced: deque[Cause] = deque()
     for event in history.events_of("pod"):
         pod, change = event["pod"], event["change"]
-        is_updating = any(begin_s <= event.at_s <= end_s + UPDATE_OVERRUN_S for begin_s, end_s in updates)
-        cause: Cause = "update" if is_updating else "other"
         if change == "created" and event.get("reason") != "at start":
-            changes.append(PodChange(event, is_end=False, cause="eviction" if unreplaced else cause))
-            unreplaced = max(0, unreplaced - 1)
+            changes.append(PodChange(event, is_end=False, cause=unreplaced.popleft() if unreplaced else deliberate_cause(event.at_s)))
             ended.discard(pod)
-        elif pod not in ended and (is_eviction(event) or change in ("terminating", "deleted")):
-            changes.append(PodChange(event, is_end=True, cause="eviction" if is_eviction(event) else cause))
-            unreplaced += is_eviction(event)
+        elif pod not in ended and (is_eviction(event) or (change == "failed" and event.get("reason"))):
+            unreplaced.append("eviction" if is_eviction(event) else "failure")
+            changes.append(PodChange(event, is_end=True, cause=unreplaced[-1]))
+            ended.add(pod)
+        elif pod not in ended and change in ("terminating", "deleted"):
+            changes.append(PodChange(event, is_end=True, cause=deliberate_cause(event.at_s)))
             ended.add(pod)
     return changes
+
+
+def count_updated_pods(changes: Sequence[PodChange]) -> int:
+    """Count the pods that the rolling update replaced. The heal may end the newest pod instead of an old one, which replaces nothing."""
+    newest, count = "", 0
+    for change in changes:
+        if change.cause == "update" and change.is_end:
+            count += change.event["pod"] != newest
+        elif change.cause == "update":
+            newest = change.event["pod"]
+    return count
+
+
+def _first_pod_changing_step_s(history: History) -> float:
+    steps = (event for kind in ("fault", "action") for event in history.events_of(kind) if event.get(kind) in POD_CHANGING_STEPS)
+    return min((event.at_s for event in steps), default=math.inf)

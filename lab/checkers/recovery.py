@@ -109,9 +109,15 @@ def judge_recovery(
     history: History, links: Sequence[LinkResult], requests: Sequence[LoadRequest] | None, lost_lines: int | None
 ) -> Recovery | None:
     """Return the recovery of a run that has a runbook, was held, or ended early. Return None for any other run."""
-    experiment, ended_early = history.header["experiment"], history.first_event("recovery", state="ended early") is not None
-    if not (experiment.get("runbook") or experiment.get("hold") or ended_early):
-        return None
+    experiment = history.header["experiment"]
+    is_reported = experiment.get("runbook") or experiment.get("hold") or _ended_early(history)
+    return measure_recovery(history, links, requests, lost_lines) if is_reported else None
+
+
+def measure_recovery(
+    history: History, links: Sequence[LinkResult], requests: Sequence[LoadRequest] | None = None, lost_lines: int | None = None
+) -> Recovery | None:
+    """Return the recovery of any run, or None if its steady phase never ended."""
     judged = events_until_early_end(history)
     if (times := RunTimes.from_history(judged)) is None:
         return None
@@ -134,7 +140,7 @@ def judge_recovery(
         after_s=after_s(back_s),
         watched_s=after_s(times.end_s) or 0.0,
         stable_s=stable_s,
-        ended_early=ended_early,
+        ended_early=_ended_early(history),
         links=[
             LinkRecovery(link=link.link, title=link.title, after_s=after_s(link.recovered_at_s))
             for link in fired
@@ -145,6 +151,15 @@ def judge_recovery(
         requests_failed=None if users is None else sum(request.failed for request in users),
         lost_lines=lost_lines,
     )
+
+
+def _ended_early(history: History) -> bool:
+    return history.first_event("recovery", state="ended early") is not None
+
+
+def was_stopped_early(history: History) -> bool:
+    """Return whether `stop_early` ended the run during the failure, so that it says nothing about a recovery."""
+    return any(str(event.get("state")).startswith("stopped early") for event in history.events_of("recovery"))
 
 
 def _status_and_reason(

@@ -21,6 +21,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def opened(browser, report: Path, request: pytest.FixtureRequest) -> Iterator:
     with open_page(browser, report.as_uri(), getattr(request, "param", VIEWS[0])) as page:
+        page.evaluate("lab.setView(...lab.whole)")
         yield page
 
 
@@ -114,6 +115,22 @@ def test_print_layout_is_aligned_and_uses_light_colours(opened) -> None:
 
 def visible_range(page) -> list[float]:
     return [round(float(at), 1) for at in page.evaluate("lab.view()")]
+
+
+def test_the_page_opens_on_the_incident_and_the_chain_has_the_same_scale(browser, report: Path) -> None:
+    with open_page(browser, report.as_uri(), VIEWS[0]) as page:
+        begin_s, end_s = visible_range(page)
+        assert begin_s == 70.3  # This is 20 s before Kafka's return.
+        assert page.get_by_role("button", name="incident").get_attribute("aria-pressed") == "true"
+        page.evaluate("lab.pointAt(107)")  # The first node is lost at this time.
+        plot, dot, cursor = (
+            page.locator(f"#chain .chain {part}").nth(place).bounding_box()
+            for part, place in (("svg", 0), (".fired:is(circle)", 1), (".now", 0))
+        )
+        expected_x = plot["x"] + plot["width"] * (107 - begin_s) / (end_s - begin_s)
+        assert [dot["x"] + dot["width"] / 2, cursor["x"]] == pytest.approx([expected_x] * 2, abs=2)
+        page.get_by_role("button", name="all", exact=True).click()
+        assert visible_range(page) == [0, 285]
 
 
 def test_zoom_applies_to_charts_strips_and_ruler(opened) -> None:

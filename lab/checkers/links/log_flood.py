@@ -79,11 +79,17 @@ def broker_heal_events(history: History) -> list[Event]:
     return [event for event in healed if event["fault"] in FAULTS and FAULTS[event["fault"]].target == "broker"]
 
 
+def broker_release_s(history: History, times: RunTimes) -> float | None:
+    """Return when the last fault of the broker was healed, or None if none was. Another fault may be healed later."""
+    healed = broker_heal_events(history)
+    return min(times.release_s, healed[-1].at_s) if healed and times.release_s is not None else None
+
+
 def flood_at_s(history: History, times: RunTimes) -> float | None:
     """Return when Kafka answered again after an outage; None without an outage, or with a synthetic log burst."""
-    if not broker_heal_events(history) or times.release_s is None or history.first_event("locust", profile="flood") is not None:
+    if (released_s := broker_release_s(history, times)) is None or history.first_event("locust", profile="flood") is not None:
         return None
-    return answered_at_s(history, times.release_s)
+    return answered_at_s(history, released_s)
 
 
 def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:

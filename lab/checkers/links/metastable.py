@@ -17,17 +17,17 @@ LINKS_THAT_MUST_RECOVER = tuple(link for link in range(3, 100) if link != LINK_N
 
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
     """The link fires when a link from 3 on has not recovered `metastable_after_s` after Kafka answers and the flood is over."""
+    effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
     lost_until_the_end = injected_nodes(history) and not history.header["experiment"].get("recovery_s")
-    if lost_until_the_end or (times.release_s is None and _had_fault(history)):
+    if lost_until_the_end or (times.release_s is None and had_fault(history)):
         return LINK.result("unknown", "no fault was healed before the run ended")
     if times.release_s is None and history.first_event("locust", profile="flood") is None:
-        return LINK.result("quiet", "there was no fault and no flood to recover from")
+        return _judge_without_trigger(effects)
     ended_at_s = trigger_ended_at_s(history, times)
     if ended_at_s is None:
         return LINK.result("unknown", "the broker did not answer again before the run ended")
     judged_s = ended_at_s + float(history.header["experiment"]["metastable_after_s"])
     evidence: dict[str, Any] = {"cause_gone_at_s": ended_at_s, "judged_at_s": judged_s}
-    effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
     if judged_s > times.end_s and any(result.status == "fired" and result.recovered_at_s is None for result in effects):
         advice = "; to watch for a recovery, run it without --stop-early" if history.header["experiment"].get("stop_early") else ""
         return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell{advice}", evidence=evidence)
@@ -43,6 +43,17 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     return LINK.result("fired", reason, fired_at_s=judged_s, peak=float(len(out)), recovered_at_s=back_s, evidence=evidence)
 
 
+def _judge_without_trigger(effects: Sequence[LinkResult]) -> LinkResult:
+    if any(result.status == "fired" and result.recovered_at_s is None for result in effects):
+        return LINK.result("unknown", "links were out of their steady range at the end, but their cause was not injected and may still act")
+    return LINK.result("quiet", "there was no fault and no flood to recover from")
+
+
+def first_failure_s(links: Sequence[LinkResult]) -> float | None:
+    """Return when the first of the `LINKS_THAT_MUST_RECOVER` fired, or None if none did."""
+    return min((link.fired_at_s for link in links if link.link in LINKS_THAT_MUST_RECOVER and link.fired_at_s is not None), default=None)
+
+
 def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
     """Return the time at which Kafka answered again and the flood was over, or None if the broker never answered. Without Kafka, return
     the time of the last heal.
@@ -54,7 +65,7 @@ def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
     return None if answered_s is None else max(answered_s, times.flood_end_s or 0.0)
 
 
-def _had_fault(history: History) -> bool:
+def had_fault(history: History) -> bool:
     """Return whether any fault was injected. Remedies have the same kind of events, but do not count."""
     faults = {fault["fault"] for fault in history.header["experiment"].get("faults", [])}
     return any(event["fault"] in faults for event in history.events_of("fault"))

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 
+from lab.checkers.links.log_flood import broker_release_s
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value
 from lab.checkers.verdict import Verdict
@@ -60,8 +61,10 @@ def align_run(letter: str, name: str, history: History, verdict: Verdict) -> Ali
     if times is None:
         raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
     origin_s, on = times.steady_end_s, "the end of the steady phase, as there was no release"
-    if times.release_s is not None:
-        origin_s, on = times.release_s, "Kafka's release"
+    if (released_s := broker_release_s(history, times)) is not None:
+        origin_s, on = released_s, "Kafka's release"
+    elif times.release_s is not None:
+        origin_s, on = times.release_s, "the heal of the last fault"
     elif flood := history.phase_span_s("flood"):
         origin_s, on = flood[0], "the start of the flood phase, as there was no release"
     label = f"{letter} {history.header['experiment']['name']}{' (simulated)' if is_simulated(history) else ''}"

@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.checkers.actions import action_results
 from lab.checkers.links import metastable
-from lab.checkers.links.log_flood import flood_at_s
+from lab.checkers.links.log_flood import broker_heal_events, flood_at_s
 from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
@@ -18,6 +18,8 @@ from lab.report.panels import Panel, embedded_chart_data, node_colour
 TIME_AXIS_LABEL = "seconds since steady state began"
 ROW_HEIGHT_PX = 38
 """A link's row is this many pixels high, enough for a line of text and a bar."""
+FOCUS_LEAD_S, FOCUS_TAIL_S = 20, 60
+"""The report opens this long before the first effect, to show the state before it, and ends this long after the last link changed."""
 NODE_STRIPS_MAX = 24
 """This many strips fit on a screen. A simulated cluster has thousands of nodes."""
 
@@ -53,7 +55,7 @@ class TimeAxis:
 
 @dataclass(frozen=True, slots=True)
 class LinkMark:
-    """A mark shows one link in the timeline, with its start, end, cause and label."""
+    """A mark shows one link in the timeline, with its start, end, cause and label. `began_earlier` says that it starts before the axis."""
 
     result: LinkResult
     text: str
@@ -61,11 +63,35 @@ class LinkMark:
     width: float = 0.0
     from_row: int | None = None
     from_x: float = 0.0
+    began_earlier: bool = False
 
 
 def run_time_axis(history: History, times: RunTimes | None) -> TimeAxis:
     """Return the axis from the start of the steady phase to the end of the run."""
     return TimeAxis(history.origin_s, times.end_s if times else max(history.end_s, history.origin_s + 1), history.origin_s)
+
+
+def focus_axis(history: History, links: Sequence[LinkResult], whole: TimeAxis) -> TimeAxis:
+    """Return the part of the axis in which something happens, or the whole axis if no link fired.
+
+    While Kafka is away, only the backlog grows. So if links from 2 on fired, the part begins with them or with Kafka's return.
+    """
+    fired = [link for link in links if link.fired_at_s is not None]
+    effects = [link for link in fired if link.link >= 2]
+    onsets_s = [link.fired_at_s or 0.0 for link in effects or fired]
+    if not onsets_s:
+        return whole
+    returns_s = [event.at_s for event in broker_heal_events(history)]
+    last_s = max([*onsets_s, *(link.recovered_at_s or 0.0 for link in fired)])
+    begin_s, end_s = max(whole.begin_s, min([*onsets_s, *returns_s]) - FOCUS_LEAD_S), min(whole.end_s, last_s + FOCUS_TAIL_S)
+    return TimeAxis(begin_s, end_s, whole.origin_s)
+
+
+def zoomed_ruler(focus: TimeAxis, whole: TimeAxis) -> dict[str, Any]:
+    """Return the ticks of `focus` in percent of the whole axis, and the CSS variables that zoom such positions to it."""
+    start, share = whole.percent_at(focus.begin_s), max(whole.width_percent(focus.begin_s, focus.end_s), 0.001) / 100
+    ticks = [(round(start + share * x, 3), label) for x, label in focus.ticks()]
+    return {"ticks": ticks, "style": f"--from:{start};--zoom:{1 / share:.5f}"}
 
 
 def link_marks(links: Sequence[LinkResult], time: TimeAxis, until_s: float | None = None) -> list[LinkMark]:
@@ -80,6 +106,8 @@ def _link_mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, 
         return LinkMark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))
     width = time.width_percent(at_s, (until_s or time.end_s) if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
     text = f"{at_s - time.origin_s:.0f} s"
+    if at_s < time.begin_s:
+        return LinkMark(result, f"since {text}", 0.0, width, began_earlier=True)
     if result.after is None or result.lag_s is None or result.link == metastable.LINK_NUMBER:
         return LinkMark(result, text, time.percent_at(at_s), width)
     text += f", {result.lag_s:+.0f} s after {name_preceding_link(result, links)}"

@@ -19,7 +19,7 @@ def describe_blast_radius(radius: BlastRadius) -> str:
         f"cluster {cluster.cluster} was unaffected"
         if cluster.outcome == "unaffected"
         else f"cluster {cluster.cluster} lost {cluster.nodes_lost} of {cluster.app_nodes} nodes and "
-        + (describe_recovery(cluster) if cluster.outcome == "recovered" else "did not recover")
+        + ("did not recover" if cluster.outcome == "not recovered" else describe_recovery(cluster))
         for cluster in radius.clusters
     )
     return f"In {place}, {down} ({not_hit}): {each}."

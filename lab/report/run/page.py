@@ -8,6 +8,7 @@ from typing import Any
 
 from lab.checkers.links import metastable
 from lab.checkers.neighbour import neighbour_history
+from lab.checkers.recovery import was_stopped_early
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
@@ -40,7 +41,12 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
     time = chain.run_time_axis(history, times)
     neighbour = verdict.evidence.neighbour
     charts, neighbour_charts = build_panels(history), _neighbour_panels(history) if neighbour else []
-    timeline = _timeline_context(history, verdict.links, time)
+    focus = chain.focus_axis(history, verdict.links, time)
+    timeline = _timeline_context(history, verdict.links, time) | {
+        "marks": chain.link_marks(verdict.links, focus),
+        "focus_ruler": chain.zoomed_ruler(focus, time),
+        "focus": None if focus == time else time.period_geometry(focus.begin_s, focus.end_s),
+    }
     log = kube_log.event_rows(history, time)
     sentence, key_figures = summarize_run(history, verdict), key_figure_tiles(verdict)
     return render_template(
@@ -51,6 +57,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         experiment=history.header["experiment"],
         verdict=verdict,
         sentence=sentence,
+        stayed_down=verdict.metastable.verdict and verdict.metastable.recovered_at_s is None and not was_stopped_early(history),
         also=extra_sentences(verdict),
         tiles=key_figures,
         board=status_board_context(history, _final_state(history, time.end_s), verdict.links),
@@ -64,7 +71,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
         recovery=recovery_context(history, verdict),
-        moves=pod_moves_context(history, time),
+        moves=pod_moves_context(history, focus),
         timeline=timeline,
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
@@ -160,6 +167,8 @@ def _timeline_context(history: History, links: Sequence[LinkResult], time: chain
         "phases": chain.phase_spans(history, time),
         "shades": chain.shaded_periods(history, RunTimes.from_history(history), time),
         "marks": chain.link_marks(links, time, until_s),
+        "focus_ruler": chain.zoomed_ruler(time, time),
+        "focus": None,
         "row_px": chain.ROW_HEIGHT_PX,
         "strips": chain.node_strips(history, time, until_s),
     }

@@ -1,19 +1,21 @@
-"""Summarizes a run in one sentence."""
+"""Summarizes a run in one sentence, after one on the pods that were replaced, if any were."""
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 
-from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS
-from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER
+from lab.checkers.links.metastable import LINK_NUMBER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
+from lab.checkers.pod_changes import PodChange, count_updated_pods, find_pod_changes, update_periods_s
 from lab.checkers.pool import Pool
-from lab.checkers.run_times import RunTimes, has_consul
+from lab.checkers.recovery import measure_recovery, was_stopped_early
+from lab.checkers.run_times import RunTimes
 from lab.checkers.trust import SATURATED_REASON
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, number, pluralize
-from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.clusters import describe_blast_radius
+from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
 from lab.report.run.response import describe_outcome, describe_recovery
 from lab.report.run.shippers import describe_missing_lines, missing_line_hints
@@ -43,25 +45,60 @@ def _describe_events(history: History, verdict: Verdict) -> str:
         return f"This run cannot be judged: {SATURATED_REASON}."
     if times is None or (verdict.verdict == "unknown" and (losses is not None or not _any_link_fired(verdict))):
         return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
+    changes = [
+        change for change in find_pod_changes(history) if change.cause in ("update", "outside") and times.is_judged(change.event.at_s)
+    ]
     if losses and any(loss.is_injected for loss in losses):
-        return f"{summarize_injected_loss(losses)}{_describe_recovery(verdict, losses[0].at_s)}."
-    if not _any_link_fired(verdict):
-        return _describe_no_effect(history, times, verdict)
+        effects = f"{summarize_injected_loss(losses)}{_describe_recovery(history, verdict, losses[0].at_s)}."
+    elif _any_link_fired(verdict):
+        effects = _describe_effects(history, times, verdict, changes)
+    else:
+        effects = _describe_no_effect(history, times, verdict)
+    return f"{_describe_pod_changes(history, changes)}{effects}"
+
+
+def _describe_pod_changes(history: History, changes: Sequence[PodChange]) -> str:
+    """Return a sentence and a space for the pods that the rolling update replaced, and for those that the lab did not change."""
+    text = f"The rolling update replaced {pluralize(count_updated_pods(changes), 'pod')}. " if update_periods_s(history) else ""
+    is_end = Counter(change.is_end for change in changes if change.cause == "outside")
+    if count := max(is_end.values(), default=0):
+        verb = "replaced" if is_end[True] == is_end[False] else "deleted" if is_end[True] == count else "created"
+        text += f"Something other than the lab {verb} {pluralize(count, 'pod')}. "
+    return text
+
+
+def _describe_effects(history: History, times: RunTimes, verdict: Verdict, changes: Sequence[PodChange]) -> str:
+    """Say what came before the first effect, which links fired, and how the run ended."""
     fired = [result for result in verdict.links if result.status == "fired"]
-    first_s = min((result.fired_at_s or 0.0 for result in fired if result.link in LINKS_THAT_MUST_RECOVER), default=times.end_s)
-    opening, outcome = _describe_fault(history, verdict, times, first_s), _describe_recovery(verdict, first_s)
     happened = {result.link: describe(result, times) for result in fired if (describe := LINKS[result.link].describe)}
+    failed_s, starved_s = first_failure_s(fired), verdict.link(2).fired_at_s
+    first_s = starved_s if failed_s is None else failed_s
+    if failed_s is not None and starved_s is not None and starved_s < min(failed_s, first_trigger_s(history, verdict)):
+        del happened[2]  # The nodes starved before the trigger that the sentence names.
+    opening = describe_trigger(history, verdict, times, first_s, [change.event.at_s for change in changes])
+    if failed_s is not None:
+        outcome = _describe_recovery(history, verdict, failed_s)
+    elif verdict.recovery is not None and verdict.recovery.has_acted:
+        outcome = f"; the system {describe_outcome(verdict.recovery)}"
+    else:
+        outcome = f"; {_describe_other_links(verdict)}" if happened else ""
     room = SUMMARY_WORDS_MAX - len(f"{opening} and{outcome}".split())
-    return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or 'nothing else left its steady state'}{outcome}."
+    return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or _describe_other_links(verdict)}{outcome}."
+
+
+def _describe_other_links(verdict: Verdict) -> str:
+    """Say that no further link fired, which is only certain if all of them could be judged."""
+    unknown = sum(result.status == "unknown" and result.link != LINK_NUMBER for result in verdict.links)
+    return f"{pluralize(unknown, 'link')} could not be judged" if unknown else "nothing else left its steady state"
 
 
 def _descriptions_that_fit(happened: Mapping[int, str], room: int) -> list[str]:
-    """Return the most important descriptions that fit into `room` words, in the order of the chain."""
+    """Return the most important descriptions that fit into `room` words, in the order of the chain. The first always fits."""
     order = [*(link for link in happened if link not in LINK_PRIORITY), *(link for link in LINK_PRIORITY if link in happened)]
     chosen: list[int] = []
     for link in order:
         size = len(happened[link].split())
-        if size <= room and not (link == 2 and 3 in chosen):  # A lost node implies a starved one.
+        if (size <= room or not chosen) and not (link == 2 and 3 in chosen):  # A lost node implies a starved one.
             chosen.append(link)
             room -= size
     return [happened[link] for link in sorted(chosen)]
@@ -124,39 +161,39 @@ def _any_link_fired(verdict: Verdict) -> bool:
 
 
 def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> str:
-    deploys = verdict.link(9)
-    went = f", and {deploys.evidence['deploys']} deploys succeeded" if deploys.status == "quiet" and not deploys.peak else ""
-    nodes = len({event["node"] for event in history.events_of("node")})
-    watched_s = times.end_s - times.steady_end_s
-    return (
-        f"Nothing left its steady state in {watched_s:.0f} s: {pluralize(nodes, 'node')} stayed Ready, no pod was evicted"
-        f"{', Consul answered as fast as before' if has_consul(history) else ''}{went}."
-    )
+    """Name only what was measured and stayed steady."""
+    quiet = {result.link for result in verdict.links if result.status == "quiet"}
+    nodes, deploys = len({event["node"] for event in history.events_of("node")}), verdict.link(9)
+    steady = [
+        *([f"{pluralize(nodes, 'node')} stayed Ready"] if 3 in quiet else []),
+        *(["no pod was evicted"] if 4 in quiet else []),
+        *(["Consul answered as fast as before"] if 6 in quiet else []),
+        *([f"and {deploys.evidence['deploys']} deploys succeeded"] if 9 in quiet and not deploys.peak else []),
+    ]
+    is_certain = all(result.status != "unknown" or result.link == LINK_NUMBER for result in verdict.links)
+    opening = f"Nothing {'' if is_certain else 'that could be judged '}left its steady state in {times.end_s - times.steady_end_s:.0f} s"
+    return f"{opening}: {', '.join(steady)}." if steady else f"{opening}."
 
 
-def _describe_fault(history: History, verdict: Verdict, times: RunTimes, first_s: float) -> str:
-    """Describe what the run did up to the first effect. A synthetic log burst is named, so that it is not blamed on Kafka."""
-    away, flood = verdict.link(0), history.first_event("locust", profile="flood")
-    extra = f"{history.header['experiment']['workload']['flood_lines_per_s']:,.0f} extra log lines/s" if flood else ""
-    if away.status == "fired" and (times.release_s is None or first_s < times.release_s):
-        return "While Kafka was away,"
-    if away.status == "fired":
-        return f"When Kafka returned after {away.peak or 0:.0f} s{f', with {extra}' if extra else ''},"
-    if extra:
-        return f"With {extra},"
-    faults = [event["fault"] for event in history.events_of("fault")]
-    if lost := [ACTIONS[fault].agents_lost for fault in faults if fault in AGENT_LOSS_FAULTS]:
-        return f"{lost[0]}, and"
-    return f"With the fault {faults[0]}," if faults else "Without any fault,"
-
-
-def _describe_recovery(verdict: Verdict, first_s: float) -> str:
-    """Say whether the system recovered, and how long after the first effect."""
-    if verdict.recovery is not None and verdict.recovery.has_acted:
-        return f"; the system {describe_outcome(verdict.recovery)}"
-    recovery = verdict.metastable
-    if recovery.verdict is None or not any(result.status == "fired" for result in verdict.links if result.link in LINKS_THAT_MUST_RECOVER):
+def _describe_recovery(history: History, verdict: Verdict, first_s: float) -> str:
+    """Say whether the system recovered, and how long after the first effect. Say nothing if the run gave it no chance to."""
+    recovery = verdict.recovery or measure_recovery(history, verdict.links)
+    if recovery is not None and recovery.has_acted:
+        return f"; the system {describe_outcome(recovery)}"
+    if recovery is None or first_failure_s(verdict.links) is None or not _had_time_to_recover(history):
         return ""
-    if recovery.recovered_at_s is None:
-        return "; the system did not recover" if recovery.verdict else "; the system recovered"
-    return f"; the system recovered after {recovery.recovered_at_s - first_s:.0f} s"
+    if recovery.after_s is not None:
+        return f"; the system recovered after {recovery.counted_from_s + recovery.after_s - first_s:.0f} s"
+    if was_stopped_early(history):
+        return ""
+    if recovery.status == "unknown":
+        return "; the system may have recovered"
+    return "; the system did not recover" if verdict.metastable.verdict else "; the system had not recovered by the end"
+
+
+def _had_time_to_recover(history: History) -> bool:
+    """Return whether the run had a recovery phase, and its faults were healed by then."""
+    times, phase_s = RunTimes.from_history(history), history.phase_span_s("recovery")
+    if times is None or phase_s is None or phase_s[1] <= phase_s[0]:
+        return False
+    return not had_fault(history) or (times.release_s is not None and times.release_s < times.end_s)

@@ -22,7 +22,9 @@ def _cluster_figure(index: int, field: str, verdict: Verdict) -> float | None:
     if index >= len(clusters):
         return None
     value: float | None = getattr(clusters[index], field)
-    return {"unaffected": 0.0, "not recovered": math.inf}[clusters[index].outcome] if value is None else value
+    return (
+        {"unaffected": 0.0, "may have recovered": math.inf, "not recovered": math.inf}[clusters[index].outcome] if value is None else value
+    )
 
 
 BLAST_RADIUS_FIGURES = (

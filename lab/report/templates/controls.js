@@ -97,6 +97,9 @@
     drawRuler();
   });
 
+  // The page opens on the incident, once the other scripts listen to the view.
+  addEventListener("DOMContentLoaded", () => document.getElementById("focus")?.click());
+
   // The charts are redrawn after a resize, a change of colours, and for printing.
   const root = document.documentElement;
   let waiting = 0;

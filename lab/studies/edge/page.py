@@ -61,6 +61,8 @@ def _dot_class_and_label(run: Trial, node_noun: str) -> tuple[str, str]:
     lost, down = run.link_fired(NODES_LOST_LINK), run.link_fired(NO_RECOVERY_LINK)
     if lost is None:
         return "unknown", "no clear result, not counted"
+    if down is False and run.verdict.metastable.verdict is None:
+        down = None
     recovery = {True: "did not recover by itself", False: "recovered", None: "not known whether it recovered"}[down]
     return ("down" if down else "lost" if lost else "survived"), f"{f'{node_noun}s lost' if lost else f'no {node_noun} lost'}, {recovery}"
 

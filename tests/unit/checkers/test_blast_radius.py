@@ -63,8 +63,8 @@ def test_a_pod_of_another_cluster_is_no_replacement():
     assert (radius.pods_down_share, radius.pods_not_hit_down_share) == (0.25, 0)
 
 
-@pytest.mark.parametrize(("ready_at_s", "after_s"), [(120, 70), (END + 2, None)])
-def test_a_cluster_has_not_recovered_before_its_nodes_are_ready(ready_at_s, after_s):
+@pytest.mark.parametrize(("ready_at_s", "after_s"), [(120, 70), (END - 10, None), (END + 2, None)])
+def test_a_cluster_has_not_recovered_before_its_nodes_have_stayed_ready(ready_at_s, after_s):
     clusters = radius_of(lose_node(story(), APP_NODES[2], 60, ready_at_s)).clusters
     assert [(cluster.nodes_lost, cluster.recovered_after_s) for cluster in clusters] == [(0, None), (1, after_s)]
 

@@ -6,6 +6,7 @@ from lab.backends.judging import judge_and_report, summary_lines
 from lab.cli.runbook_commands import compare_runbooks
 from lab.experiments.runbook_files import load_runbook
 from lab.history.history import History
+from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.runner.link_judge import judge_so_far
 from tests import histories
@@ -43,6 +44,29 @@ def test_recovery_needs_the_full_load_for_the_stable_time(ended_s, status, after
     history, verdict = acted(histories.contained(), "shed-queries", 130, ended_s).judged()
     assert (verdict.recovery.status, verdict.recovery.after_s) == (status, after_s)
     assert ("the system recovered" in summarize_run(history, verdict)) == (status == "recovered")
+
+
+@pytest.mark.parametrize(
+    ("until_s", "lasted", "ending"),
+    [(200, False, "recovered after 90 s."), (END - 10, None, "may have recovered."), (END + 1, None, "had not recovered by the end.")],
+)
+def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, lasted, ending):
+    history, verdict = histories.contained().during("pods_terminating", "lab", (124, until_s), 10, 0).judged()
+    assert (verdict.link(10).status, verdict.metastable.verdict) == ("quiet", lasted)
+    assert summarize_run(history, verdict).endswith(f"the system {ending}")
+
+
+def test_a_failure_without_a_fault_is_no_recovery():
+    history, verdict = histories.baseline().add(100, "node", node=histories.APP_NODES[0], ready="Unknown").judged()
+    assert (verdict.link(10).status, verdict.metastable.verdict) == ("unknown", None)
+    assert summarize_run(history, verdict).endswith("the system had not recovered by the end.")
+
+
+def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():
+    stopped = histories.cascade().add(END - 1, "recovery", state="stopped early, because the expected links have fired")
+    assert ">did not recover<" in render_report(*histories.cascade().judged())
+    assert ">did not recover<" not in render_report(*stopped.judged())
+    assert "recover" not in summarize_run(*stopped.judged())
 
 
 def test_a_relapse_moves_the_recovery():
