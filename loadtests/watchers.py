@@ -1,112 +1,101 @@
-"""Watch the app's instances in Consul from outside the cluster: keeps blocking queries open and ignores their answers.
+"""Keeps blocking queries for Consul's services open from outside the cluster, and ignores their answers.
 
-    python loadtests/watchers.py NUMBER HOST:PORT
+    python loadtests/watchers.py NUMBER HOST:PORT [WORKLOADS]
 
-The queries stand for load balancers, templates and monitoring on other machines. The overload does not reach those, so they ask
-again at once, whatever the state of the cluster.
-A query returns when the service changes, and Consul 1.2 computes each answer separately.
+The queries are spread evenly over the services of WORKLOADS workloads. Without that number, all of them watch the service `app`.
+They stand for load balancers, templates and monitoring on other machines. The overload does not reach those, so they ask again at once,
+whatever the state of the cluster.
 Source: Consul's API, "Blocking Queries" (index, wait; restart at 0 if the index goes backwards).
 
 LOAD_PARENT_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
 A line with a number on that pipe limits the open queries to this number, which is how the action shed-queries works.
 """
 
+import asyncio
 import contextlib
-import http.client
 import os
 import resource
-import socket
 import sys
-import threading
-import time
+from collections.abc import AsyncIterator, Sequence
 
 WAIT_S = 600  # This is Consul's maximum; shorter waits time out together during a run, and slow down idle servers.
 RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
 RETRY_DELAY_S = 1.0  # A watcher pauses this long after an error.
-START_INTERVAL_S = 0.01  # The watchers start this far apart, so that they do not load the servers all at once.
-RETURN_INTERVAL_S = 0.01  # Shed watchers return this far apart, so that the listen queue of the servers does not overflow.
+START_INTERVAL_S = 0.003  # The watchers start this far apart, so that the listen queue of the servers does not overflow.
 SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
-DISCARD_BUFFER = bytearray(64 * 1024)
-"""All threads share this buffer, because nobody reads the answers."""
+QUERY_ERRORS = (OSError, EOFError, ValueError, KeyError, asyncio.LimitOverrunError)
+
+Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
-class Admission:
-    """Admits the watchers whose number is below a limit, and closes the connections of the others."""
-
-    def __init__(self) -> None:
-        self._limit = sys.maxsize
-        self._first_to_return = 0
-        self._connections: dict[int, socket.socket] = {}
-        self._changed = threading.Condition()
-
-    def set_limit(self, limit: int) -> None:
-        """Admit only the first `limit` watchers from now on."""
-        with self._changed:
-            self._first_to_return, self._limit = min(self._limit, limit), limit
-            for number, connection in self._connections.items():
-                if number >= limit:
-                    with contextlib.suppress(OSError):  # The query has just ended.
-                        connection.shutdown(socket.SHUT_RDWR)
-            self._changed.notify_all()
-
-    def wait(self, number: int) -> None:
-        """Return when this watcher is admitted."""
-        with self._changed:
-            if number < self._limit:
-                return
-            self._changed.wait_for(lambda: number < self._limit)
-            delay_s = max(0, number - self._first_to_return) * RETURN_INTERVAL_S
-        time.sleep(delay_s)
-
-    def register(self, number: int, connection: socket.socket) -> None:
-        """Remember a watcher's new connection. Raises ConnectionError if the watcher was shed while it connected."""
-        with self._changed:
-            if number >= self._limit:
-                raise ConnectionError
-            self._connections[number] = connection
+@contextlib.asynccontextmanager
+async def connect(server: str) -> AsyncIterator[Connection]:
+    """Open a connection, and close it on exit."""
+    host, _, port = server.rpartition(":")
+    reader, writer = await asyncio.open_connection(host, int(port))
+    try:
+        yield reader, writer
+    finally:
+        writer.close()
 
 
-ADMISSION = Admission()
-
-
-def send_blocking_query(server: str, index: int, number: int = -1) -> int:
-    """Send one query as the watcher with this number, and return the index for the next one."""
-    with contextlib.closing(http.client.HTTPConnection(server, timeout=RESPONSE_TIMEOUT_S)) as line:
-        line.connect()
-        ADMISSION.register(number, line.sock)
-        line.request("GET", f"/v1/health/service/app?index={index}&wait={WAIT_S}s", headers={"Connection": "close"})
-        answer = line.getresponse()
-        while answer.readinto(DISCARD_BUFFER):
-            pass
-    if answer.status != http.HTTPStatus.OK:
-        raise ConnectionError(answer.reason)
-    later = int(answer.headers["X-Consul-Index"])
+async def send_blocking_query(connection: Connection, service: str, index: int) -> int:
+    """Send one query, and return the index for the next one. An HTTP library would take several times the CPU for each answer."""
+    reader, writer = connection
+    writer.write(f"GET /v1/health/service/{service}?index={index}&wait={WAIT_S}s HTTP/1.1\r\nHost: consul\r\n\r\n".encode())
+    async with asyncio.timeout(RESPONSE_TIMEOUT_S):
+        status, *lines = (await reader.readuntil(b"\r\n\r\n")).lower().split(b"\r\n")
+        headers = {name: value for name, _, value in (line.partition(b":") for line in lines)}
+        if b"content-length" in headers:
+            await reader.readexactly(int(headers[b"content-length"]))
+        else:
+            while chunk_bytes := int(await reader.readline(), 16):
+                await reader.readexactly(chunk_bytes + 2)
+            await reader.readline()
+    if status.split()[1:2] != [b"200"]:
+        raise ConnectionError(status)
+    later = int(headers[b"x-consul-index"])
     return later if later >= index else 0
 
 
-def repeat_blocking_query(server: str, index: int, number: int) -> None:
-    """Send queries forever, while this watcher is admitted; after an error, start again from index 0."""
+async def watch(server: str, service: str, index: int, delay_s: float) -> None:
+    """Send queries on one connection forever. After an error, connect again and start from index 0."""
+    await asyncio.sleep(delay_s)
     while True:
-        ADMISSION.wait(number)
-        try:
-            index = send_blocking_query(server, index, number)
-        except (OSError, http.client.HTTPException):
-            index = 0
-            time.sleep(RETRY_DELAY_S)
+        with contextlib.suppress(*QUERY_ERRORS):
+            async with connect(server) as connection:
+                while True:
+                    index = await send_blocking_query(connection, service, index)
+        index = 0
+        await asyncio.sleep(RETRY_DELAY_S)
 
 
-def start_watchers(server: str, number: int) -> None:
-    """Start all queries, one after the other, from the service's current index.
+async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
+    """Return the current index of each service, as far as Consul answers. From index 0, each query would cost an answer at its start."""
+    indices = {}
+    with contextlib.suppress(*QUERY_ERRORS):
+        async with asyncio.timeout(10), connect(server) as connection:
+            for service in services:
+                indices[service] = await send_blocking_query(connection, service, 0)
+    return indices
 
-    From index 0 each query would be answered at once, for 3 to 4 ms of the core node's CPU. Hundreds of them would throttle that node
-    before the run starts.
-    """
-    index = 0
-    with contextlib.suppress(OSError, http.client.HTTPException):
-        index = send_blocking_query(server, index)
-    for watcher in range(number):
-        threading.Thread(target=repeat_blocking_query, args=(server, index, watcher), daemon=True).start()
-        time.sleep(START_INTERVAL_S)
+
+async def keep_queries_open(number: int, server: str, services: Sequence[str]) -> None:
+    """Run as many watchers as the parent's latest line allows, until its pipe closes."""
+    limits = asyncio.StreamReader()
+    pipe = os.fdopen(int(os.environ["LOAD_PARENT_FD"]), "rb")
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(limits), pipe)
+    watchers: list[asyncio.Task[None]] = []
+    indices, limit = await read_indices(server, services[:number]), number
+    while True:
+        while len(watchers) > limit:
+            watchers.pop().cancel()
+        for place, watcher in enumerate(range(len(watchers), limit)):
+            service = services[watcher % len(services)]
+            watchers.append(asyncio.create_task(watch(server, service, indices.get(service, 0), place * START_INTERVAL_S)))
+        if not (line := await limits.readline()):
+            return
+        limit = min(number, int(line))
 
 
 def allow_connections(number: int) -> None:
@@ -121,14 +110,11 @@ def allow_connections(number: int) -> None:
         sys.exit(f"{number} queries need {needed} open files, but only {hard} are allowed: raise `ulimit -Hn`, or lower workload.watches")
 
 
-def main(number: str, server: str) -> None:
-    """Run until the parent is gone or a signal arrives."""
+def main(number: str, server: str, workloads: str = "0") -> None:
+    """Run until the parent is gone or a signal arrives. The services have the names of images/workload/registration.py."""
     allow_connections(int(number))
-    threading.stack_size(128 * 1024)
-    threading.Thread(target=start_watchers, args=(server, int(number)), daemon=True).start()
-    with os.fdopen(int(os.environ["LOAD_PARENT_FD"]), "rb") as limits:
-        for line in limits:
-            ADMISSION.set_limit(int(line))
+    services = [f"workload-{workload}" for workload in range(int(workloads))] or ["app"]
+    asyncio.run(keep_queries_open(int(number), server, services))
 
 
 if __name__ == "__main__":

@@ -32,6 +32,8 @@ LINE_BYTES = 200
 HEAD_BYTES_MAX = 8192
 CLIENT_TIMEOUT_S = 2.0  # A silent client must not block the others for longer.
 PORT = int(os.environ.get("PORT", "8080"))
+WORKLOADS = int(os.environ.get("WORKLOADS", "0"))
+"""With a number above 0, the pod also registers in Consul as one of that many workloads."""
 FILLER = "served from memory; upstreams: catalog, cart, price; " * 8
 
 
@@ -128,6 +130,12 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     log = LogFile()
     listener = socket.create_server(("", PORT), backlog=512)
+    if WORKLOADS:
+        import threading  # noqa: PLC0415  # Pods without a service of their own start faster without these imports.
+
+        from registration import Registration  # noqa: PLC0415
+
+        threading.Thread(target=Registration(WORKLOADS, PORT).run, daemon=True).start()
     while True:
         connection, _ = listener.accept()
         try:

@@ -28,8 +28,8 @@ from lab.shippers.objects import read_shipper_config
 
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
-WATCHES_MAX = 2000
-"""Each blocking query takes a thread and a connection on this machine."""
+WATCHES_MAX = 10_000
+"""Each blocking query takes a connection on this machine."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
 _ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 
@@ -93,11 +93,16 @@ class Workload(Strict):
     consul_and_vault: Annotated[bool, Traits(simulated=False, calibration=True)] = Field(
         default=True, description="run Consul, Vault and the load balancer; without them links 5 to 9 are not measured"
     )
+    services: Annotated[Literal["shared", "per-pod"], SIMULATED] = Field(
+        "shared",
+        description="shared: the pods only have the Consul service app; per-pod: each pod is also a workload with its own service, "
+        "whose name passes to its replacement",
+    )
     watches: Annotated[int, SIMULATED] = Field(
         0,
         ge=0,
         le=WATCHES_MAX,
-        description="blocking queries on the app's Consul service, from outside the cluster; each change wakes all of them",
+        description="blocking queries from outside the cluster: all on the service app, or spread evenly over the services per pod",
     )
     requests_per_s: Annotated[float, Traits(simulated=True, calibration=True)] = Field(
         10, gt=0, le=2000, description="steady requests per second, sent without waiting for answers"
@@ -120,6 +125,11 @@ class Workload(Strict):
     )
 
     @property
+    def own_services(self) -> int:
+        """Return the number of workloads that have their own service in Consul."""
+        return self.pods if self.services == "per-pod" and self.consul_and_vault else 0
+
+    @property
     def shippers(self) -> tuple[shipper_table.Shipper, ...]:
         """Return all shippers of a run. The first one writes to the topic `logs`, unless it is a deployment."""
         first = changed_shipper(self.shipper, self.shipper_config, self.shipper_image, self.shipper_command)
@@ -138,7 +148,10 @@ class Shape(Strict):
         "the shape that equal cascade's; values from --set always stay",
     )
     cap_multiple: Annotated[float, SIMULATED] = Field(
-        2.5, gt=1, le=20, description="CPU cap of an app node, as a multiple of its steady use; the fault waits until that holds within 5 %"
+        2.5,
+        gt=1,
+        le=20,
+        description="CPU cap of an app node, as a multiple of its steady use; the fault waits until that holds within 10 %",
     )
     cap_period_s: Annotated[Duration, SIMULATED] = Field(
         CAP_PERIOD_S,
@@ -178,6 +191,12 @@ class Shape(Strict):
         le=16,
         description="CPU cap of the core node (Kafka, Consul servers, Vault, balancer) in cores; "
         "raised to 2.5 times its idle use if the host has the CPU",
+    )
+    consul_cap_multiple: Annotated[float, SIMULATED] = Field(
+        0, ge=0, le=100, description="CPU cap of each Consul server, as a multiple of the servers' mean steady use; 0 for no cap"
+    )
+    node_grace_period_s: Annotated[Duration, SIMULATED] = Field(
+        12, ge=10, le=300, description="time without a heartbeat after which a node is NotReady; Kubernetes' default was 40 s in 2019"
     )
 
 
@@ -293,6 +312,12 @@ class Experiment(Strict):
         return self
 
     @model_validator(mode="after")
+    def _check_scaling_faults(self) -> "Experiment":
+        if {"churn-pods", "rolling-update"} <= {spec.fault for spec in self.faults}:
+            raise ValueError("faults cannot have both churn-pods and rolling-update, because each scales the app")
+        return self
+
+    @model_validator(mode="after")
     def _check_cpu_requests(self) -> "Experiment":
         if self.kubernetes.cpu_requests == "honest" and not self.shape.capped:
             raise ValueError("kubernetes.cpu_requests (honest) needs shape.capped: the requests follow from the nodes' CPU caps")
@@ -304,8 +329,11 @@ class Experiment(Strict):
         for number, step in enumerate(self.runbook):
             if not is_possible(step, self):
                 raise ValueError(f"runbook.{number}.action ({step.action}) needs {step.needs}")
-            if step.action == "scale-app" and any(spec.fault == "churn-pods" for spec in self.faults):
-                raise ValueError(f"runbook.{number}.action (scale-app) cannot be used with the fault churn-pods, which also scales the app")
+            for spec in self.faults:
+                if step.action == "scale-app" and spec.fault in ("churn-pods", "rolling-update"):
+                    raise ValueError(
+                        f"runbook.{number}.action (scale-app) cannot be used with the fault {spec.fault}, which also scales the app"
+                    )
         return self
 
     @model_validator(mode="after")

@@ -44,6 +44,7 @@ class Overlay:
         encryption: gives the gossip encryption at the start. It is "" if the run never uses a key, so that pods have no Secret.
         vault: gives Vault's storage.
         components: lists the absolute paths of the user's own components.
+        own_services: gives the number of workloads that have their own service in Consul.
         stoppable_broker: says that the run has the fault stop-broker.
         cpu_request_share: gives the share of all app nodes' allocatable CPU that each pod requests, or 0 for the minimal requests.
         cpu_request_millicores: gives the same request for one cluster (`lab.platform.evictions.with_cpu_request`).
@@ -63,6 +64,7 @@ class Overlay:
     evict_pods: bool = True
     cpu_request_share: float = 0.0
     cpu_request_millicores: int = 0
+    own_services: int = 0
 
     @classmethod
     def from_experiment(cls, experiment: Experiment) -> "Overlay":
@@ -236,6 +238,8 @@ def _workload_setting_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
         yield spec_patch("apps/v1", "Deployment", "app", {"template": {"spec": {"resources": resources}}})
     if overlay.lines_per_request != LINES_PER_REQUEST:
         yield env_patch("Deployment", "app", "app", {"LINES_PER_REQUEST": f"{overlay.lines_per_request}"})
+    if overlay.own_services:
+        yield env_patch("Deployment", "app", "app", {"WORKLOADS": f"{overlay.own_services}"})
     if overlay.agents_per_pod > 1:
         yield env_patch("Deployment", "app", "consul", {"AGENTS": f"{overlay.agents_per_pod}"})
     if overlay.gossip_slowdown > 1:

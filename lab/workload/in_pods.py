@@ -67,7 +67,9 @@ class LoadInPods:
         for pod, role in [(first, "master"), *((pod, "worker") for pod in pods)]:
             self._locust.append(self._start_in_pod(pod, {**variables, "LOAD_ROLE": role}, f"{profile}.py", settings.host))
         if settings.watches and not self._watchers:
-            self._watchers.append(self._start_in_pod(first, {}, "watchers.py", str(settings.watches), CONSUL_ADDRESS))
+            self._watchers.append(
+                self._start_in_pod(first, {}, "watchers.py", str(settings.watches), CONSUL_ADDRESS, str(settings.workloads))
+            )
         for _ in range(round(FIRST_REQUEST_TIMEOUT_S)):
             if self._began.wait(1.0) or self.problem():
                 return

@@ -33,6 +33,7 @@ class LoadSettings:
         host: URL of the app or of the load balancer.
         lines_each: log lines per flood request. Larger requests load the pods unevenly, smaller ones cost more CPU.
         watches: blocking queries kept open at Consul's servers while the load runs.
+        workloads: the number of services that the queries are spread over, or 0 for only the service `app`.
         consul: address of Consul's servers.
         further_hosts: URLs of the app in further clusters. Each host gets an equal share of the load.
     """
@@ -46,6 +47,7 @@ class LoadSettings:
     watches: int = 0
     consul: str = f"{HOST}:{DEFAULT_ENDPOINTS.consul_servers}"
     further_hosts: tuple[str, ...] = ()
+    workloads: int = 0
 
     @classmethod
     def for_workload(cls, workload: Workload, folder: Path, zero_s: float, endpoints: Endpoints = DEFAULT_ENDPOINTS) -> "LoadSettings":
@@ -54,7 +56,16 @@ class LoadSettings:
         file, consul = folder / REQUESTS_FILES[0], f"{HOST}:{endpoints.consul_servers}"
         further_hosts = tuple(f"http://{HOST}:{port}" for port in endpoints.further_apps)
         rates = workload.requests_per_s, workload.flood_lines_per_s
-        return cls(file, *rates, zero_s, host, watches=workload.watches, consul=consul, further_hosts=further_hosts)
+        return cls(
+            file,
+            *rates,
+            zero_s,
+            host,
+            watches=workload.watches,
+            consul=consul,
+            further_hosts=further_hosts,
+            workloads=workload.own_services,
+        )
 
 
 class LocalLoadGenerator:
@@ -75,7 +86,7 @@ class LocalLoadGenerator:
         self._end_locust()
         self._running = self._start_child(locust_argv(profile, self._settings.host), locust_environment(self._settings, duration_s))
         if self._settings.watches and self._watchers is None:
-            self._watchers = self._start_child(watchers_argv(self._settings.watches, self._settings.consul), {})
+            self._watchers = self._start_child(watchers_argv(self._settings), {})
 
     def stop(self) -> None:
         """Stop Locust and the watchers, and wait for at most twice `KILL_GRACE_S` each; safe if none is running."""
@@ -123,9 +134,9 @@ def locust_argv(profile: str, host: str) -> list[str]:
     return [sys.executable, str(project() / "loadtests" / f"{profile}.py"), host]
 
 
-def watchers_argv(watches: int, consul: str) -> list[str]:
-    """Return the command that keeps `watches` blocking queries open."""
-    return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(watches), consul]
+def watchers_argv(settings: LoadSettings) -> list[str]:
+    """Return the command that keeps the blocking queries open."""
+    return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(settings.watches), settings.consul, str(settings.workloads)]
 
 
 def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
