@@ -16,6 +16,7 @@ from lab.faults.pause_agents import PauseAgents
 from lab.faults.pause_broker import PauseBroker
 from lab.faults.pause_shippers import PauseShippers
 from lab.faults.redeploy_agents import RedeployAgents
+from lab.faults.rolling_update import RollingUpdate
 from lab.faults.scale_app import ScaleApp
 from lab.faults.shed_queries import ShedQueries
 from lab.faults.small_log_files import SmallLogFiles
@@ -23,7 +24,18 @@ from lab.faults.stop_broker import StopBroker
 from lab.faults.stop_evictions import StopEvictions
 from lab.faults.stress_node import StressNode
 
-AnyFault = PauseBroker | FlapBroker | PartitionBroker | KillAgents | PauseAgents | ChurnPods | StressNode | StopBroker | KillShipper
+AnyFault = (
+    PauseBroker
+    | FlapBroker
+    | PartitionBroker
+    | KillAgents
+    | PauseAgents
+    | ChurnPods
+    | StressNode
+    | StopBroker
+    | KillShipper
+    | RollingUpdate
+)
 AnyRemedy = RedeployAgents
 AnyOperatorAction = AddAppCpu | AddConsulCpu | StopEvictions | PauseShippers | ScaleApp | ShedQueries | DoNothing
 
