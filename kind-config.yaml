@@ -26,8 +26,8 @@ kubeadmConfigPatches:
         allocate-node-cidrs: "false"
         # These timers are scaled down. Kubernetes' defaults are 5 s and 40 s (2019) or 50 s (since 1.32).
         node-monitor-period: 2s
-        node-monitor-grace-period: 12s
-        # Each run replaces the next three values with its `kubernetes` fields, which have the same defaults.
+        # Each run replaces the next four values with its own. These are those of cascade, which then needs no restart.
+        node-monitor-grace-period: 20s
         # Below 50 nodes, Kubernetes stops all evictions once 55 % are NotReady. A large cluster would not, so this is turned off.
         unhealthy-zone-threshold: "1"
         large-cluster-size-threshold: "0"

@@ -99,12 +99,24 @@ class Handlers:
         raise CommandFailed(f"compute the spare CPU of {node[:12]}", "only the agents of an existing cluster do that")
 
     @command()
-    def cpu_settings(self, node: str) -> CpuSettings:
-        return self._node(node).cpu_settings()
+    def cpu_settings(self, node: str, group: str = "") -> CpuSettings:
+        return self._node(node).cpu_settings(group)
 
     @command()
-    def write_cap(self, node: str, cap_cores: float, period_s: float) -> None:
-        self._node(node).write_cap(cap_cores, period_s)
+    def write_cap(self, node: str, cap_cores: float, period_s: float, group: str = "") -> None:
+        self._node(node).write_cap(cap_cores, period_s, group)
+
+    @command()
+    def cgroup_cpu(self, node: str, group: str) -> CpuCounters:
+        return self._node(node).cgroup_cpu(group)
+
+    @command()
+    def consul_cgroups(self, node: str) -> dict[str, str]:
+        """Return the cgroup of each pod in this node that runs Consul, by the name of its agent. kind's kubelet has the systemd driver."""
+        running = processes.find_by_program([node], "consul")
+        slices = {name: process.pod.replace("-", "_") for process in running if process.pod and (name := processes.agent_name(process.pid))}
+        found = self._node(node).find_cgroups(list(slices.values()))
+        return {name: found[uid] for name, uid in sorted(slices.items()) if uid in found}
 
     @command()
     def pin(self, node: str, number: int | None) -> None:

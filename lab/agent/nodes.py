@@ -119,16 +119,23 @@ class Node:
         pods_used_s = None
         with contextlib.suppress(CommandFailed):
             pods_used_s = self._accounted_cpu_s(self._pods)  # Reading this first keeps it below the node's total.
-        stat = dict(line.split() for line in _read_cgroup_file(self._folder / "cpu.stat").splitlines())
-        used_s = self._accounted_cpu_s() if self._v1 else int(stat["usage_usec"]) / 1e6
-        periods, throttled = (int(stat.get(name, 0)) for name in ("nr_periods", "nr_throttled"))
-        return CpuCounters(used_s, periods, throttled, pods_used_s)
+        periods, throttled = self._read_periods("")
+        return CpuCounters(self._accounted_cpu_s(), periods, throttled, pods_used_s)
 
-    def cpu_settings(self) -> CpuSettings:
-        return CpuSettings(*self._read_cpu_cap(), self._effective_cpus(self._cpuset), self._effective_cpus(self._cpuset.parent))
+    def cgroup_cpu(self, group: str) -> CpuCounters:
+        """Return the counters of a cgroup within the node."""
+        return CpuCounters(self.cgroup_used_s(group), *self._read_periods(group))
 
-    def write_cap(self, cap_cores: float, period_s: float) -> None:
-        """Write the CPU quota and period to the node's cgroup. A cap of 0 removes the quota.
+    def _read_periods(self, group: str) -> tuple[int, int]:
+        stat = dict(line.split() for line in _read_cgroup_file(self._folder / group / "cpu.stat").splitlines())
+        return int(stat.get("nr_periods", 0)), int(stat.get("nr_throttled", 0))
+
+    def cpu_settings(self, group: str = "") -> CpuSettings:
+        """Return the node's cores, and the cap of the node or of a cgroup within it."""
+        return CpuSettings(*self._read_cpu_cap(group), self._effective_cpus(self._cpuset), self._effective_cpus(self._cpuset.parent))
+
+    def write_cap(self, cap_cores: float, period_s: float, group: str = "") -> None:
+        """Write the CPU quota and period to the node's cgroup, or to one within it. A cap of 0 removes the quota.
 
         Raises:
             OSError: the kernel refused the values, and the previous cap still applies.
@@ -137,9 +144,9 @@ class Node:
         if cap_cores and quota_us <= 0:
             raise ValueError(f"a cap of {cap_cores:g} cores in {period_s:g} s leaves no CPU time")
         if not self._v1:
-            (self._folder / "cpu.max").write_text(f"{quota_us or 'max'} {period_us}", encoding="ascii")
+            (self._folder / group / "cpu.max").write_text(f"{quota_us or 'max'} {period_us}", encoding="ascii")
             return
-        quota, period = self._folder / "cpu.cfs_quota_us", self._folder / "cpu.cfs_period_us"
+        quota, period = self._folder / group / "cpu.cfs_quota_us", self._folder / group / "cpu.cfs_period_us"
 
         def write(*values: object) -> None:
             # The kernel checks each write against the caps of child cgroups, so the quota is lifted while the period changes.
@@ -153,10 +160,10 @@ class Node:
             write(*before)
             raise
 
-    def _read_cpu_cap(self) -> tuple[float, float]:
+    def _read_cpu_cap(self, group: str = "") -> tuple[float, float]:
         """Return the cap in cores, or 0 without one, and its period in seconds."""
         names = ("cpu.cfs_quota_us", "cpu.cfs_period_us") if self._v1 else ("cpu.max",)
-        quota, period = (value for name in names for value in _read_cgroup_file(self._folder / name).split())
+        quota, period = (value for name in names for value in _read_cgroup_file(self._folder / group / name).split())
         return 0.0 if quota in ("max", "-1") else int(quota) / int(period), int(period) / 1e6
 
     def _effective_cpus(self, cgroup: Path) -> tuple[int, ...]:

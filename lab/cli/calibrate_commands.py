@@ -52,13 +52,13 @@ def calibrate(
     sim: Annotated[bool, typer.Option("--sim", help="fit the simulator's parameters to runs")] = False,
     out: Annotated[Path | None, path_option("with --sim: file for the result; default: the lab's cache")] = None,
     seeds: Annotated[int, typer.Option(min=2, max=64, help="with --sim: simulated runs per step")] = 6,
-    pods: Annotated[int, typer.Option(help="workload pods")] = 25,
-    requests_per_s: Annotated[float, typer.Option(help="steady requests per second")] = 10,
+    pods: Annotated[int, typer.Option(help="workload pods")] = 15,
+    requests_per_s: Annotated[float, typer.Option(help="steady requests per second")] = 6,
 ) -> None:
     """Measure the CPU use of an app node without faults.
 
     Every run sizes its own nodes. This command runs only the steady phase of cascade, and finds again what the lab has to correct for
-    this machine, such as the number of pods. With --sim, fit the simulator's parameters to stored runs instead, and store them with
+    this machine, such as its speed. With --sim, fit the simulator's parameters to stored runs instead, and store them with
     their uncertainty.
     """
     if sim:

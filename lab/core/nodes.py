@@ -157,16 +157,24 @@ class Nodes:
         """Return the CPU weights of cgroups in a node, in systemd's CPUWeight units (default 100)."""
         return self.send_to(node, Handlers.cpu_weights, list(groups))
 
-    def cpu_settings(self, node: str) -> CpuSettings:
-        """Read a kind node's CPU cap and pinning from its cgroup."""
-        return self.send_to(node, Handlers.cpu_settings)
+    def cgroup_cpu(self, node: str, group: str) -> CpuCounters:
+        """Return the CPU counters of a cgroup in a kind node."""
+        return self.send_to(node, Handlers.cgroup_cpu, group)
 
-    def write_cap(self, node: str, cap_cores: float, period_s: float) -> None:
-        """Write a kind node's CPU quota and period directly to its cgroup. A cap of 0 removes the quota.
+    def consul_cgroups(self, node: str) -> dict[str, str]:
+        """Return the cgroup of each pod in a kind node that runs Consul, by the name of its agent or server."""
+        return self.send_to(node, Handlers.consul_cgroups)
+
+    def cpu_settings(self, node: str, group: str = "") -> CpuSettings:
+        """Read a kind node's pinning, and the CPU cap of the node or of a cgroup in it."""
+        return self.send_to(node, Handlers.cpu_settings, group)
+
+    def write_cap(self, node: str, cap_cores: float, period_s: float, group: str = "") -> None:
+        """Write a CPU quota and period directly to a kind node's cgroup, or to one in it. A cap of 0 removes the quota.
 
         Unlike `docker update`, this is exact: runc's systemd driver rounds caps up to 0.01 core.
         """
-        self.send_to(node, Handlers.write_cap, cap_cores, period_s)
+        self.send_to(node, Handlers.write_cap, cap_cores, period_s, group)
 
     def pin_to_core(self, node: str, number: int | None) -> None:
         """Pin a node to one core of its machine, or unpin it for None. Numbers beyond the last core wrap around."""

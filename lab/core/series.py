@@ -48,6 +48,8 @@ SERIES_HELP = {
     "consul_read_ms": "Duration of a consistent read from the Consul servers.",
     "consul_write_ms": "Duration of a write to the Consul servers.",
     "agent_read_ms": "Duration of a read through a pod's own Consul agent.",
+    "consul_cpu_cores": "CPU cores used by a Consul server; only on kind.",
+    "consul_throttled_ratio": "Share of scheduler periods in which a Consul server's own cap throttled it; only on kind.",
     "leader_changes": "Changes of the Consul leader since the start of the run.",
     "members_returned": "Members that returned after they were marked as failed, since the start of the run.",
     "gossip_phantoms": "Members marked as alive although their process has ended.",
@@ -102,6 +104,7 @@ LOG_FILE_SERIES = frozenset({"gossip_handoff_dropped"})
 
 NOT_SIMULATED = frozenset(
     {"system_services_cpu_cores", "host_idle_ratio", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
+    | {"consul_cpu_cores", "consul_throttled_ratio"}
     | RUNTIME_SERIES
     | LOG_FILE_SERIES
     | SHIPPER_SERIES

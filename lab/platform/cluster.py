@@ -207,9 +207,16 @@ class ManagedCluster(PlatformCluster, ABC):
         script = SET_KUBELET_FLAG_SCRIPT.format(flag=flag)
         in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, script, timeout_s=SYSTEMD_TIMEOUT_S))
 
+    def cap_consul_servers(self, cores: float) -> None:
+        """Limit the CPU of each Consul server, as a limit in its pod would, but without a restart; 0 removes the limits."""
+        for group in self.nodes.consul_cgroups(self.core).values():
+            self.nodes.write_cap(self.core, cores, CAP_PERIOD_S, group)
+
     def remove_cpu_limits(self) -> None:
         """Remove all CPU limits. Idempotent."""
         self.cap(dict.fromkeys(self.nodes_with_role("app", "core"), 0.0))
+        with contextlib.suppress(Unavailable):
+            self.cap_consul_servers(0.0)
         for node in self.app_nodes:
             with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
                 self.pin_node(node, None)

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from lab.experiments.experiment import Experiment
+from lab.experiments.experiment import Experiment, Shape
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.runtime import CONTAINERD, runtime_for
 from lab.experiments.vault import Storage
@@ -12,7 +12,7 @@ WEIGHT_PER_CORE_V2 = 0.39
 
 SCALED_TIMERS = {
     "node-monitor-period": "2 s (5 s)",
-    "node-monitor-grace-period": "12 s (40 s in 2019)",
+    "node-monitor-grace-period": "20 s (40 s in 2019)",
     "node lease": "8 s (40 s)",
     "nodeStatusUpdateFrequency": "4 s (10 s)",
     "not-ready and unreachable toleration": "10 s (300 s)",
@@ -73,8 +73,10 @@ _SLOW_GOSSIP_NOTE = (
     "carry a large pool; push/pull keeps its interval of 30 s or more."
 )
 _LOG_BURST_NOTE = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
-_BLOCKING_QUERIES_NOTE = (
-    "In this run clients outside the cluster keep {watches} blocking queries for the app's instances open at the Consul servers."
+_BLOCKING_QUERIES_NOTE = "In this run clients outside the cluster keep {watches} blocking queries for {what} open at the Consul servers."
+_CONSUL_CAP_NOTE = (
+    "In this run each Consul server has a CPU cap of {multiple:g} times its steady use. The cap and the queries are the lab's choice; "
+    "Target did not publish what loaded its servers."
 )
 _NO_EVICTION_NOTE = "In this run the workload's pods tolerate a lost node without a time limit, so they are never evicted."
 _HONEST_REQUESTS_NOTE = (
@@ -116,6 +118,7 @@ def timers_of(experiment: Experiment) -> dict[str, str]:
     """Return `SCALED_TIMERS` with the values that the experiment changes."""
     wanted, usual = experiment.kubernetes, Kubernetes().eviction_flags
     changed = {name: f"{value:g} (set by the experiment)" for name, value in wanted.eviction_flags.items() if value != usual[name]}
+    changed["node-monitor-grace-period"] = f"{experiment.shape.node_grace_period_s:g} s (40 s in 2019)"
     return SCALED_TIMERS | changed | ({} if wanted.evict_pods else {"not-ready and unreachable toleration": "unlimited (300 s)"})
 
 
@@ -139,7 +142,8 @@ def notes_for_existing_cluster(experiment: Experiment, app_nodes: int) -> list[s
         sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul)
         for sentence in _EXISTING_CLUSTER_NOTES
     ]
-    return [*own, *notes_for_kind(experiment)[len(_COMMON_NOTES) :]]
+    without_shape = experiment.model_copy(update={"shape": Shape()})
+    return [*own, *notes_for_kind(without_shape)[len(_COMMON_NOTES) :]]
 
 
 def notes_for_kind(experiment: Experiment) -> list[str]:
@@ -163,7 +167,10 @@ def notes_for_kind(experiment: Experiment) -> list[str]:
     collected += [_COMPARED_SHIPPERS_NOTE.format(count=len(workload.shippers))] if len(workload.shippers) > 1 else []
     absent = {_NO_KAFKA_NOTE: workload.logging, _NO_CONSUL_NOTE: workload.consul_and_vault, _UNCAPPED_NOTE: experiment.shape.capped}
     burst = [_LOG_BURST_NOTE.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
-    watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches)] if workload.watches else []
+    what = "the workloads' own services" if workload.own_services else "the app's instances"
+    watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches, what=what)] if workload.watches else []
+    if experiment.shape.capped and experiment.shape.consul_cap_multiple and workload.consul_and_vault:
+        watched.append(_CONSUL_CAP_NOTE.format(multiple=experiment.shape.consul_cap_multiple))
     second = [_NEIGHBOUR_NOTE.format(pods=neighbour.pods, pool=_POOL_DESCRIPTIONS[neighbour.pool])] if neighbour.pods else []
     if (layout := experiment.clusters).count > 1:
         second.append(_CLUSTER_GROUP_NOTE.format(count=layout.count, nodes=" + ".join(map(str, layout.app_nodes_per_cluster))))

@@ -317,9 +317,14 @@ def _consul_panels(history: History) -> list[Panel]:
         ChartLine("consistent read", "n1", latencies_ms(history, "consul_read_ms")),
         ChartLine("write", "n2", latencies_ms(history, "consul_write_ms")),
     ]
+    cap_cores = [None, *(event.get("consul_cap_cores") for event in history.events_of("sizing"))][-1]
+    cap = (cap_cores, "cap") if cap_cores else None
+    throttled = "Share of scheduler periods in which a server's own cap throttled it."
     return [
         _latency_panel("agents", "Consul at the pods' agents", lines, tall=True),
         _latency_panel("servers", "Consul at the servers", servers),
+        Panel("consul-cpu", "CPU of Consul's servers", "cores", _lines_per_target(history, "consul_cpu_cores"), bound=cap),
+        Panel("consul-throttled", "Consul's servers throttled", "share", _lines_per_target(history, "consul_throttled_ratio"), throttled),
         Panel("leader", "Changes of Consul's leader", "", [series_line(history, "leader_changes", "since the start", "ink")]),
     ]
 

@@ -13,24 +13,23 @@ FURTHER_CONTROL_PLANE_CORES = 0.1
 """A further cluster's control plane needs less, because it has only two nodes."""
 CORE_MULTIPLE, CORE_MULTIPLE_MIN = 2.5, 2.0
 """The core node's cap is the first multiple of its use, or at least the second. With less, Consul is slow without any fault."""
-FEWER_PODS_MARGIN = 0.9
-"""Fewer pods are planned to fill this share of the cores, because a part of a node's use does not depend on its pods."""
+CAP_CORES_MIN = 0.01
+"""The kernel refuses a quota below 1 ms in a period of 100 ms."""
 EXCESS_SHARE_MAX = 0.2
-"""The caps of a workload that once fitted may exceed the cores for them by this share, because a shared machine's speed varies."""
+"""Once the pods run, their caps may exceed the cores for them by this share, because their use was only estimated before."""
 
 
 @dataclass(frozen=True, slots=True)
 class CpuCaps:
-    """Holds the CPU caps of an app node and of the core node, in cores."""
+    """Holds the CPU caps of an app node, of the core node and of each Consul server, in cores. A cap of 0 is none."""
 
     app_cap_cores: float
     core_cap_cores: float
+    consul_cap_cores: float = 0.0
 
 
 class DoesNotFit(Refused):
-    """The machine has too few cores for the caps. `fitting_share` is the share of the workload that is expected to fit."""
-
-    fitting_share = 0.0
+    """The machine has too few cores for the caps."""
 
 
 def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
@@ -38,6 +37,11 @@ def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
     neighbour = experiment.neighbour
     neighbour_cores = neighbour.cap_cores + FURTHER_CONTROL_PLANE_CORES if neighbour.pods else 0.0
     return host_cores - RESERVED_CORES - neighbour_cores - (experiment.clusters.count - 1) * FURTHER_CONTROL_PLANE_CORES
+
+
+def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> float:
+    """Return the cap of each Consul server, or 0 for none. On cgroup v1 it must not exceed that of its node."""
+    return min(core_cap_cores, max(CAP_CORES_MIN, round(multiple * use.consul_cores, 4))) if multiple and use.consul_cores else 0.0
 
 
 def plan_caps(
@@ -65,10 +69,9 @@ def plan_caps(
     if may_exceed and total_cores <= (1 + EXCESS_SHARE_MAX) * room_cores:
         return CpuCaps(app_cap_cores, round(needed_cores, 3))
     smaller = math.floor(round(10 * (room_cores - needed_cores) / (app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
-    error = DoesNotFit(
+    shown_cores = math.ceil(round(100 * total_cores, 4)) / 100  # Rounding down could make it equal to the room.
+    raise DoesNotFit(
         f"cap {app_nodes} app nodes at {app_cap_cores:.3f} cores and the core node at {needed_cores:.3f}",
-        f"this needs {total_cores:.2f} cores, but the control plane and the lab leave only {room_cores:.2f}",
+        f"this needs {shown_cores:.2f} cores, but the control plane and the lab leave only {room_cores:.2f}",
         "use fewer pods, --set workload.pods=N" + (f", or a smaller multiple, --set shape.cap_multiple={smaller:g}" if smaller > 1 else ""),
     )
-    error.fitting_share = FEWER_PODS_MARGIN * room_cores / total_cores
-    raise error

@@ -29,17 +29,23 @@ def apply_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> None:
     """Cap the running nodes, until `remove_cpu_limits`, and read the result back."""
     cluster.cap(dict.fromkeys(cluster.app_nodes, caps.app_cap_cores), shape.cap_period_s)
     cluster.cap({cluster.core: caps.core_cap_cores})
+    if caps.consul_cap_cores:
+        cluster.cap_consul_servers(caps.consul_cap_cores)
     read_back(cluster, caps, shape)
 
 
 def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str, dict[str, Any]]:
-    """Return the cap, period and cores of each node, as its cgroup has them.
+    """Return the cap, period and cores of each node and of each capped Consul server, as its cgroup has them.
 
     Raises:
         Aborted: they are not as planned. Docker or systemd may have changed them.
     """
     found = {node: cluster.nodes.cpu_settings(node) for node in cluster.nodes_with_role("core", "app")}
-    if wrong := [text for node, real in found.items() for text in _describe_mismatches(node, real, caps, shape, node != cluster.core)]:
+    wrong = [text for node, real in found.items() for text in _describe_mismatches(node, real, caps, shape, node != cluster.core)]
+    for server, group in cluster.nodes.consul_cgroups(cluster.core).items() if caps.consul_cap_cores else ():
+        found[server] = real = cluster.nodes.cpu_settings(cluster.core, group)
+        wrong += _describe_wrong_cap(server, real, caps.consul_cap_cores, CAP_PERIOD_S)
+    if wrong:
         advice = "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile"
         raise Aborted("keep the nodes' CPU limits until the fault", "; ".join(wrong), advice)
     return {node: {"cap_cores": round(real.cap_cores, 4), "period_s": real.period_s, "cpus": real.cpus} for node, real in found.items()}
@@ -68,10 +74,14 @@ def measure_system_cpu_share(cluster: ManagedCluster, wait: Wait, normal_cores: 
 
 def _describe_mismatches(node: str, real: CpuSettings, caps: CpuCaps, shape: Shape, is_app: bool) -> Iterator[str]:
     cap_cores, period_s = (caps.app_cap_cores, shape.cap_period_s) if is_app else (caps.core_cap_cores, CAP_PERIOD_S)
-    if not math.isclose(real.cap_cores, cap_cores, rel_tol=CAP_TOLERANCE):
-        has = f"a CPU cap of {real.cap_cores:.3f} cores" if real.cap_cores else "no CPU cap"
-        yield f"{node} has {has} instead of {cap_cores:g} cores"
-    elif not math.isclose(real.period_s, period_s, rel_tol=CAP_TOLERANCE):
-        yield f"{node} has a cap period of {real.period_s:g} s instead of {period_s:g} s"
+    yield from _describe_wrong_cap(node, real, cap_cores, period_s)
     if is_app and shape.pinned and len(real.cpus) > 1:
         yield f"{node} is not pinned: it may use {len(real.cpus)} cores instead of one"
+
+
+def _describe_wrong_cap(name: str, real: CpuSettings, cap_cores: float, period_s: float) -> Iterator[str]:
+    if not math.isclose(real.cap_cores, cap_cores, rel_tol=CAP_TOLERANCE):
+        has = f"a CPU cap of {real.cap_cores:.3f} cores" if real.cap_cores else "no CPU cap"
+        yield f"{name} has {has} instead of {cap_cores:g} cores"
+    elif not math.isclose(real.period_s, period_s, rel_tol=CAP_TOLERANCE):
+        yield f"{name} has a cap period of {real.period_s:g} s instead of {period_s:g} s"

@@ -5,18 +5,17 @@ A correction is found once for a machine and workload, and then stored, so that 
 
 import functools
 import json
-import math
 from collections.abc import Mapping
 
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
 from lab.core import paths
 from lab.core.files import write_atomically
-from lab.experiments.experiment import WATCHES_MAX, Experiment, Shape
+from lab.experiments.experiment import Experiment, Shape
 from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key
 
-CACHE_FILE = "corrections.json"
+CACHE_FILE = "sizing.json"
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
 STARVATION_STEPS = ((CAP_PERIOD, 0.75), (HOUSEKEEPING, 2.0), (CAP_PERIOD, 1.0), (HOUSEKEEPING, 1.0))
@@ -27,8 +26,9 @@ and allows periods of at most 1 s. More frequent housekeeping gives the kubelet 
 class Corrections(BaseModel):
     """Holds the new values by field, such as `shape.cap_period_s`, and a sentence for each change.
 
-    `starvation_checked` says that no further `STARVATION_STEPS` are to be tried, and so that the caps have fitted the machine.
+    `starvation_checked` says that no further `STARVATION_STEPS` are to be tried.
     `system_cpu_share` is what kubelet and runtime keep on a full node with the corrected shape of `cascade`, once a run has measured it.
+    `use_ratio` is the app nodes' use in the latest run, as a multiple of `lab.sizing.fit.reference_use`.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -37,16 +37,11 @@ class Corrections(BaseModel):
     reasons: tuple[str, ...] = ()
     starvation_checked: bool = False
     system_cpu_share: float | None = None
+    use_ratio: float | None = None
 
     def apply(self, experiment: Experiment) -> Experiment:
-        """Return the experiment with those values that the lab may change in it.
-
-        Fewer pods get more blocking queries, because Consul's work for each answer grows with the pods.
-        """
-        values = dict(self.values)
-        if PODS in values:
-            values[WATCHES] = min(WATCHES_MAX, round(experiment.workload.watches * experiment.workload.pods / values[PODS]))
-        for path, value in [item for item in values.items() if may_correct(experiment, item[0])]:
+        """Return the experiment with those values that the lab may change in it."""
+        for path, value in [item for item in self.values.items() if may_correct(experiment, item[0])]:
             group, field = path.split(".")
             experiment = experiment.model_copy(update={group: getattr(experiment, group).model_copy(update={field: value})})
         return experiment
@@ -81,18 +76,13 @@ def may_correct(experiment: Experiment, path: str) -> bool:
 
 
 def may_lower_pods(experiment: Experiment) -> bool:
-    """Return whether the lab may run fewer pods. A multiple above that of `cascade` lowers nothing, because later runs would keep them."""
+    """Return whether the lab may run fewer pods. A multiple above that of `cascade` keeps them, so that it stays comparable."""
     return may_correct(experiment, PODS) and experiment.shape.cap_multiple <= reference_shape().cap_multiple
 
 
-def with_fewer_pods(known: Corrections, experiment: Experiment, app_nodes: int, fitting_share: float) -> Corrections | None:
-    """Add fewer pods with the same load each, or return None if the experiment has to keep its pods or has only one for each node."""
-    workload = known.apply(experiment).workload
-    pods = app_nodes * math.floor(fitting_share * workload.pods / app_nodes)
-    if pods < app_nodes or not may_lower_pods(experiment):
-        return None
-    fewer = {PODS: pods, REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}
-    return Corrections().extended(fewer, f"{pods} pods run instead of {experiment.workload.pods}, because more need too many cores")
+def core_cores_min(experiment: Experiment) -> float:
+    """Return the lowest cap of the core node. On a fast CPU a minimum makes blocking queries too cheap, so the lab drops it if it may."""
+    return 0.0 if may_correct(experiment, CORE_CAP) else experiment.shape.core_cap_cores
 
 
 def load_corrections(machine: str, experiment: Experiment) -> Corrections:

@@ -2,8 +2,8 @@
 
 import contextlib
 import math
-from collections.abc import Callable
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Collection
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from lab.checkers.headroom import CORE_THROTTLED_SHARE_MAX
@@ -12,13 +12,15 @@ from lab.core.errors import Aborted
 from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment, Shape
 from lab.platform.cluster import ManagedCluster
-from lab.sizing import check, corrections
-from lab.sizing.caps import CpuCaps, DoesNotFit, cores_for_caps, plan_caps
+from lab.sizing import check, corrections, fit
+from lab.sizing.caps import CpuCaps, DoesNotFit, cores_for_caps, plan_caps, plan_consul_cap
 from lab.sizing.corrections import Corrections
 from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
 
-MULTIPLE_TOLERANCE = 0.05
-"""The achieved multiple may differ from the one asked for by this share of it."""
+MULTIPLE_TOLERANCE = 0.1
+"""The achieved multiple may differ from the one asked for by this share of it, which is half of the margin of `cascade`."""
+CONSUL_CAP_TOLERANCE = 0.2
+"""The same holds for the cap of Consul's servers, whose small use scatters more."""
 CAP_CHANGE_MAX = 0.15
 """A window still counts towards `steady_s` if the app nodes' cap has since changed by at most this share.
 
@@ -57,6 +59,7 @@ class SizingLoop:
     wait: Wait
     record: Callable[..., object]
     _core_cores_min: float = 0.0
+    _consul_cgroups: Collection[str] = ()
 
     @property
     def shape(self) -> Shape:
@@ -73,11 +76,13 @@ class SizingLoop:
             SizingMissed: the multiple or a healthy core node could not be had within `ADJUST_TIMEOUT_S`.
             Aborted: a node does not have the limits that were set.
         """
-        if not corrections.may_correct(self.requested, corrections.CORE_CAP):  # On a fast CPU a minimum makes blocking queries too cheap.
-            self._core_cores_min = self.shape.core_cap_cores
+        self._core_cores_min = corrections.core_cores_min(self.requested)
+        if self.shape.consul_cap_multiple:
+            self._consul_cgroups = self.cluster.nodes.consul_cgroups(self.cluster.core).values()
         with progress.step("Measuring the nodes' CPU use after their warm-up", WARM_UP_WINDOWS_MAX * WINDOW_S) as step:
             use = self._warm_up()
             step.set_detail(f"{use.app_cores:.3f} cores on an app node, {use.core_cores:.3f} on the core node")
+        self._remember_use(use)
         caps = fixed or self._plan(use)
         machine_check: dict[str, Any] = {}
         is_reference = fixed is None and corrections.has_reference_shape(self.requested)
@@ -91,21 +96,27 @@ class SizingLoop:
                 self.corrections = self.corrections.model_copy(update={"system_cpu_share": share})
         with progress.step("Sizing the nodes", ADJUST_TIMEOUT_S + self.requested.steady_s) as step:
             caps, use = self._converge(step, caps, use, adjust=fixed is None)
+        self._remember_use(use)
         return {
             "caps": asdict(caps),
             "sizing": {**self._figures(caps, use), "fixed": fixed is not None},
             "machine_check": {**machine_check, "nodes": check.read_back(self.cluster, caps, self.shape)},
-            "corrections": self.corrections.values,
-            "correction_reasons": list(self.corrections.reasons),
         }
+
+    def _measure(self) -> CpuUse:
+        return measure_window(self.cluster, self.wait, self._consul_cgroups)
+
+    def _remember_use(self, use: CpuUse) -> None:
+        reference = fit.reference_use(self.requested.workload.pods, len(self.cluster.app_nodes))
+        self.corrections = self.corrections.model_copy(update={"use_ratio": round(use.app_cores / reference.app_cores, 3)})
 
     def _warm_up(self) -> CpuUse:
         """Return the use once it is level and its caps fit the machine. For a minute after the start, it can be half too high."""
-        windows = [measure_window(self.cluster, self.wait)]
+        windows = [self._measure()]
         while len(windows) < WARM_UP_WINDOWS_MAX:
-            windows.append(measure_window(self.cluster, self.wait))
+            windows.append(self._measure())
             with contextlib.suppress(DoesNotFit):
-                if is_level(*windows[-2:]) and self._plan(windows[-1]):
+                if is_level(*windows[-2:]) and self._plan(windows[-1], may_exceed=False):
                     break
         return windows[-1]
 
@@ -145,7 +156,7 @@ class SizingLoop:
         measured = list[tuple[CpuCaps, CpuUse]]()
         self._set_caps(caps, use)
         while True:
-            measured = [*measured, (caps, measure_window(self.cluster, self.wait))][-kept_windows:]
+            measured = [*measured, (caps, self._measure())][-kept_windows:]
             windows = [window for _, window in measured]
             seen.append(windows[-1].app_cores)
             use = mean_use(windows)
@@ -178,14 +189,17 @@ class SizingLoop:
         multiple, asked = caps.app_cap_cores / use.app_cores, self.shape.cap_multiple
         if abs(multiple / asked - 1) > MULTIPLE_TOLERANCE:
             return f"the app nodes' cap is {multiple:.2f} times their use instead of {asked:g} times"
+        wanted_cores = plan_consul_cap(use, self.shape.consul_cap_multiple, caps.core_cap_cores)
+        if abs(caps.consul_cap_cores - wanted_cores) > CONSUL_CAP_TOLERANCE * wanted_cores:
+            return f"the Consul servers' cap is {caps.consul_cap_cores:.3f} cores instead of {wanted_cores:.3f}"
         if use.core_throttled_share >= CORE_THROTTLED_SHARE_MAX:
             return f"the core node is throttled in {use.core_throttled_share:.0%} of its periods"
         return None
 
-    def _plan(self, use: CpuUse) -> CpuCaps:
-        room_cores = cores_for_caps(self.requested, self.host_cores)
-        may_exceed = self.corrections.starvation_checked and corrections.may_lower_pods(self.requested)
-        return plan_caps(use, self.shape.cap_multiple, len(self.cluster.app_nodes), room_cores, self._core_cores_min, may_exceed=may_exceed)
+    def _plan(self, use: CpuUse, *, may_exceed: bool = True) -> CpuCaps:
+        room_cores, app_nodes = cores_for_caps(self.requested, self.host_cores), len(self.cluster.app_nodes)
+        caps = plan_caps(use, self.shape.cap_multiple, app_nodes, room_cores, self._core_cores_min, may_exceed=may_exceed)
+        return replace(caps, consul_cap_cores=plan_consul_cap(use, self.shape.consul_cap_multiple, caps.core_cap_cores))
 
     def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:
         """Set the caps, and record them with the use that led to them."""
@@ -197,6 +211,7 @@ class SizingLoop:
             **asdict(caps),
             "app_use_cores": round(use.app_cores, 4),
             "core_use_cores": round(use.core_cores, 4),
+            "consul_use_cores": round(use.consul_cores, 4),
             "asked_multiple": self.shape.cap_multiple,
             "achieved_multiple": round(caps.app_cap_cores / use.app_cores, 3),
             "core_throttled_share": round(use.core_throttled_share, 3),

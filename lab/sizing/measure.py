@@ -1,6 +1,6 @@
 """Measures the nodes' CPU use from their cgroup counters."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
@@ -29,12 +29,14 @@ class CpuUse:
         system_cores: the part of `app_cores` that kubelet, runtime and system services use.
         core_cores: the use of the core node.
         core_throttled_share: the share of its periods in which the core node was throttled.
+        consul_cores: the mean use of a Consul server, if the servers were measured.
     """
 
     app_cores: float
     system_cores: float = 0.0
     core_cores: float = 0.0
     core_throttled_share: float = 0.0
+    consul_cores: float = 0.0
 
 
 def measure_nodes(cluster: PlatformCluster, wait: Wait, duration_s: float) -> dict[str, tuple[float, float, float]]:
@@ -54,12 +56,19 @@ def measure_nodes(cluster: PlatformCluster, wait: Wait, duration_s: float) -> di
     return rates
 
 
-def measure_window(cluster: PlatformCluster, wait: Wait) -> CpuUse:
-    """Measure the nodes for `WINDOW_S`."""
+def measure_window(cluster: PlatformCluster, wait: Wait, consul_cgroups: Collection[str] = ()) -> CpuUse:
+    """Measure the nodes, and the Consul servers with these cgroups, for `WINDOW_S`."""
+
+    def read_consul() -> tuple[float, float]:
+        return sum(cluster.nodes.cgroup_cpu(cluster.core, group).used_s for group in consul_cgroups), cluster.clock.now_s()
+
+    first, first_s = read_consul()
     rates = measure_nodes(cluster, wait, WINDOW_S)
+    last, last_s = read_consul()
     core_cores, _, core_throttled_share = rates.pop(cluster.core)
     app_cores, system_cores, _ = map(fmean, zip(*rates.values(), strict=True))
-    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share)
+    consul_cores = (last - first) / (last_s - first_s) / max(1, len(consul_cgroups))
+    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share, consul_cores)
 
 
 def mean_use(windows: Sequence[CpuUse]) -> CpuUse:

@@ -24,7 +24,7 @@ class Sizing:
         if "core_cap_cores" not in (caps := settings.get("caps", {})):
             return None
         corrections = Corrections(values=settings.get("corrections", {}), reasons=settings.get("correction_reasons", ()))
-        return cls(CpuCaps(caps["app_cap_cores"], caps["core_cap_cores"]), corrections)
+        return cls(CpuCaps(caps["app_cap_cores"], caps["core_cap_cores"], caps.get("consul_cap_cores", 0.0)), corrections)
 
 
 def stored_settings(folder: Path) -> dict[str, Any]:

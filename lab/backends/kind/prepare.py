@@ -147,6 +147,11 @@ def _load_images(run: Preparation) -> None:
             target.load_image(run.progress, tag, roles, partial(_image_id, tag))
 
 
+def _set_eviction_flags(run: Preparation) -> None:
+    for cluster in run.cluster.members if isinstance(run.cluster, ClusterGroup) else [run.cluster]:
+        evictions.set_eviction_flags(run.progress, cluster, run.experiment)
+
+
 def _start_pods(run: Preparation) -> None:
     cluster, pods = run.cluster, run.experiment.workload.pods
     if isinstance(cluster, ClusterGroup):
@@ -199,11 +204,7 @@ STEPS = (
     PreparationStep(
         "set the kubelets' housekeeping interval", lambda run: run.cluster.set_housekeeping(run.experiment.shape.kubelet_housekeeping_s)
     ),
-    PreparationStep(
-        "restart kube-controller-manager if it has other eviction flags",
-        lambda run: evictions.set_eviction_flags(run.progress, run.cluster, run.experiment.kubernetes),
-        _is_single,
-    ),
+    PreparationStep("restart kube-controller-manager if it has other eviction flags", _set_eviction_flags),
     PreparationStep("restart the services unless they are new, and start the pods", _start_pods, lambda one: not _has_own_shipper(one)),
     PreparationStep(
         "block all connections that leave the lab, restart the services, and start the pods and your shipper",

@@ -1,7 +1,6 @@
 """Runs an experiment on the lab's kind cluster."""
 
 import contextlib
-import shutil
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
@@ -25,7 +24,6 @@ from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from lab.shippers.deployment import Deployment
 from lab.shippers.plan import plan_lines
 from lab.shippers.table import OWN_SHIPPER
-from lab.sizing.caps import DoesNotFit
 from lab.sizing.record import Sizing
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)
@@ -62,10 +60,6 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
             _uninstall(console, world.cluster)
         if experiment.neighbour.pods or experiment.clusters.count > 1:
             _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
-    if isinstance(outcome.error, DoesNotFit) and world.lower_pods(outcome.error):
-        console.line(f"The run starts again with fewer pods, because it {outcome.error.failure}: {outcome.error.cause}.")
-        shutil.rmtree(outcome.folder)
-        return run(experiment, out, command, console)
     judged = judge_outcome(outcome, console)
     if any(link.link == nodes_not_ready.LINK.number and link.status == "fired" for link in judged.verdict.links):
         with contextlib.suppress(Refused), run_lock(paths.LOCK, clock):  # Another run may have the cluster by now.

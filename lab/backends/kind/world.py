@@ -24,11 +24,12 @@ from lab.live.console import LabConsole
 from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import group_probes, group_watches
+from lab.probes.consul_cpu import consul_cpu_probe
 from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.shippers.deployment import Deployment
-from lab.sizing import check, corrections
+from lab.sizing import check, corrections, fit
 from lab.sizing.caps import CpuCaps, DoesNotFit
 from lab.sizing.corrections import Corrections
 from lab.sizing.loop import SizingLoop
@@ -66,11 +67,15 @@ class KindWorld:
         self._neighbours = self._clusters[1 : 1 + experiment.neighbour.clusters] if experiment.neighbour.pods else []
         if not self._group and not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
-        self._corrections = Corrections()
+        self._corrections = self._fewer_pods = Corrections()
         self._checked: dict[str, Any] = {}
 
     def prepare_machine(self) -> Experiment:
-        """Build missing images, and return the experiment with the corrections that are known for this machine."""
+        """Build missing images, and return the experiment with the corrections that are known for this machine.
+
+        Raises:
+            DoesNotFit: the caps are expected to need more cores than the machine has.
+        """
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
@@ -84,11 +89,12 @@ class KindWorld:
                 prepare.remove_temporary_clusters(self._console, self._clusters)
         if self._requested.shape.capped:
             self._corrections = self._given.corrections if self._given else corrections.load_corrections(self._machine, self._requested)
-            self._experiment = self._corrections.apply(self._requested)
+            if not self._given and (ratio := fit.known_use_ratio(self._machine, self._requested)):
+                self._fewer_pods = fit.fit_pods(self._requested, len(self.cluster.app_nodes), self.cluster.cores, ratio)
+            self._experiment = self._corrections.apply(self._fewer_pods.apply(self._requested))
         if self._experiment != self._requested:
-            self._console.line(
-                *(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in self._corrections.reasons)
-            )
+            reasons = (*self._fewer_pods.reasons, *self._corrections.reasons)
+            self._console.line(*(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in reasons))
         if kept := sorted(path for path in self._corrections.values if not corrections.may_correct(self._requested, path)):
             self._console.line(f"Not adapted, because you set it: {', '.join(kept)}.")
         return self._experiment
@@ -99,30 +105,34 @@ class KindWorld:
         prepare.reset_cluster(
             self._console, self.cluster, experiment, Overlay.from_experiment(experiment), self._neighbours, deployment=self._deployment
         )
-        self._checked = evictions.read_kubernetes_settings(self.cluster, experiment.kubernetes)
+        self._checked = evictions.read_kubernetes_settings(self.cluster, experiment)
 
     def size_nodes(self, wait: Wait, record: Callable[..., object]) -> None:
         """Cap the nodes under the running load, until they have the multiple that the experiment asks for."""
         if not self._experiment.shape.capped:
             return
-        loop = SizingLoop(self.cluster, self._requested, self._corrections, self.cluster.cores, wait, record)
-        self._checked |= {**loop.run(self._console, self._given.caps if self._given else None), "cpu_weights": self.cluster.cpu_weights()}
-        if loop.corrections != self._corrections:
-            corrections.save_corrections(self._machine, self._requested, loop.corrections)
-            self._console.line(
-                *(f"Adapted to this machine: {reason}." for reason in loop.corrections.reasons[len(self._corrections.reasons) :])
-            )
-            self._experiment = loop.corrections.apply(self._requested)
+        fitted = self._fewer_pods.apply(self._requested)
+        loop = SizingLoop(self.cluster, fitted, self._corrections, self.cluster.cores, wait, record)
+        try:
+            found = loop.run(self._console, self._given.caps if self._given else None)
+        except DoesNotFit as error:
+            again = "run it again, and the lab will start fewer pods; or " if corrections.may_lower_pods(self._requested) else ""
+            raise DoesNotFit(error.tried, error.cause, f"{again}{error.next_step}") from error
+        finally:
+            if not self._given:
+                corrections.save_corrections(self._machine, self._requested, loop.corrections)
+        self._checked |= {
+            **found,
+            "corrections": {**self._fewer_pods.values, **loop.corrections.values},
+            "correction_reasons": [*self._fewer_pods.reasons, *loop.corrections.reasons],
+            "cpu_weights": self.cluster.cpu_weights(),
+        }
+        for reason in loop.corrections.reasons[len(self._corrections.reasons) :]:
+            self._console.line(f"Adapted to this machine: {reason}.")
+        self._experiment = loop.corrections.apply(fitted)
         share = self._checked["machine_check"].get("system_cpu_share", 0.0)
         if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in self._experiment.expected.links:
             self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
-
-    def lower_pods(self, error: DoesNotFit) -> bool:
-        """Store fewer pods for later runs of this workload, and return whether the experiment allows that."""
-        fewer = corrections.with_fewer_pods(self._corrections, self._requested, len(self.cluster.app_nodes), error.fitting_share)
-        if fewer is not None:
-            corrections.save_corrections(self._machine, self._requested, fewer)
-        return fewer is not None
 
     def verify_setup(self) -> None:
         """Check the nodes' limits again before the first fault."""
@@ -130,12 +140,19 @@ class KindWorld:
             check.read_back(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 
     def probes(self) -> Sequence[Probe]:
-        """Return the standard probes, that of the machine's idle CPU, and those of the neighbours."""
+        """Return the standard probes, those of the machine's idle CPU and of Consul's CPU, and those of the neighbours."""
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
         idle = idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})
         if self._group:
             return [*group_probes([self._context, *self._further_contexts]), idle]
-        return [*standard_probes(self._context), idle, *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other))]
+        has_consul = self._experiment.workload.consul_and_vault
+        consul = [consul_cpu_probe(self.cluster.nodes, self.cluster.core, self.cluster.clock)] if has_consul else []
+        return [
+            *standard_probes(self._context),
+            idle,
+            *consul,
+            *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other)),
+        ]
 
     def watches(self) -> Sequence[Watch]:
         """Return the standard watches, and those of the neighbours."""

@@ -1,0 +1,56 @@
+"""Decides before the pods start whether their caps will fit the machine, and how many pods do."""
+
+from lab.experiments.experiment import WATCHES_MAX, Experiment
+from lab.experiments.load import load_experiment
+from lab.sizing import corrections
+from lab.sizing.caps import DoesNotFit, cores_for_caps, plan_caps
+from lab.sizing.corrections import Corrections
+from lab.sizing.measure import CpuUse
+
+APP_NODE_CORES, APP_CORES_PER_POD = 0.048, 0.0165
+CORE_NODE_CORES, CORE_CORES_PER_POD = 0.165, 0.007
+"""The nodes use this much with the load of `cascade` on two shared cores of an AMD EPYC, which stand for a slow machine."""
+
+
+def reference_use(pods: int, app_nodes: int) -> CpuUse:
+    """Return the steady use on the slow machine. `Corrections.use_ratio` scales it to another machine and load."""
+    return CpuUse(APP_NODE_CORES + APP_CORES_PER_POD * pods / app_nodes, core_cores=CORE_NODE_CORES + CORE_CORES_PER_POD * pods)
+
+
+def known_use_ratio(machine: str, experiment: Experiment) -> float | None:
+    """Return the ratio that this workload had on the machine. A workload like that of `cascade` can take its ratio, or else 1."""
+    if ratio := corrections.load_corrections(machine, experiment).use_ratio:
+        return ratio
+    if experiment.shape.pinned and experiment.workload.logging and experiment.workload.consul_and_vault:
+        return corrections.load_corrections(machine, load_experiment("cascade")).use_ratio or 1.0
+    return None
+
+
+def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratio: float) -> Corrections:
+    """Return the change to fewer pods, with the same load on each, that makes the expected caps fit. It is empty if they fit already.
+
+    Raises:
+        DoesNotFit: the experiment has to keep its pods, or even one pod on each node is too much.
+    """
+
+    def refusal(pods: int) -> DoesNotFit | None:
+        use, shape = reference_use(pods, app_nodes), experiment.shape
+        expected = CpuUse(use_ratio * use.app_cores, core_cores=use_ratio * use.core_cores)
+        room_cores, core_cores_min = cores_for_caps(experiment, host_cores), corrections.core_cores_min(experiment)
+        try:
+            plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min)
+        except DoesNotFit as error:
+            return error
+        return None
+
+    workload = experiment.workload
+    if not (error := refusal(workload.pods)):
+        return Corrections()
+    candidates = range((workload.pods - 1) // app_nodes * app_nodes, 0, -app_nodes) if corrections.may_lower_pods(experiment) else ()
+    pods = next((pods for pods in candidates if not refusal(pods)), None)
+    if pods is None:
+        raise DoesNotFit(error.tried, f"{error.cause}, by an estimate", f"{error.next_step}; to measure this machine again: lab calibrate")
+    values = {corrections.PODS: pods, corrections.REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}
+    if workload.watches and not workload.own_services:  # An answer for the shared service costs less with fewer instances.
+        values[corrections.WATCHES] = min(WATCHES_MAX, round(workload.watches * workload.pods / pods))
+    return Corrections().extended(values, f"{pods} pods run instead of {workload.pods}, because more would need too many cores")
