@@ -8,15 +8,16 @@ seed: 20190115
 
 # This is cascade without its fault, so a link that fires there and not here is caused by the outage.
 steady_s: 30
-outage_s: 75
+outage_s: 150
 flood_s: 60
-recovery_s: 120
+recovery_s: 300
 metastable_after_s: 60
 
 workload:
-  pods: 25
-  watches: 1000
-  requests_per_s: 10
+  pods: 15
+  services: per-pod
+  watches: 3000
+  requests_per_s: 6
   lines_per_request: 150
   through: balancer
 
@@ -25,6 +26,8 @@ shape:
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
+  consul_cap_multiple: 5
+  node_grace_period_s: 20
 
 faults: []
 

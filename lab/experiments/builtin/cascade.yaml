@@ -6,30 +6,33 @@ hypothesis: >-
 hypothesis_links: [3, 4, 6]   # The outage is injected and the backlog follows from it, so their links do not count.
 seed: 20190115
 
-# Its control is the same without the fault: lab run baseline
+# Its controls: lab run ordinary-day, and the same without any fault: lab run baseline
 steady_s: 30      # This gives 30 samples per series.
-outage_s: 75      # The loggers need about as long to catch up, which is twice the time until pods are evicted.
+outage_s: 150     # The backlog then starves the nodes for much longer than an eviction takes.
 flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
-recovery_s: 120   # Consul, Vault and the balancer fail once the nodes are back and replace their pods.
+recovery_s: 300   # Consul, Vault and the balancer fail once the nodes are back and replace their pods, which can take minutes.
 metastable_after_s: 60
 
 workload:
-  pods: 25                # Two slow cores can run them with some spare CPU.
-  watches: 1000           # These blocking queries are harmless in the steady state.
-  requests_per_s: 10
+  pods: 15                # Two slow cores can run them with some spare CPU.
+  services: per-pod
+  watches: 3000           # One pod's change wakes 200 of these blocking queries.
+  requests_per_s: 6
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
   through: balancer
 
 shape:
-  cap_multiple: 1.5     # The nodes are two thirds full. docs/results.md has a run with less headroom.
-  cap_period_s: 0.5     # With shorter periods the kubelet gets far more than its weight allows.
-  pinned: true          # Otherwise the kubelet also uses this machine's idle cores.
+  cap_multiple: 1.5         # The nodes are two thirds full.
+  cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
+  pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
+  consul_cap_multiple: 5    # This is enough for one pod's change at a time.
+  node_grace_period_s: 20   # A pod's start delays its node's heartbeat by less than that.
 
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 75
+    heal_at_s: 150
 
 expected:
   verdict: deviated

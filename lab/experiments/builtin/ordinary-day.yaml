@@ -1,0 +1,42 @@
+# yaml-language-server: $schema=../experiment.schema.json
+name: ordinary-day
+title: Pods are replaced one at a time, and Kafka is away for 10 s
+hypothesis: >-
+  During a rolling update and a short outage of Kafka, nodes stay Ready, no pod is evicted,
+  and Consul, Vault, the load balancer and the deploys keep working.
+hypothesis_links: [3, 4, 5, 6, 7, 8, 9, 10]   # The outage is injected, and a starting pod fills its node for a while.
+seed: 20190115
+
+# This is the control of cascade: the same platform and load, with what happens on any day.
+steady_s: 30
+outage_s: 180     # The faults are active in this phase.
+recovery_s: 45
+metastable_after_s: 45
+
+workload:
+  pods: 15
+  services: per-pod
+  watches: 3000
+  requests_per_s: 6
+  lines_per_request: 150
+  through: balancer
+
+shape:
+  cap_multiple: 1.5
+  cap_period_s: 0.5
+  pinned: true
+  core_cap_cores: 0.3
+  consul_cap_multiple: 5
+  node_grace_period_s: 20
+
+faults:
+  - fault: rolling-update
+    inject_at_s: 0
+    heal_at_s: 180
+  - fault: pause-broker
+    inject_at_s: 90
+    heal_at_s: 100
+
+expected:
+  verdict: held
+  links: []
