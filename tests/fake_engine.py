@@ -87,6 +87,7 @@ class FakeAgent:
             "save_text": self._keep,
             "load_text": lambda name: self.texts.get(name, ""),
             "counters": {},
+            "consul_cgroups": {},
             **answers,
         }
         self.texts = {}

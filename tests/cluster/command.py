@@ -10,6 +10,7 @@ from pathlib import Path
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.core.paths import project
+from lab.sizing.loop import MULTIPLE_TOLERANCE
 from lab.sizing.record import stored_settings
 
 PODS = 10
@@ -72,14 +73,14 @@ def lossy_config(folder):
 
 
 def cascade_happens(tmp_path):
-    """Run `cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
+    """Run `cascade` as `make cascade` does, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
     for run in (tmp_path / "run", tmp_path / "again"):
-        answer = lab("run", "cascade", "--out", str(run), timeout_s=1500)
+        answer = lab("run", "cascade", "--stop-early", "--out", str(run), timeout_s=1500)
         if not (run / "verdict.json").exists() or verdict(run)["verdict"] != "unknown":
             break
     assert answer.code == 0, answer.text
     found, sizing = verdict(run), stored_settings(run)["sizing"]
-    assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= 0.051
+    assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= MULTIPLE_TOLERANCE + 0.001
     assert sizing["core_throttled_share"] <= 0.2
     assert dict(found["logs"])["unaccounted"] == 0
     assert {path.name for path in run.iterdir()} >= {"experiment.json", "history.jsonl", "verdict.json", "report.html", "requests.csv"}

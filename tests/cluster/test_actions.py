@@ -30,7 +30,7 @@ runbook:
   - {action: stop-evictions, wait_s: 2}
 """
 KUBECTL = ("kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf", "--namespace", "lab")
-READ_QUOTA = "cat /sys/fs/cgroup/cpu.max 2>/dev/null || cat /sys/fs/cgroup/cpu/cpu.cfs_quota_us"
+READ_QUOTA = "cat /sys/fs/cgroup/$1/cpu.max 2>/dev/null || cat /sys/fs/cgroup/cpu/$1/cpu.cfs_quota_us"
 LIST_PROCESSES = "for p in /proc/[0-9]*; do echo $(cut -d' ' -f3 $p/stat) $(tr '\\0' ' ' < $p/cmdline); done 2>/dev/null"
 
 
@@ -96,18 +96,22 @@ def test_added_cpu_follows_the_current_caps_and_the_agent_takes_it_back_when_its
     up()
     cluster, own = open_main(), open_main()
     nodes = [cluster.app_nodes[0], cluster.core]
+    servers = cluster.nodes.consul_cgroups(cluster.core)
 
     def quotas_us():
-        return [int(docker("exec", node, "sh", "-c", READ_QUOTA).split()[0]) for node in nodes]
+        places = [*((node, "") for node in nodes), *((cluster.core, group) for group in servers.values())]
+        return [int(docker("exec", node, "sh", "-c", READ_QUOTA, "sh", group).split()[0]) for node, group in places]
 
     recorder = Recorder(HistoryWriter(tmp_path / HISTORY_FILE, own.clock))
     actions = ActionRunner("test", Targets(own), Ledger(tmp_path / "ledger.jsonl"), recorder, FakeWatchdog())
     try:
         cluster.cap({**dict.fromkeys(cluster.app_nodes, 0.5), cluster.core: 0.6})
+        cluster.cap_consul_servers(0.3)
         for name, factor in (("add-app-cpu", "2"), ("add-consul-cpu", "3")):
             assert actions.start(parse_manual_action(name, {"factor": factor}), None, own.clock.now_s() + 600).is_witnessed
-        assert quotas_us() == [100_000, 180_000]
+        assert quotas_us() == [100_000, 180_000, 90_000, 90_000, 90_000]
         own.nodes.transport.close()
-        wait_for(lambda: quotas_us() == [50_000, 60_000], 60)
+        wait_for(lambda: quotas_us() == [50_000, 60_000, 30_000, 30_000, 30_000], 60)
     finally:
         cluster.remove_cpu_limits()
+    assert [cluster.nodes.cpu_settings(cluster.core, group).cap_cores for group in servers.values()] == [0, 0, 0]

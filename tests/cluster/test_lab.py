@@ -21,6 +21,7 @@ from lab.adapters.consul import Consul
 from lab.adapters.docker import Docker
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import DEPLOYMENTS
+from lab.adapters.kube import PODS as POD_PATH
 from lab.agent.nodes import thaw_frozen_cgroups
 from lab.clusters.kind import engine
 from lab.clusters.kind.cluster import open_all, open_main
@@ -114,6 +115,21 @@ def test_queries_from_outside_the_cluster_block_at_its_consul(baseline: WatchedR
             before, held = held, {line.laddr.port for line in watchers.net_connections() if line.status == psutil.CONN_ESTABLISHED}
     finally:
         load.stop()
+
+
+def test_a_workload_keeps_its_service_when_its_pod_is_replaced(baseline: WatchedRun) -> None:
+    cluster = open_main()
+
+    def instances() -> list[set[str]]:
+        return [cluster.consul().healthy_instances(f"workload-{number}") for number in range(PODS)]
+
+    wait_for(lambda: all(instances()), RECOVERED_WITHIN_S)
+    (old,), *others = instances()
+    with contextlib.closing(cluster.kube()) as kube:
+        kube.delete(f"{POD_PATH}/{old.partition(':')[0]}")
+    wait_for(lambda: instances()[0] - {old}, RECOVERED_WITHIN_S)
+    (new,), *later = instances()
+    assert (new != old, later) == (True, others)
 
 
 def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> None:

@@ -9,20 +9,25 @@ seed: 20190115
 # Without the outage: lab run flood-only. To find the volume: --vary workload.flood_lines_per_s=2000,4000,7000
 steady_s: 40      # This gives 40 samples per series.
 outage_s: 40
-flood_s: 45       # A starved node loses its pods after 30 s.
-recovery_s: 90
+flood_s: 45       # A starved node loses its pods after 30 s, and the burst takes longer to ship.
+recovery_s: 300
 metastable_after_s: 60
 
 workload:
-  pods: 25                # Two slow cores can run them with some spare CPU.
-  watches: 450            # They are harmless at first, but in the cascade they take down Vault and the deploys.
-  requests_per_s: 10      # The log lines of these requests come on top of the burst.
+  pods: 15
+  services: per-pod
+  watches: 3000
+  requests_per_s: 6
   flood_lines_per_s: 7000
   through: balancer
 
 shape:
-  cap_multiple: 1.5     # With more, the first node is lost too late.
+  cap_multiple: 1.5
+  cap_period_s: 0.5
+  pinned: true
   core_cap_cores: 0.3
+  consul_cap_multiple: 4
+  node_grace_period_s: 20
 
 faults:
   - fault: pause-broker

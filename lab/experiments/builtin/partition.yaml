@@ -13,19 +13,24 @@ seed: 20190115
 steady_s: 40
 outage_s: 90
 flood_s: 45
-recovery_s: 90
+recovery_s: 300
 metastable_after_s: 60
 
 workload:
-  pods: 25
-  watches: 450
-  requests_per_s: 10
+  pods: 15
+  services: per-pod
+  watches: 3000
+  requests_per_s: 6
   flood_lines_per_s: 7000
   through: balancer
 
 shape:
   cap_multiple: 1.5
+  cap_period_s: 0.5
+  pinned: true
   core_cap_cores: 0.3
+  consul_cap_multiple: 4
+  node_grace_period_s: 20
 
 faults:
   - fault: partition-broker     # This is the planned blip.

@@ -53,6 +53,22 @@ def test_counters_and_weights_are_those_of_the_container(tmp_path, lay_out, path
         node.cpu_weight("system.slice")
 
 
+@pytest.mark.parametrize(("lay_out", "folder"), [(v1, f"cg/cpu/docker/{ID}"), (v2, f"cg/docker/{ID}")])
+def test_a_cgroup_within_the_node_has_its_own_cap_and_counters(tmp_path, lay_out, folder):
+    lay_out(tmp_path, f"/docker/{ID}")
+    files = {"cpu.cfs_quota_us": "-1", "cpu.cfs_period_us": "100000", "cpu.max": "max 100000"}
+    for name, text in files.items():
+        write(tmp_path / folder / name, text)
+        write(tmp_path / folder / nodes.PODS / name, text)
+    write(tmp_path / folder / nodes.PODS / "cpu.stat", "usage_usec 1250000\nnr_periods 9\nnr_throttled 3\n")
+    for name in ("cg/cpuset/cpuset.effective_cpus", "cg/cpuset.cpus.effective"):
+        write(tmp_path / name, "0-1")
+    node = Node(ID, tmp_path / "proc", tmp_path / "cg")
+    node.write_cap(0.125, 0.1, nodes.PODS)
+    assert (node.cpu_settings(nodes.PODS).cap_cores, node.cpu_settings().cap_cores) == (0.125, 0)
+    assert node.cgroup_cpu(nodes.PODS) == CpuCounters(1.25, 9, 3)
+
+
 @pytest.mark.parametrize(
     ("lay_out", "allowed", "groups"),
     [(v1, "cg/cpuset/docker/cpuset.effective_cpus", [ID, f"{ID}/pod"]), (v2, "cg/docker/cpuset.cpus.effective", [ID])],

@@ -21,7 +21,15 @@ pkill() { echo "${1#-} $3" >> log; }
 pgrep() { [ "$1" = -c ] && echo 4 || printf '11\\n12\\n13\\n14\\n'; }
 kill() { how=${1#-}; shift; echo "$how $# consul" >> log; }
 sleep() { echo "sleep $1" >> log; [ $(grep -c sleep log) -lt $SLEEPS ] || exit 0; }
-kubectl() { case $5 in scale) echo ${7#--replicas=} > replicas; echo "scale $(cat replicas)" >> log;; get) cat replicas;; esac; }
+kubectl() {
+  case "$5 $6" in
+    "get pods") cat pods;;
+    scale*) echo ${7#--replicas=} > replicas; echo "scale $(cat replicas)" >> log;;
+    get*) cat replicas;;
+    rollout*) [ ! -e new-pod-is-pending ] || exit 0; echo "wait until ready" >> log;;
+    annotate*) echo "end $7 first" >> log;;
+  esac
+}
 iptables() {
   verb=$2 chain=$3; shift 3
   case $verb in
@@ -46,10 +54,11 @@ class Shell(FakeAgent):
         self.folder = folder
         self.sleeps = 1
         (folder / "bin").mkdir()
-        for program in ("cat", "grep", "mv", "rm", "shuf", "wc"):
+        for program in ("awk", "cat", "grep", "mv", "rm", "shuf", "wc"):
             (folder / "bin" / program).symlink_to(shutil.which(program) or program)
         (folder / "replicas").write_text("35\n")
         (folder / "FORWARD").touch()
+        (folder / "new-pod-is-pending").touch()
 
     @property
     def log(self) -> list[str]:
@@ -58,7 +67,7 @@ class Shell(FakeAgent):
     def run(self, node: str, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
         if argv[:2] == ["test", "-s"]:
             return (0 if self.files.get(argv[2]) else 1), ""
-        script = argv[-1] if argv[0] == "sh" else shlex.join(argv)
+        script = argv[-1].replace("/run/lab-rolling", "./lab-rolling") if argv[0] == "sh" else shlex.join(argv)
         ran = subprocess.run(
             ["/bin/sh", "-ec", PROGRAMS + script],
             cwd=self.folder,
@@ -156,6 +165,20 @@ def test_a_repeating_fault_runs_its_steps_in_order(
     agent.sleeps = 2
     fault(name, **settings).inject(cluster)
     assert agent.log == cycle
+
+
+def test_a_rolling_update_starts_a_pod_before_it_ends_the_oldest_one_of_the_fullest_node(cluster, agent, tmp_path):
+    (tmp_path / "new-pod-is-pending").unlink()
+    (tmp_path / "pods").write_text("ending two 2019-01-15T00:00:00Z\noldest one <none>\nolder two <none>\nnew two <none>\n")
+    fault("rolling-update", pause_s=7).inject(cluster)
+    assert agent.log == ["scale 36", "wait until ready", "end older first", "scale 35", "sleep 7"]
+
+
+def test_healing_a_rolling_update_removes_the_extra_pod(cluster, agent):
+    chosen = fault("rolling-update")
+    chosen.inject(cluster)
+    chosen.heal(cluster)
+    assert agent.log == ["scale 36", "scale 35"]
 
 
 def test_a_partition_drops_a_share_of_what_is_sent_to_each_listener(cluster: Any, tmp_path: Path) -> None:

@@ -41,9 +41,19 @@ class ControlPlane:
             self.running = YAML(typ="safe").load(self.manifest)["spec"]["containers"][0]["command"]
         return [2, "".join("\0".join(command) + "\0\n" for command in (argv, self.running))]
 
-    def set(self, wanted):
-        evictions.set_eviction_flags(FakeProgress(), self.cluster, wanted)
-        return evictions.read_kubernetes_settings(self.cluster, wanted)["controller_manager"]
+    def set(self, wanted, name="cascade"):
+        evictions.set_eviction_flags(FakeProgress(), self.cluster, experiment_with(wanted, name))
+        return evictions.read_kubernetes_settings(self.cluster, experiment_with(wanted, name))["controller_manager"]
+
+
+def experiment_with(kubernetes, name="cascade"):
+    return load_experiment(name).model_copy(update={"kubernetes": kubernetes})
+
+
+def test_an_experiment_without_a_grace_period_keeps_that_of_12_s():
+    control = ControlPlane()
+    assert control.set(Kubernetes(), "domino")[evictions.GRACE_FLAG] == 12
+    assert [word for word in control.running if "grace" in word] == ["--node-monitor-grace-period=12.0s"]
 
 
 def test_the_default_flags_are_those_of_a_new_cluster():
@@ -54,8 +64,8 @@ def test_the_default_flags_are_those_of_a_new_cluster():
 
 def test_other_flags_restart_the_controller_manager_and_the_next_run_gets_its_own():
     control = ControlPlane()
-    assert control.set(BRAKES) == evictions.KUBERNETES_DEFAULT_FLAGS
-    assert {"--large-cluster-size-threshold=50", "--node-monitor-grace-period=12s"} <= set(control.running)
+    assert control.set(BRAKES) == evictions.KUBERNETES_DEFAULT_FLAGS | {evictions.GRACE_FLAG: 20}
+    assert {"--large-cluster-size-threshold=50", "--node-monitor-grace-period=20.0s"} <= set(control.running)
     assert sum("--node-eviction-rate" in word for word in control.running) == 1
     assert control.set(Kubernetes())["unhealthy-zone-threshold"] == 1
     assert control.writes == 2
@@ -70,7 +80,7 @@ def test_a_run_that_was_killed_during_the_restart_does_not_decide_the_next_ones_
             control.set(BRAKES)
     control.set(wanted)
     control.clock.sleep(RESTART_S)
-    assert evictions.read_kubernetes_settings(control.cluster, wanted)["controller_manager"] == wanted.eviction_flags
+    assert evictions.read_kubernetes_settings(control.cluster, experiment_with(wanted))["controller_manager"].items() > wanted.eviction_flags.items()
 
 
 def test_flags_that_changed_afterwards_abort_the_run():

@@ -15,7 +15,7 @@ from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.platform.weights import CPU_WEIGHTS
 from lab.sizing import corrections, measure
 from lab.sizing.caps import DoesNotFit
-from lab.sizing.loop import SIZING_S_MAX, SizingMissed
+from lab.sizing.loop import MULTIPLE_TOLERANCE, SIZING_S_MAX, SizingMissed
 from lab.sizing.record import Sizing
 from tests.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.fakes import FakeClock, FakeProgress
@@ -35,16 +35,19 @@ class Machine(FakeDocker):
 
     def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2):
         super().__init__("cascade-lab")
-        self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 25, 10
+        self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 15, 10
         self.limits, self.pinned, self.full, self.lines = {}, {}, set(), []
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
+        self.grace_s = 20
         self.counters = defaultdict(lambda: np.zeros(4))
         self.node_agent = FakeAgent(
             cpu=self._cpu,
             cpu_settings=self._settings,
             cpu_weights=dict.fromkeys(CPU_WEIGHTS, 100),
-            write_cap=lambda node, cap_cores, period_s: self.limits.update({node[3:]: (cap_cores, period_s)}),
+            write_cap=lambda node, cap_cores, period_s, group: self.limits.update({group or node[3:]: (cap_cores, period_s)}),
+            consul_cgroups={f"consul-{number}": f"pod{number}" for number in range(3)},
+            cgroup_cpu=lambda **_: {"used_s": self.counters["core"][0] / 10, "periods": 0, "throttled_periods": 0},
             pin=lambda node, number: self.pinned.update({node[3:]: number is not None}),
             start_loop=lambda nodes, **_: self.full.update(node[3:] for node in nodes),
             end_loop=lambda **_: self.full.clear(),
@@ -61,7 +64,7 @@ class Machine(FakeDocker):
 
     def demand(self):
         """Return the cores that the system services and the pods of an app node want now."""
-        return (0.03 + 0.06 / self.housekeeping_s) / self.speed, 0.084 * self.pods / 25 / self.speed * self.load(self.elapsed_s)
+        return (0.03 + 0.06 / self.housekeeping_s) / self.speed, 0.084 * self.pods / 15 / self.speed * self.load(self.elapsed_s)
 
     def wait(self, seconds):
         for _ in range(round(seconds)):
@@ -70,7 +73,7 @@ class Machine(FakeDocker):
             if self.full:
                 system, pods = min(system, cap_cores / 48 + self.BONUS_S / period_s), cap_cores
             self.counters["app"] += [min(system + pods, cap_cores or 2), min(pods, (cap_cores or 2) - system), 2, 0]
-            core = 0.2 / self.speed * self.pods / 25
+            core = 0.2 / self.speed * self.pods / 15
             self.counters["core"] += [core, core, 10, 5 * (0 < self.limits.get(CORE, (0,))[0] < self.core_bursts * core)]
             self.clock.sleep(1)
 
@@ -78,10 +81,11 @@ class Machine(FakeDocker):
         if "--housekeeping-interval=" in (script := argv[-1].split("KUBELET_EXTRA_ARGS")[-1]):
             self.housekeeping_s = float(script.split("interval=")[1].split("s")[0])
         flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]
+        flags.append(f"--node-monitor-grace-period={self.grace_s}s")
         return [0, "\0".join(["kube-controller-manager", *flags]) if "cmdline" in script else ""]
 
-    def _settings(self, node):
-        cap_cores, period_s = self.limits.get(node[3:], (0, 0.1))
+    def _settings(self, node, group):
+        cap_cores, period_s = self.limits.get(group or node[3:], (0, 0.1))
         return {"cap_cores": cap_cores, "period_s": period_s, "cpus": [0] if self.pinned.get(node[3:]) else [0, 1], "machine_cpus": [0, 1]}
 
     def _cpu(self, node):
@@ -91,7 +95,7 @@ class Machine(FakeDocker):
 
 @pytest.fixture
 def start(monkeypatch, tmp_path):
-    """Return a function that takes a run on a machine to the end of its sizing, with fewer pods if the first attempt asks for that."""
+    """Return a function that takes a run on a machine to the end of its sizing."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     monkeypatch.setattr(prepare, "build_images", lambda *_: None)
     monkeypatch.setattr(prepare, "STEPS", [step for step in prepare.STEPS if "CPU weights" in step.title or "one core" in step.title])
@@ -102,14 +106,10 @@ def start(monkeypatch, tmp_path):
         world = KindWorld(console, load_experiment(name, settings), clusters(machine, machine.node_agent, machine.clock), given)
         world.experiment, world.events = world.prepare_machine(), []
         machine.pods, machine.housekeeping_s = world.experiment.workload.pods, world.experiment.shape.kubelet_housekeeping_s
+        machine.grace_s = world.experiment.shape.node_grace_period_s
         machine.limits.clear()
         world.reset(machine.pods)
-        try:
-            world.size_nodes(machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
-        except DoesNotFit as error:
-            if not world.lower_pods(error):
-                raise
-            return start(machine, *settings, name=name)
+        world.size_nodes(machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
         world.settings = world.facts()["settings"]
         return world
 
@@ -133,13 +133,13 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
     noise = 1 + 0.05 * np.random.default_rng(seed).standard_normal(100)
     machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
     world = start(machine)
-    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
+    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=MULTIPLE_TOLERANCE)
     assert machine.elapsed_s - world.events[-1][0] >= 10, "the use was measured again under the final caps"
     first = max(place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30)
     in_steady_s = [fields["app_cap_cores"] for _, fields in world.events[first:]]
     assert in_steady_s == pytest.approx([machine.limits[APP][0]] * len(in_steady_s), rel=0.15)
     machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
-    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.1)
+    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.2), "cascade has this margin"
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -218,31 +218,49 @@ def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
     assert known.apply(load_experiment(str(copy))) == known.apply(load_experiment(name))
 
 
-def test_a_slow_machine_gets_fewer_pods_with_the_same_load_each_and_remembers_that(start):
-    workload = start(machine := Machine(speed=0.65)).experiment.workload
-    assert (workload.pods, workload.requests_per_s) == (15, 6)
-    assert workload.watches == round(load_experiment("cascade").workload.watches * 25 / 15)
-    before_s = machine.elapsed_s
-    assert start(machine, name="baseline").experiment.workload == workload
-    assert machine.elapsed_s - before_s == 50
+@pytest.mark.parametrize("speed", [1, 4])
+def test_the_cap_of_consuls_servers_follows_the_machines_speed_and_is_stored(start, speed):
+    world = start(machine := Machine(speed=speed))
+    cap_cores = pytest.approx(load_experiment("cascade").shape.consul_cap_multiple * 0.02 / speed)
+    assert [machine.limits[f"pod{number}"][0] for number in range(3)] == [cap_cores] * 3
+    assert world.settings["caps"]["consul_cap_cores"] == world.settings["machine_check"]["nodes"]["consul-2"]["cap_cores"] == cap_cores
 
 
-@pytest.mark.parametrize(("speed", "is_kept"), [(0.75, True), (0.65, False)])
-def test_pods_that_fitted_are_kept_on_a_machine_that_became_a_little_slower(start, speed, is_kept):
-    machine = Machine()
-    assert start(machine).experiment.workload.pods == 25
-    machine.speed = speed
-    world = start(machine)
-    assert (world.experiment.workload.pods == 25) == is_kept
-    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
-    corrections.forget_corrections()
-    assert start(machine).experiment.workload.pods < 25
+def test_an_experiment_without_a_cap_for_consuls_servers_gets_none(start):
+    start(machine := Machine(), "shape.consul_cap_multiple=0")
+    assert "pod0" not in machine.limits
 
 
-@pytest.mark.parametrize("setting", ["workload.pods=25", "shape.cap_multiple=2"])
-def test_a_slow_machine_refuses_what_the_user_asked_for(start, setting):
-    with pytest.raises(DoesNotFit, match=r"leave only 1\.60"):
-        start(Machine(speed=0.65), setting)
+def test_too_many_pods_for_two_slow_cores_are_lowered_before_the_first_start(start, tmp_path):
+    text = EXPERIMENTS["cascade"].read_text().replace("pods: 15", "pods: 30").replace("requests_per_s: 6", "requests_per_s: 12")
+    (tmp_path / "large.yaml").write_text(text.replace("services: per-pod", "services: shared"))
+    world = start(Machine(speed=1.25), name=str(tmp_path / "large.yaml"))
+    workload = world.experiment.workload
+    assert (workload.pods, workload.requests_per_s, workload.watches) == (20, 8, 4500)
+    assert world.settings["corrections"][corrections.PODS] == 20
+
+
+def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_run(start):
+    with pytest.raises(DoesNotFit) as refused:
+        start(machine := Machine(speed=0.6))
+    assert refused.value.next_step.startswith("run it again")
+    workload = start(machine).experiment.workload
+    assert workload.pods < 15
+    assert (workload.requests_per_s / workload.pods, workload.watches) == (0.4, 3000)
+
+
+def test_pods_are_kept_on_a_machine_that_is_a_little_slower_than_expected(start):
+    world = start(Machine(speed=0.75))
+    assert (world.experiment.workload.pods, world.settings["sizing"]["achieved_multiple"]) == (15, 1.5)
+
+
+@pytest.mark.parametrize("setting", ["workload.pods=50", "shape.cap_multiple=3"])
+def test_what_the_user_asked_for_is_refused_before_the_pods_start_unless_the_machine_is_known_to_be_fast(start, setting):
+    with pytest.raises(DoesNotFit, match=r"leave only 1\.60, by an estimate"):
+        start(machine := Machine(speed=3), setting)
+    assert machine.elapsed_s == 0
+    start(machine)
+    assert start(machine, setting).settings["sizing"]
 
 
 def test_given_caps_stay_and_their_multiple_is_measured(start):
@@ -263,6 +281,7 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
         (lambda machine: machine.cap(APP, 0.181, 0.5), "a CPU cap of 0.190 cores instead of 0.18"),
         (lambda machine: machine.cap(APP, 0.18, 0.1), "a cap period of 0.1 s instead of 0.5 s"),
         (lambda machine: machine.cap(CORE, 0), "has no CPU cap"),
+        (lambda machine: machine.limits.pop("pod1"), "consul-1 has no CPU cap"),
     ],
 )
 def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, said):

@@ -6,6 +6,7 @@ import socket
 import sys
 import threading
 import time
+from collections import Counter
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
@@ -24,16 +25,22 @@ pytestmark = pytest.mark.slow
 class Handler(BaseHTTPRequestHandler):
     """Answers page requests and blocking queries. `server.later` maps each index to the next one; other queries get no answer."""
 
+    protocol_version = "HTTP/1.1"
+
     def do_GET(self):
         index = parse_qs(urlsplit(self.path).query).get("index", [None])[0]
         if index is None:
             self.server.pages.add((self.path, self.headers["Connection"]))
         else:
             self.server.queries.append(index)
+            self.server.services[index, urlsplit(self.path).path.rpartition("/")[2]] += 1
         if index is None or index in self.server.later:
             self.send_response(200)
             self.send_header("X-Consul-Index", self.server.later.get(index))
+            is_chunked = index == "7"  # Consul sends long answers in chunks.
+            self.send_header(*(("Transfer-Encoding", "chunked") if is_chunked else ("Content-Length", "2")))
             self.end_headers()
+            self.wfile.write(b"1\r\n[\r\n1\r\n]\r\n0\r\n\r\n" if is_chunked else b"[]")
         else:
             self.rfile.read()
 
@@ -44,6 +51,7 @@ class Handler(BaseHTTPRequestHandler):
 def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.pages, server.queries, server.later = set(), [], {}
+        server.services = Counter()
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield server
         server.shutdown()
@@ -51,10 +59,10 @@ def server():
 
 @pytest.fixture
 def start(tmp_path, server, request):
-    def start(profile="steady", port=server.server_port, watches=0):
+    def start(profile="steady", port=server.server_port, watches=0, workloads=0):
         consul = f"127.0.0.1:{server.server_port}"
         load = LocalLoadGenerator(
-            LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul)
+            LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul, workloads=workloads)
         )
         request.addfinalizer(load.stop)
         load.start(profile, 120)
@@ -126,6 +134,14 @@ def test_blocking_queries_resume_at_the_last_index_or_reset_to_zero(server, star
     start(watches=watches)
     eventually(lambda: len(server.queries) >= len(indices))
     assert "".join(server.queries).startswith(indices)
+
+
+@pytest.mark.parametrize(("workloads", "watched"), [(0, {"app": 6}), (3, {"workload-0": 2, "workload-1": 2, "workload-2": 2})])
+def test_blocking_queries_are_spread_evenly_over_the_services(server, start, workloads, watched):
+    server.later = {"0": "5"}
+    start(watches=6, workloads=workloads)
+    eventually(lambda: server.queries.count("5") == 6)
+    assert {service: count for (index, service), count in server.services.items() if index == "5"} == watched
 
 
 def with_open_files(monkeypatch, option):
