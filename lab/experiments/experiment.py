@@ -151,7 +151,7 @@ class Shape(Strict):
         2.5,
         gt=1,
         le=20,
-        description="CPU cap of an app node, as a multiple of its steady use; the fault waits until that holds within 10 %",
+        description="CPU cap of an app node, as a multiple of its steady use; the fault waits until that holds within 5 %",
     )
     cap_period_s: Annotated[Duration, SIMULATED] = Field(
         CAP_PERIOD_S,

@@ -28,7 +28,7 @@ class Corrections(BaseModel):
 
     `starvation_checked` says that no further `STARVATION_STEPS` are to be tried.
     `system_cpu_share` is what kubelet and runtime keep on a full node with the corrected shape of `cascade`, once a run has measured it.
-    `use_ratio` is the app nodes' use in the latest run, as a multiple of `lab.sizing.fit.reference_use`.
+    `use_ratios` has the use of an app node and of the core node in the latest run, as multiples of `lab.sizing.fit.reference_use`.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -37,7 +37,7 @@ class Corrections(BaseModel):
     reasons: tuple[str, ...] = ()
     starvation_checked: bool = False
     system_cpu_share: float | None = None
-    use_ratio: float | None = None
+    use_ratios: tuple[float, float] | None = None
 
     def apply(self, experiment: Experiment) -> Experiment:
         """Return the experiment with those values that the lab may change in it."""

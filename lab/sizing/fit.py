@@ -13,20 +13,20 @@ CORE_NODE_CORES, CORE_CORES_PER_POD = 0.165, 0.007
 
 
 def reference_use(pods: int, app_nodes: int) -> CpuUse:
-    """Return the steady use on the slow machine. `Corrections.use_ratio` scales it to another machine and load."""
+    """Return the steady use on the slow machine. `Corrections.use_ratios` scales it to another machine and load."""
     return CpuUse(APP_NODE_CORES + APP_CORES_PER_POD * pods / app_nodes, core_cores=CORE_NODE_CORES + CORE_CORES_PER_POD * pods)
 
 
-def known_use_ratio(machine: str, experiment: Experiment) -> float | None:
-    """Return the ratio that this workload had on the machine. A workload like that of `cascade` can take its ratio, or else 1."""
-    if ratio := corrections.load_corrections(machine, experiment).use_ratio:
-        return ratio
+def known_use_ratios(machine: str, experiment: Experiment) -> tuple[float, float] | None:
+    """Return the ratios that this workload had on the machine. A workload like that of `cascade` can take its ratios, or else 1."""
+    if ratios := corrections.load_corrections(machine, experiment).use_ratios:
+        return ratios
     if experiment.shape.pinned and experiment.workload.logging and experiment.workload.consul_and_vault:
-        return corrections.load_corrections(machine, load_experiment("cascade")).use_ratio or 1.0
+        return corrections.load_corrections(machine, load_experiment("cascade")).use_ratios or (1.0, 1.0)
     return None
 
 
-def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratio: float) -> Corrections:
+def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios: tuple[float, float]) -> Corrections:
     """Return the change to fewer pods, with the same load on each, that makes the expected caps fit. It is empty if they fit already.
 
     Raises:
@@ -35,7 +35,7 @@ def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratio:
 
     def refusal(pods: int) -> DoesNotFit | None:
         use, shape = reference_use(pods, app_nodes), experiment.shape
-        expected = CpuUse(use_ratio * use.app_cores, core_cores=use_ratio * use.core_cores)
+        expected = CpuUse(use_ratios[0] * use.app_cores, core_cores=use_ratios[1] * use.core_cores)
         room_cores, core_cores_min = cores_for_caps(experiment, host_cores), corrections.core_cores_min(experiment)
         try:
             plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min)

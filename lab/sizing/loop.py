@@ -17,8 +17,8 @@ from lab.sizing.caps import CpuCaps, DoesNotFit, cores_for_caps, plan_caps, plan
 from lab.sizing.corrections import Corrections
 from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
 
-MULTIPLE_TOLERANCE = 0.1
-"""The achieved multiple may differ from the one asked for by this share of it, which is half of the margin of `cascade`."""
+MULTIPLE_TOLERANCE = 0.05
+"""The achieved multiple may differ from the one asked for by this share of it."""
 CONSUL_CAP_TOLERANCE = 0.2
 """The same holds for the cap of Consul's servers, whose small use scatters more."""
 CAP_CHANGE_MAX = 0.15
@@ -108,7 +108,8 @@ class SizingLoop:
 
     def _remember_use(self, use: CpuUse) -> None:
         reference = fit.reference_use(self.requested.workload.pods, len(self.cluster.app_nodes))
-        self.corrections = self.corrections.model_copy(update={"use_ratio": round(use.app_cores / reference.app_cores, 3)})
+        ratios = round(use.app_cores / reference.app_cores, 3), round(use.core_cores / reference.core_cores, 3)
+        self.corrections = self.corrections.model_copy(update={"use_ratios": ratios})
 
     def _warm_up(self) -> CpuUse:
         """Return the use once it is level and its caps fit the machine. For a minute after the start, it can be half too high."""

@@ -10,7 +10,6 @@ from pathlib import Path
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.core.paths import project
-from lab.sizing.loop import MULTIPLE_TOLERANCE
 from lab.sizing.record import stored_settings
 
 PODS = 10
@@ -80,7 +79,7 @@ def cascade_happens(tmp_path):
             break
     assert answer.code == 0, answer.text
     found, sizing = verdict(run), stored_settings(run)["sizing"]
-    assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= MULTIPLE_TOLERANCE + 0.001
+    assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= 0.051
     assert sizing["core_throttled_share"] <= 0.2
     assert dict(found["logs"])["unaccounted"] == 0
     assert {path.name for path in run.iterdir()} >= {"experiment.json", "history.jsonl", "verdict.json", "report.html", "requests.csv"}

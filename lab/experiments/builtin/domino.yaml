@@ -13,7 +13,7 @@ outage_s: 150     # The first node is lost after about 13 s, and a second one ca
 recovery_s: 0     # The recovery is not measured. To see it: --set recovery_s=90 --set metastable_after_s=60
 metastable_after_s: 0
 
-# The workload is that of cascade, without its blocking queries and its load balancer. The nodes have less headroom.
+# Each pod has the load of one in cascade. There are no blocking queries and no load balancer. The nodes have less headroom.
 workload:
   pods: 25
   requests_per_s: 10

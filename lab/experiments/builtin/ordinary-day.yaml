@@ -9,7 +9,7 @@ seed: 20190115
 
 # This is the control of cascade: the same platform and load, with what happens on any day.
 steady_s: 30
-outage_s: 180     # The faults are active in this phase.
+outage_s: 270     # The faults are active in this phase. A pod takes about 40 s to start on a capped node.
 recovery_s: 45
 metastable_after_s: 45
 
@@ -32,10 +32,11 @@ shape:
 faults:
   - fault: rolling-update
     inject_at_s: 0
-    heal_at_s: 180
+    heal_at_s: 270
+    pause_s: 2
   - fault: pause-broker
-    inject_at_s: 90
-    heal_at_s: 100
+    inject_at_s: 130
+    heal_at_s: 140
 
 expected:
   verdict: held

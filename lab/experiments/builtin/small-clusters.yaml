@@ -11,7 +11,7 @@ seed: 20190115
 #   lab sweep small-clusters --repeat 3 --out clusters --vary clusters.split=false,true \
 #     --arm kafka --arm 'node: faults.0.fault=stress-node faults.0.freeze_kubelet=true'
 steady_s: 20
-outage_s: 75      # Kafka is away for as long as in cascade.
+outage_s: 75
 recovery_s: 90
 metastable_after_s: 60
 
@@ -20,7 +20,7 @@ clusters:
   app_nodes: 6
   split: true
 
-# Each node has the pods and the load of a node in cascade.
+# Each pod has the load of one in cascade.
 workload:
   pods: 30
   requests_per_s: 12

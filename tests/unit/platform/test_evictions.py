@@ -53,7 +53,7 @@ def experiment_with(kubernetes, name="cascade"):
 def test_an_experiment_without_a_grace_period_keeps_that_of_12_s():
     control = ControlPlane()
     assert control.set(Kubernetes(), "domino")[evictions.GRACE_FLAG] == 12
-    assert [word for word in control.running if "grace" in word] == ["--node-monitor-grace-period=12.0s"]
+    assert [word for word in control.running if "grace" in word] == ["--node-monitor-grace-period=12s"]
 
 
 def test_the_default_flags_are_those_of_a_new_cluster():
@@ -80,12 +80,15 @@ def test_a_run_that_was_killed_during_the_restart_does_not_decide_the_next_ones_
             control.set(BRAKES)
     control.set(wanted)
     control.clock.sleep(RESTART_S)
-    assert evictions.read_kubernetes_settings(control.cluster, experiment_with(wanted))["controller_manager"].items() > wanted.eviction_flags.items()
+    assert (
+        evictions.read_kubernetes_settings(control.cluster, experiment_with(wanted))["controller_manager"].items()
+        > wanted.eviction_flags.items()
+    )
 
 
 def test_flags_that_changed_afterwards_abort_the_run():
     with pytest.raises(Aborted, match="it runs with --node-eviction-rate=5"):
-        evictions.read_kubernetes_settings(ControlPlane().cluster, BRAKES)
+        evictions.read_kubernetes_settings(ControlPlane().cluster, experiment_with(BRAKES))
 
 
 def test_the_flags_are_read_from_a_real_process():
@@ -130,10 +133,10 @@ def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
 @pytest.mark.parametrize(
     ("setting", "note"), [(NO_EVICTION, "never evicted"), (HONEST, "request 87%"), ("kubernetes.node_eviction_rate=0.1", "rate=0.1 ")]
 )
-def test_each_setting_shares_the_calibration_of_cascade_and_is_stated(setting, note):
+def test_each_setting_shares_the_calibration_of_its_control_and_is_stated(setting, note):
     experiment = load_experiment("domino", [setting])
-    assert calibration_key(experiment) == calibration_key(load_experiment("cascade"))
-    assert Overlay.from_workload(experiment.workload) == Overlay.from_experiment(load_experiment("cascade"))
+    assert calibration_key(experiment) == calibration_key(load_experiment("domino"))
+    assert Overlay.from_workload(experiment.workload) == Overlay.from_experiment(load_experiment("domino"))
     assert [note in " ".join(fidelity.notes_for_kind(one)) for one in (experiment, load_experiment("domino"))] == [True, False]
 
 

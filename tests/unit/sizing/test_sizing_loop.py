@@ -15,7 +15,7 @@ from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.platform.weights import CPU_WEIGHTS
 from lab.sizing import corrections, measure
 from lab.sizing.caps import DoesNotFit
-from lab.sizing.loop import MULTIPLE_TOLERANCE, SIZING_S_MAX, SizingMissed
+from lab.sizing.loop import SIZING_S_MAX, SizingMissed
 from lab.sizing.record import Sizing
 from tests.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.fakes import FakeClock, FakeProgress
@@ -133,13 +133,13 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
     noise = 1 + 0.05 * np.random.default_rng(seed).standard_normal(100)
     machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
     world = start(machine)
-    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=MULTIPLE_TOLERANCE)
+    assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
     assert machine.elapsed_s - world.events[-1][0] >= 10, "the use was measured again under the final caps"
     first = max(place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30)
     in_steady_s = [fields["app_cap_cores"] for _, fields in world.events[first:]]
     assert in_steady_s == pytest.approx([machine.limits[APP][0]] * len(in_steady_s), rel=0.15)
     machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
-    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.2), "cascade has this margin"
+    assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.1)
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -242,9 +242,9 @@ def test_too_many_pods_for_two_slow_cores_are_lowered_before_the_first_start(sta
 
 def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_run(start):
     with pytest.raises(DoesNotFit) as refused:
-        start(machine := Machine(speed=0.6))
+        start(machine := Machine(speed=0.62), "shape.cap_multiple=1.4")
     assert refused.value.next_step.startswith("run it again")
-    workload = start(machine).experiment.workload
+    workload = start(machine, "shape.cap_multiple=1.4").experiment.workload
     assert workload.pods < 15
     assert (workload.requests_per_s / workload.pods, workload.watches) == (0.4, 3000)
 

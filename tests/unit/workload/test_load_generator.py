@@ -62,7 +62,9 @@ def start(tmp_path, server, request):
     def start(profile="steady", port=server.server_port, watches=0, workloads=0):
         consul = f"127.0.0.1:{server.server_port}"
         load = LocalLoadGenerator(
-            LoadSettings(tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul, workloads=workloads)
+            LoadSettings(
+                tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul, workloads=workloads
+            )
         )
         request.addfinalizer(load.stop)
         load.start(profile, 120)
