@@ -17,13 +17,15 @@ NEIGHBOUR_CLUSTER_GIB = 0.7
 """This is an estimate for the control plane and the empty node of a further cluster."""
 HEADROOM_GIB = 1.0
 """This leaves room for the page cache, without which the nodes read their programs from disk again and again."""
-CASCADE_PODS = 25
+QUERY_GIB = 0.00014
+"""Consul's servers and the client together need this much for a blocking query."""
+CASCADE_PODS, CASCADE_QUERIES = 15, 3000
 """`lab up` and `lab doctor` do not know the experiment, and assume the size of `cascade`."""
 
 
-def needed_bytes(pods: int = CASCADE_PODS, agents_per_pod: int = 1, neighbour_clusters: int = 0, neighbour_pods: int = 0) -> int:
+def needed_bytes(pods: int = CASCADE_PODS, agents_per_pod: int = 1, neighbour_clusters: int = 0, neighbour_pods: int = 0, queries: int = CASCADE_QUERIES) -> int:
     """Return the memory that the engine's machine needs; `neighbour_pods` is per cluster."""
-    workload_gib = pods * (POD_GIB + (agents_per_pod - 1) * EXTRA_AGENT_GIB)
+    workload_gib = pods * (POD_GIB + (agents_per_pod - 1) * EXTRA_AGENT_GIB) + queries * QUERY_GIB
     neighbours_gib = neighbour_clusters * (NEIGHBOUR_CLUSTER_GIB + neighbour_pods * POD_GIB)
     return round((PLATFORM_GIB + workload_gib + neighbours_gib + HEADROOM_GIB) * GIB)
 
@@ -33,7 +35,7 @@ def needed_bytes_for(experiment: Experiment) -> int:
     workload, neighbour = experiment.workload, experiment.neighbour
     containers = sum(APP_NODES if shipper.per_node else workload.pods for shipper in workload.shippers[1:])
     further_clusters = neighbour.clusters if neighbour.pods else experiment.clusters.count - 1
-    base_bytes = needed_bytes(workload.pods, workload.agents_per_pod, further_clusters, neighbour.pods)
+    base_bytes = needed_bytes(workload.pods, workload.agents_per_pod, further_clusters, neighbour.pods, workload.watches)
     return base_bytes + round(containers * COMPARED_SHIPPER_GIB * GIB)
 
 

@@ -8,7 +8,7 @@ seed: 20190115
 
 # This is cascade without its fault, so a link that fires there and not here is caused by the outage.
 steady_s: 30
-outage_s: 150
+outage_s: 170
 flood_s: 60
 recovery_s: 300
 metastable_after_s: 60
@@ -26,7 +26,7 @@ shape:
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
-  consul_cap_multiple: 4
+  consul_cap_multiple: 2.5
   node_grace_period_s: 20
 
 faults: []

@@ -8,7 +8,7 @@ seed: 20190115
 
 # Act by hand with --hold, or follow a runbook with --runbook. Its control does nothing: lab compare-runbooks
 steady_s: 30      # This gives 30 samples per series.
-outage_s: 150     # The backlog then starves the nodes for much longer than an eviction takes.
+outage_s: 170     # The backlog then starves the nodes for much longer than an eviction takes.
 flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
 recovery_s: 630   # This leaves about ten minutes after an action that starts a minute after the first eviction.
 recovery_ends_early: true
@@ -28,13 +28,13 @@ shape:
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
-  consul_cap_multiple: 4    # This is enough for one pod's change at a time.
+  consul_cap_multiple: 2.5  # This is enough for one pod's change at a time.
   node_grace_period_s: 20   # A pod's start delays its node's heartbeat by less than that.
 
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 150
+    heal_at_s: 170
 
 expected:
   verdict: deviated
