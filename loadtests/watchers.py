@@ -53,13 +53,14 @@ async def send_blocking_query(connection: Connection, service: str, index: int) 
                 await reader.readexactly(chunk_bytes + 2)
             await reader.readline()
     if status.split()[1:2] != [b"200"]:
-        raise ConnectionError(status)
+        await asyncio.sleep(RETRY_DELAY_S)  # The connection is kept, because Docker's proxy may have no files left for a second one.
+        return 0
     later = int(headers[b"x-consul-index"])
     return later if later >= index else 0
 
 
 async def watch(server: str, service: str, index: int, delay_s: float) -> None:
-    """Send queries on one connection forever. After an error, connect again and start from index 0."""
+    """Send queries on one connection forever. If it breaks, connect again and start from index 0."""
     await asyncio.sleep(delay_s)
     while True:
         with contextlib.suppress(*QUERY_ERRORS):

@@ -29,7 +29,7 @@ from lab.shippers.objects import read_shipper_config
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
 WATCHES_MAX = 10_000
-"""Each blocking query takes a connection on this machine."""
+"""Each blocking query takes a connection on this machine, for which Docker's proxy needs up to six open files."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
 _ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 

@@ -35,7 +35,8 @@ class Handler(BaseHTTPRequestHandler):
             self.server.queries.append(index)
             self.server.services[index, urlsplit(self.path).path.rpartition("/")[2]] += 1
         if index is None or index in self.server.later:
-            self.send_response(200)
+            self.send_response(500 if self.server.later.get(index) == "error" else 200)
+            self.server.clients.add(index and self.client_address)
             self.send_header("X-Consul-Index", self.server.later.get(index))
             is_chunked = index == "7"  # Consul sends long answers in chunks.
             self.send_header(*(("Transfer-Encoding", "chunked") if is_chunked else ("Content-Length", "2")))
@@ -51,7 +52,7 @@ class Handler(BaseHTTPRequestHandler):
 def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.pages, server.queries, server.later = set(), [], {}
-        server.services = Counter()
+        server.services, server.clients = Counter(), set()
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield server
         server.shutdown()
@@ -144,6 +145,13 @@ def test_blocking_queries_are_spread_evenly_over_the_services(server, start, wor
     start(watches=6, workloads=workloads)
     eventually(lambda: server.queries.count("5") == 6)
     assert {service: count for (index, service), count in server.services.items() if index == "5"} == watched
+
+
+def test_a_query_that_consul_fails_starts_again_on_the_same_connection(server, start):
+    server.later = {"0": "5", "5": "error"}
+    start(watches=1)
+    eventually(lambda: server.queries[:4] == ["0", "5", "0", "5"])
+    assert len(server.clients - {None}) == 2, "one reads the first index, and one is the watcher's"
 
 
 def with_open_files(monkeypatch, option):
