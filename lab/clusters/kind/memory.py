@@ -23,7 +23,9 @@ CASCADE_PODS, CASCADE_QUERIES = 15, 3000
 """`lab up` and `lab doctor` do not know the experiment, and assume the size of `cascade`."""
 
 
-def needed_bytes(pods: int = CASCADE_PODS, agents_per_pod: int = 1, neighbour_clusters: int = 0, neighbour_pods: int = 0, queries: int = CASCADE_QUERIES) -> int:
+def needed_bytes(
+    pods: int = CASCADE_PODS, agents_per_pod: int = 1, neighbour_clusters: int = 0, neighbour_pods: int = 0, queries: int = CASCADE_QUERIES
+) -> int:
     """Return the memory that the engine's machine needs; `neighbour_pods` is per cluster."""
     workload_gib = pods * (POD_GIB + (agents_per_pod - 1) * EXTRA_AGENT_GIB) + queries * QUERY_GIB
     neighbours_gib = neighbour_clusters * (NEIGHBOUR_CLUSTER_GIB + neighbour_pods * POD_GIB)
