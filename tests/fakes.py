@@ -138,6 +138,9 @@ class FakeAgent:
     def pin(self, node, number):
         """Fake nodes have no cores."""
 
+    def consul_cgroups(self, node):
+        return {}
+
     def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
         if number == signal.SIGSTOP and not self.immune:
             self.frozen.add(program)

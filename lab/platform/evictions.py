@@ -26,11 +26,11 @@ CONTROLLER_MANAGER = "kube-controller-manager"
 STATIC_POD_MANIFEST = f"/etc/kubernetes/manifests/{CONTROLLER_MANAGER}.yaml"
 GRACE_FLAG = "node-monitor-grace-period"
 KUBERNETES_DEFAULT_FLAGS = {
-    GRACE_FLAG: 50,
     "node-eviction-rate": 0.1,
     "secondary-node-eviction-rate": 0.01,
     "unhealthy-zone-threshold": 0.55,
     "large-cluster-size-threshold": 50,
+    GRACE_FLAG: 50,
 }
 """A flag that is not on the command line has this value. Source: `kube-controller-manager --help`."""
 RESTART_TIMEOUT_S = 120.0

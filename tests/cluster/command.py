@@ -72,7 +72,7 @@ def lossy_config(folder):
 
 
 def cascade_happens(tmp_path):
-    """Run `cascade` as `make cascade` does, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
+    """Run `make cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
     for run in (tmp_path / "run", tmp_path / "again"):
         answer = lab("run", "cascade", "--stop-early", "--out", str(run), timeout_s=1500)
         if not (run / "verdict.json").exists() or verdict(run)["verdict"] != "unknown":

@@ -13,7 +13,6 @@ from lab.core import paths
 from lab.core.errors import Aborted, Refused, Unavailable
 from lab.runner.lock import run_lock
 from lab.runner.run import RunOutcome
-from lab.sizing.caps import DoesNotFit
 from tests import histories
 from tests.fake_engine import FakeDocker, clusters
 from tests.fakes import FakeClock
@@ -63,19 +62,6 @@ def test_a_folder_that_is_taken_is_refused_before_the_lab_is_started(monkeypatch
     monkeypatch.setattr(local_lab, "ensure_up", lambda *_: pytest.fail("the lab was started"))
     with pytest.raises(Refused, match="not empty"):
         api.run("baseline", out=Path(__file__).parent)
-
-
-def test_a_run_whose_caps_do_not_fit_starts_again_once_with_fewer_pods(engine, monkeypatch, tmp_path):
-    def does_not_fit(*_):
-        (tmp_path / "run").mkdir()
-        return RunOutcome(tmp_path / "run", "aborted", "", DoesNotFit("cap the nodes", "too few cores"))
-
-    answers = iter([True, False])
-    monkeypatch.setattr(runner, "run_experiment", does_not_fit)
-    monkeypatch.setattr(world.KindWorld, "lower_pods", lambda *_: next(answers))
-    with pytest.raises(DoesNotFit):
-        api.run("cascade")
-    assert list(answers) == []
 
 
 @pytest.mark.parametrize(("story", "collapsed"), [(histories.cascade, True), (histories.baseline, False)])

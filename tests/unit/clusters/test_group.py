@@ -28,7 +28,7 @@ SPLIT, LARGE = load_experiment("small-clusters"), load_experiment("small-cluster
 def docker(monkeypatch):
     """Return an engine with the lab's cluster. It counts in `created` how often a group was created."""
     docker = FakeDocker("cascade-lab")
-    docker.created, docker.set_cpu_weight = 0, lambda *_: None
+    docker.created, docker.set_cpu_weight, docker.with_flags = 0, lambda *_: None, []
 
     def create(group, *_):
         assert not docker.clusters, "earlier clusters have the same names"
@@ -40,6 +40,7 @@ def docker(monkeypatch):
     monkeypatch.setattr(ClusterGroup, "_apply_further_manifests", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "start_pods", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "pin_app_nodes", lambda *_: None)
+    monkeypatch.setattr(prepare.evictions, "set_eviction_flags", lambda _, cluster, __: docker.with_flags.append(cluster.name))
     return docker
 
 
@@ -65,6 +66,7 @@ def test_caps_and_load_reach_all_clusters_with_pods(docker, experiment, further_
     group = start(docker, experiment)
     group.cap(dict.fromkeys(group.app_nodes, 0.1))
     assert len(docker.caps) == 6
+    assert docker.with_flags == list(docker.clusters), "all clusters get the grace period"
     assert group.app_nodes[0] == "cascade-lab-worker2", "both arms stress the same node"
     assert len(LoadSettings.for_workload(experiment.workload, tmp_path, 0, group.endpoints).further_hosts) == further_hosts
 

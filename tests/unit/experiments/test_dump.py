@@ -37,4 +37,4 @@ def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: 
     assert "  pods: 7" in lines
     assert not re.search("#.*7,000", copy_with_overrides(tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]))
     assert lines[lines.index("seed: 3") + 2].endswith("lab run baseline")  # the comment on the next line stays
-    assert any(line.startswith("  watches: 1000  ") and "# These" in line for line in lines)
+    assert any(line.startswith("  watches: 3000  ") and "# One pod" in line for line in lines)

@@ -1,8 +1,11 @@
 """The error for an invalid experiment names the line, the field and the allowed values."""
 
+import re
+
 import pytest
 
 from lab.core.errors import Refused
+from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
 
 CASCADE = EXPERIMENTS["log-burst"].read_text()
@@ -18,6 +21,7 @@ def refusal(text: str, *changes: str) -> str:
     ("name", "other", "same"),
     [
         ("baseline", "cascade", {"steady_s", "outage_s", "recovery_s", "shape", "workload"}),
+        ("rehearsal", "cascade", {"steady_s", "outage_s", "shape", "workload", "faults"}),
         ("flapping", "log-burst", {"steady_s", "recovery_s", "shape", "workload", "expected"}),
         ("partition", "log-burst", {"steady_s", "recovery_s", "shape", "workload", "expected"}),
         ("gossip-cure", "gossip-poison", {"consul", "expected"}),
@@ -28,6 +32,23 @@ def test_experiments_that_are_compared_differ_only_in_their_subject(name: str, o
     assert load_experiment(name).model_dump(include=fields) == load_experiment(other).model_dump(include=fields)
 
 
+def test_ordinary_day_has_the_platform_and_load_of_cascade() -> None:
+    fields = set(Experiment.model_fields) - {"name", "title", "hypothesis", "hypothesis_links", "faults", "expected"}
+    fields -= {"outage_s", "flood_s", "recovery_s", "metastable_after_s"}
+    assert load_experiment("ordinary-day").model_dump(include=fields) == load_experiment("cascade").model_dump(include=fields)
+
+
+def test_a_file_without_the_fields_for_consul_keeps_one_service_and_no_cap() -> None:
+    text = re.sub(r"(?m)^  (services|consul_cap_multiple|node_grace_period_s):.*\n", "", CASCADE)
+    experiment = load_experiment(ExperimentSource("mine", text))
+    assert (experiment.workload.own_services, experiment.shape.consul_cap_multiple, experiment.shape.node_grace_period_s) == (0, 0, 12)
+
+
+def test_two_faults_that_scale_the_app_are_refused() -> None:
+    faults = "faults=[{fault: rolling-update, heal_at_s: 9}, {fault: churn-pods, heal_at_s: 9, pods_low: 1, pods_high: 15}]"
+    assert "both churn-pods and rolling-update" in refusal(CASCADE, faults)
+
+
 def test_cascade_has_no_synthetic_log_burst() -> None:
     assert load_experiment("cascade").workload.flood_lines_per_s == 0
 
@@ -35,17 +56,17 @@ def test_cascade_has_no_synthetic_log_burst() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ("pods: 25", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, compared_shippers"),
-        ("pods: 25", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
-        ("pods: 25", "pods:", "workload.pods is empty"),
-        ("pods: 25", "pods: true", "workload.pods is true"),
+        ("pods: 15", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, compared_shippers"),
+        ("pods: 15", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
+        ("pods: 15", "pods:", "workload.pods is empty"),
+        ("pods: 15", "pods: true", "workload.pods is true"),
         ("steady_s: 40", "steady_s: .nan", "steady_s is .nan; allowed: a number of seconds, 10 to 3600, or a time such as 90s or 5m"),
         ("steady_s: 40", "steady_s: 1h30m", "steady_s is 1h30m (5400 seconds, too long)"),
         ("pause-broker", "pause-brokr", "faults.0.fault is pause-brokr; allowed: pause-broker, flap-broker, "),
         ("heal_at_s: 40", "heal_by_s: 40", "faults.0.heal_by_s: unknown field, did you mean heal_at_s?; allowed: fault, heal_at_s"),
         ("heal_at_s: 40", "heal_at_s: x", "faults.0.heal_at_s is x; allowed: a number of seconds, 0 to 3600"),
         ("heal_at_s: 40", "heal_at_s: 90", "faults.0.heal_at_s (90) must not be after outage_s (40)"),
-        ("recovery_s: 90", "recovery_s: 30", "recovery_s (30) must be at least metastable_after_s (60)"),
+        ("recovery_s: 300", "recovery_s: 30", "recovery_s (30) must be at least metastable_after_s (60)"),
         ("[0, 1", "[99, 1", "expected.links.0 is 99; allowed: 0, 1, 2, 3, "),
     ],
 )
@@ -55,7 +76,7 @@ def test_a_wrong_field_is_named_with_its_line_and_what_is_allowed(old: str, new:
 
 
 def test_all_errors_are_reported_at_once() -> None:
-    answer = refusal(CASCADE.replace("hypothesis:", "hypothesi:").replace("pods: 25", "pods: -1"))
+    answer = refusal(CASCADE.replace("hypothesis:", "hypothesi:").replace("pods: 15", "pods: -1"))
     assert len(answer.splitlines()) == 3
     assert "line 1: hypothesis: the field is missing" in answer
 

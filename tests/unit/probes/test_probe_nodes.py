@@ -1,6 +1,7 @@
 """Tests the probes of nodes: CPU use, lease age, the Ready condition and the runtime's latency."""
 
 from types import SimpleNamespace
+from pathlib import Path
 
 import pytest
 from probe_fakes import Events, answers, listed, over_time, pod, sampled
@@ -12,7 +13,7 @@ from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, runti
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING
 from lab.probes.stolen import StealTimeProbe
-from lab.workload.locust import locust_argv, watchers_argv
+from lab.workload.locust import LoadSettings, locust_argv, watchers_argv
 from tests.fakes import silent
 
 LONG_AGO, JUST_NOW = "2019-01-15T00:01:00Z", "2019-01-15T00:01:38.500000Z"
@@ -112,7 +113,7 @@ def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_co
     commands = [
         "lab run",
         " ".join(locust_argv("steady", "URL")),
-        " ".join(watchers_argv(450, "ADDRESS")),
+        " ".join(watchers_argv(LoadSettings(Path(), 1, 0, 0, watches=450))),
         "/usr/sbin/dockerd --host x",
         "kubectl get",
     ]
