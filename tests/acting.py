@@ -32,10 +32,10 @@ class PlatformAgent(FakeAgent):
     def state(self):
         return dict(self.caps), dict(self.shippers), self.replicas, dict(self.files)
 
-    def cpu_settings(self, node):
+    def cpu_settings(self, node, group):
         return {"cap_cores": self.caps[node], "period_s": 0.5, "cpus": [0], "machine_cpus": [0]}
 
-    def write_cap(self, node, cap_cores, period_s):
+    def write_cap(self, node, cap_cores, period_s, group):
         self.caps[node] = cap_cores
 
     def signal_shippers(self, nodes, number, pods):
