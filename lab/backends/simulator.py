@@ -158,10 +158,8 @@ def create_jobs(experiments: Mapping[Key, Experiment], command_of: Callable[[Key
 
     `command_of` returns the `run_command` of an experiment, to which the job adds the world and the seed.
     """
-    calibration, place = current_calibration(paths.cache())
-    fitted = {"file": place.name, "runs": [run.name for run in calibration.runs], **calibration.made_with}
-    header = {"git": provenance.git_state(), "calibration": fitted}
-    return {key: _create_job(experiment, command_of(key), calibration.costs(), header) for key, experiment in experiments.items()}
+    git = provenance.git_state()
+    return {key: _create_job(experiment, command_of(key), git) for key, experiment in experiments.items()}
 
 
 @gc_disabled()
@@ -211,12 +209,14 @@ def history_sha256(folder: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _create_job(experiment: Experiment, command: str, costs: Costs, header: Mapping[str, object]) -> SimulationJob:
+def _create_job(experiment: Experiment, command: str, git: Mapping[str, object]) -> SimulationJob:
     """Create a job with the command that repeats the run, and with the CPU limit that its components set on the logging sidecars."""
+    calibration, place = current_calibration(paths.cache(), experiment)
+    fitted = {"file": place.name, "runs": [run.name for run in calibration.runs], **calibration.made_with}
     command += f" --world sim --seed {experiment.seed}"
     limits = [cores for component in experiment.components if (cores := sidecar_limit_cores(component)) is not None]
-    costs = replace(costs, logger_cores=limits[-1]) if limits else costs
-    return SimulationJob(experiment, costs, {"command": command, **header}, provenance.code_digest())
+    costs = replace(calibration.costs(), logger_cores=limits[-1]) if limits else calibration.costs()
+    return SimulationJob(experiment, costs, {"command": command, "git": git, "calibration": fitted}, provenance.code_digest())
 
 
 def _simulate_into(folder: Path, job: SimulationJob, on_progress: ProgressCallback | None = None) -> None:

@@ -27,7 +27,7 @@ from lab.report.simulator.worlds_page import render_page
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit.by_simulation import fit_dynamics, sum_run_measures
+from lab.sim.fit.by_simulation import fit_dynamics
 from lab.sim.fit.equations import Estimate, fit_costs
 from lab.sim.fit.observed import read_observations
 from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun, current_calibration
@@ -133,10 +133,9 @@ def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str,
         return {}
     first = with_faults[0][1]
     alike = [folder for folder, experiment in with_faults if experiment == first]
-    costs = Calibration(estimates, [], {}).costs()
     with console.step(f"Simulating {first.name} until it matches {len(alike)} runs", SIMULATE_TIMEOUT_S) as step:
-        real = [sum_run_measures(History.read(folder / HISTORY_FILE)) for folder in alike]
-        return fit_dynamics(real, first, costs, range(seeds), step.set_detail)
+        real = [History.read(folder / HISTORY_FILE) for folder in alike]
+        return fit_dynamics(real, first, estimates, range(seeds), step.set_detail)
 
 
 @register_command("lab compare-worlds runs/20260101T120000Z-cascade --out worlds.html", see=("lab calibrate", "lab validate", "lab run"))
@@ -153,9 +152,9 @@ def compare_worlds(
     calibration; others are reported.
     """
     console = terminal()
-    calibration, place = current_calibration(paths.cache())
     with console.step("Reading the runs", READ_TIMEOUT_S):
         experiment = read_experiment_without_seed(runs[0])
+        calibration, place = current_calibration(paths.cache(), experiment)
         if other := next((folder for folder in runs if read_experiment_without_seed(folder) != experiment), None):
             raise Refused(f"compare {runs[0]} and {other}", "they ran different experiments", "compare only runs of the same experiment")
         conclusive = _conclusive_runs(console, runs)

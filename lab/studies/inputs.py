@@ -1,6 +1,6 @@
 """Computes digests of everything that a study's runs depend on, so that the study can notice an edit."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from lab.core import paths
@@ -10,11 +10,15 @@ from lab.experiments.inputs import digest, user_file_digests
 
 PROJECT_FOLDERS = ("manifests", "loadtests")
 """Every run on containers reads these folders of the project."""
+SIMULATOR_CODE = "the simulator's code"
+EQUIVALENT_INPUTS = {(SIMULATOR_CODE, "0d7c2cc2e35129ad")}
+"""A study continues although it has one of these former digests. The simulator of that release gives the same results as today's for
+every experiment that it accepted, which tests/sim/test_released.py checks."""
 
 
-def input_digests(experiments: Iterable[Experiment], *, simulated: bool) -> dict[str, str]:
+def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
     """Return a digest for each input of these experiments, keyed by a name that messages can show."""
-    return user_file_digests(experiments) | (_simulator_digests() if simulated else _project_digests())
+    return user_file_digests(experiments) | (_simulator_digests(experiments) if simulated else _project_digests())
 
 
 def deployment_digests(experiments: Iterable[Experiment], progress: Progress) -> dict[str, str]:
@@ -36,13 +40,14 @@ def deployment_digests(experiments: Iterable[Experiment], progress: Progress) ->
     return {name: digests[0].decode() if len(digests) == 1 else digest(digests) for name, digests in found.items()}
 
 
-def _simulator_digests() -> dict[str, str]:
+def _simulator_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
     from lab.sim.fit.store import current_calibration  # noqa: PLC0415  # runs on containers need none of the simulator's packages
 
+    costs = {repr(current_calibration(paths.cache(), experiment)[0].costs()).encode() for experiment in experiments}
     sources = sorted((Path(__file__).parents[1] / "sim").rglob("*.py"))
     return {
-        "the simulator's parameters": digest([repr(current_calibration(paths.cache())[0].costs()).encode()]),
-        "the simulator's code": digest(file.read_bytes() for file in sources),
+        "the simulator's parameters": digest(sorted(costs)),
+        SIMULATOR_CODE: digest(file.read_bytes() for file in sources),
     }
 
 

@@ -1,6 +1,7 @@
 """Tests the chain's models against their equations, and judges simulated runs with the same checkers as real ones."""
 
 import functools
+from collections import Counter
 
 import numpy as np
 import pytest
@@ -17,7 +18,7 @@ from lab.sim.chain.plan import Scenario, arrivals_in_second
 from lab.sim.chain.platform import Platform, PlatformLoad
 from lab.sim.chain.pods import EVICTED, FREE_ROW, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
-from lab.sim.fit.store import BUILTIN_CALIBRATION, load_calibration
+from lab.sim.fit.store import builtin_calibration_path, load_calibration
 
 pytestmark = pytest.mark.slow
 
@@ -25,9 +26,18 @@ COSTS = Costs()
 
 
 @functools.cache
-def judged(name: str, seed: int = 20190115) -> Verdict:
-    outcome = simulate(load_experiment(name, [f"seed={seed}"]), load_calibration(BUILTIN_CALIBRATION).costs())
-    return judge(History(outcome.events), parse_requests(outcome.requests))
+def simulated(name: str, seed: int, *changes: str) -> tuple[History, Verdict]:
+    experiment = load_experiment(name, [f"seed={seed}", *changes])
+    outcome = simulate(experiment, load_calibration(builtin_calibration_path(experiment)).costs())
+    return (history := History(outcome.events)), judge(history, parse_requests(outcome.requests))
+
+
+def judged(name: str, seed: int = 20190115, *changes: str) -> Verdict:
+    return simulated(name, seed, *changes)[1]
+
+
+def fired(verdict: Verdict) -> dict[int, float]:
+    return {link.link: link.fired_at_s for link in verdict.links if link.fired_at_s is not None}
 
 
 def one_node() -> AppNodes:
@@ -146,13 +156,13 @@ def test_each_fault_acts_when_the_experiment_says() -> None:
     assert [paused.is_broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [True, False, False, True]
     flapping = with_fault({"fault": "flap-broker", "away_s": 15.0, "back_s": 5.0})
     assert [flapping.is_broker_up(begin + at_s) for at_s in (0, 14, 15, 19, 20)] == [False, False, True, True, False]
-    churning = with_fault({"fault": "churn-pods", "pods_low": 5, "pods_high": 25, "half_period_s": 15.0})
-    assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [25, 5, 25, 5, 25]
+    churning = with_fault({"fault": "churn-pods", "pods_low": 5, "pods_high": 15, "half_period_s": 15.0})
+    assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [15, 5, 15, 5, 15]
     assert with_fault({"fault": "stress-node", "nodes": 1, "workers": 2}).stress_workers_by_node(begin) == [2, 0, 0, 0, 0]
 
 
 def test_more_agents_mean_more_nodes_and_more_traffic_and_the_same_load_on_each() -> None:
-    small, large = (Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=250"]))
+    small, large = (Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=150"]))
     assert (large.pods, large.nodes) == (10 * small.pods, 10 * small.nodes)
     assert large.requests_per_s == 10 * small.requests_per_s
 
@@ -162,17 +172,47 @@ def test_a_simulated_baseline_holds_as_expected() -> None:
     assert verdict.as_expected, verdict.reasons
 
 
-def test_simulated_cascades_fire_the_labs_links_in_order_and_mostly_all_of_them() -> None:
-    verdicts = [judged("cascade", seed) for seed in range(1, 4)]
-    for verdict in verdicts:
-        assert {0, 1, 2, 5, 6} <= {link.link for link in verdict.links if link.status == "fired"}
-        assert verdict.evidence.out_of_order == []
-    assert sum(verdict.as_expected for verdict in verdicts) >= 2
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_simulated_cascade_fires_all_its_links_and_consul_fails_after_the_first_eviction(seed: int) -> None:
+    verdict = judged("cascade", seed)
+    assert (verdict.as_expected, verdict.evidence.out_of_order) == (True, []), verdict.reasons
+    assert fired(verdict)[4] < min(fired(verdict)[link] for link in range(5, 10))
+    assert not any("before the first eviction" in warning for warning in verdict.warnings)
 
 
-def test_a_simulated_cascade_says_that_its_order_is_not_that_of_containers() -> None:
-    assert any("before the first eviction" in warning for warning in judged("cascade", 1).warnings)
-    assert not any("before the first eviction" in warning for warning in judged("baseline").warnings)
+@pytest.mark.parametrize("name", ["log-burst", "flapping"])
+def test_a_simulated_log_burst_is_as_expected(name: str) -> None:
+    assert judged(name).as_expected, judged(name).reasons
+
+
+def test_without_blocking_queries_the_nodes_are_lost_but_vault_and_the_deploys_work() -> None:
+    assert fired(judged("cascade", 1, "workload.watches=0")).keys() & {3, 4, 7, 9} == {3, 4}
+
+
+def test_a_longer_grace_period_keeps_the_nodes() -> None:
+    assert fired(judged("cascade", 1, "shape.node_grace_period_s=300", "recovery_s=60")).keys() & {2, 3, 4} == {2}
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_an_ordinary_day_holds_while_the_oldest_pods_are_replaced_one_at_a_time(seed: int) -> None:
+    history, verdict = simulated("ordinary-day", seed)
+    assert verdict.as_expected, verdict.reasons
+    running = [sample.value for sample in history.samples("pods_running")]
+    assert (min(running), max(running), running[-1]) == (15, 16, 15)
+    ended = [int(event["pod"].removeprefix("app-")) for event in history.events_of("pod") if event["change"] == "terminating"]
+    assert (len(ended) >= 4, ended) == (True, sorted(ended))
+    nodes = {event["pod"]: event["node"] for event in history.events_of("pod") if event["change"] == "running"}
+    deleted = {event["pod"] for event in history.events_of("pod") if event["change"] == "deleted"}
+    assert list(Counter(node for pod, node in nodes.items() if pod not in deleted).values()) == [3] * 5
+
+
+def test_with_one_service_for_all_queries_a_replaced_pod_takes_vault_down() -> None:
+    assert 7 in fired(judged("ordinary-day", 1, "workload.services=shared"))
+
+
+def test_a_cascade_with_a_shared_service_says_that_its_order_is_not_that_of_containers() -> None:
+    verdict = judged("cascade", 1, "workload.services=shared", "recovery_s=60")
+    assert any("before the first eviction" in warning for warning in verdict.warnings)
 
 
 @pytest.mark.parametrize("evict", [True, False])

@@ -22,9 +22,12 @@ TRUE = Costs(line_shipped_s=240e-6, pod_cores=0.0066, starved_pod_cores=0.0105, 
 
 BUSY = [
     "workload.pods=35",
+    "workload.requests_per_s=10",
     "workload.watches=0",
     "shape.cap_period_s=0.1",
     "shape.cap_multiple=1.35",
+    "shape.node_grace_period_s=12",
+    "recovery_s=120",
     "outage_s=120",
     "faults.0.heal_at_s=120",
 ]
@@ -32,9 +35,9 @@ BUSY = [
 some leases."""
 
 
-def as_real(folder: Path, experiment: Experiment) -> Path:
+def as_real(folder: Path, experiment: Experiment, costs: Costs = TRUE) -> Path:
     """Store a simulated run whose history says that it is real."""
-    history = execute_job(SimulationJob(experiment, TRUE, {}, ""), folder).folder / "history.jsonl"
+    history = execute_job(SimulationJob(experiment, costs, {}, ""), folder).folder / "history.jsonl"
     history.write_text(history.read_text().replace('"simulated"', "null", 1))
     return folder
 
@@ -61,8 +64,17 @@ def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) 
     assert fit_costs(seen[:1])["line_shipped_s"].n < found["line_shipped_s"].n
 
 
+def test_a_rolling_update_shows_the_work_to_create_and_to_remove_a_pod(tmp_path: Path) -> None:
+    """The pause is so long that a node does only one step at a time."""
+    costs = Costs(create_s=1.5, remove_s=1.0, turn_ms=10.0)
+    run = read_observations(as_real(tmp_path, load_experiment("ordinary-day", ["faults.0.pause_s=30"]), costs))
+    found = fit_costs([run])
+    assert (found["create_s"].value, found["remove_s"].value) == pytest.approx((1.5, 1.0), rel=0.35)
+    assert "system_share" not in found  # A starting pod is no backlog.
+
+
 def test_measure_sums_pending_pods_and_lost_nodes() -> None:
-    outcome = simulate(load_experiment("log-burst"), store.load_calibration(store.BUILTIN_CALIBRATION).costs())
+    outcome = simulate(load_experiment("log-burst"), store.load_calibration(store.PER_POD_CALIBRATION).costs())
     waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.sum_run_measures(History(outcome.events))
     assert 0 < waited_s < since_s
     assert lost_s > losses > 0

@@ -4,19 +4,21 @@ import numpy as np
 import pytest
 
 from lab.sim.chain.balancer import BalancerModel
-from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, BlockingQueries, ConsulServers
+from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, ConsulServers
 from lab.sim.chain.deploys import Deploys
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import ClusterChange
+from lab.sim.chain.queries import SharedQueries
 from lab.sim.chain.vault import ACTIVE_CODE, LOCK_DELAY_S, SEALED_CODE, STANDBY_CODE, VaultModel
+from lab.sim.chain.workloads import NOT_SERVING, SERVING
 
 PODS = 1000
 EXACT = Costs(write_spread=0.0, server_read_spread=0.0)
-CORE_CAP = EXACT.core_cores + 0.1
+ANSWERS_PER_S = 0.1 / EXACT.watch_answer_s
 
 
 def servers(costs: Costs = EXACT, watches: int = 0) -> ConsulServers:
-    return ConsulServers(PODS, PODS, costs, np.random.default_rng(1), BlockingQueries(watches, 1, CORE_CAP, costs))
+    return ConsulServers(PODS, PODS, costs, np.random.default_rng(1), SharedQueries(watches, 1, ANSWERS_PER_S))
 
 
 def failing(count: int) -> list[tuple[int, str]]:
@@ -62,7 +64,7 @@ def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends
 
 
 def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones_do_not() -> None:
-    found = ConsulServers(1, PODS, EXACT, np.random.default_rng(1), BlockingQueries(0, 1, CORE_CAP, EXACT))
+    found = ConsulServers(1, PODS, EXACT, np.random.default_rng(1), SharedQueries(0, 1, ANSWERS_PER_S))
     new = range(1, PODS)
     found.simulate_second(
         1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [ClusterChange("pod", "a", "running", pod) for pod in new], 0.0
@@ -92,11 +94,10 @@ def test_a_waiting_query_is_not_woken_twice() -> None:
 
 
 def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> None:
-    one, ten = (BlockingQueries(700, times, CORE_CAP, EXACT) for times in (1, 10))
-    assert (ten.per_service, ten.total, ten.answers_per_s) == (700, 7000, 10 * one.answers_per_s)
-    here = np.ones(350, bool)
-    ten.simulate_second(here)
-    ten.simulate_second(np.arange(350) > 1)
+    ten = SharedQueries(700, 10, ANSWERS_PER_S)
+    assert (ten.per_service, ten.total) == (700, 7000)
+    ten.simulate_second(1, np.full(350, SERVING, np.int8))
+    ten.simulate_second(2, np.where(np.arange(350) > 1, SERVING, NOT_SERVING).astype(np.int8))
     assert ten.waiting == pytest.approx(1400 - ten.answers_per_s)
 
 

@@ -6,7 +6,7 @@ loop, the agents, Vault and the deploys) share raft. With u writes a second and 
 
     write latency = commit_ms / (1 - u / c) + backlog / c,     backlog' = u - c where u > c.
 
-Answering blocking queries also takes the servers' time, and all others wait (see `BlockingQueries`). With a backlog of more than
+Answering blocking queries also takes the servers' time, and all others wait (see queries.py). With a backlog of more than
 `LEADER_LOST_AFTER_S` seconds the leader loses its lease, and until the next one is elected there are no answers.
 
 Sources: consul agent/consul/leader.go@002aea4 and server_serf.go@024b7ae (reconcile, 256, 60 s, serial), agent/ae/ae.go (an agent's own
@@ -21,6 +21,8 @@ from numpy.typing import NDArray
 
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import ClusterChange
+from lab.sim.chain.queries import BlockingQueries
+from lab.sim.chain.workloads import FAILED, HEALTH_CHECK_INTERVAL_S, LEFT, SERVING
 
 RECONCILE_QUEUE_SIZE = 256
 """This many changes can wait for the leader's loop (leader.go reconcileChSize)."""
@@ -30,8 +32,6 @@ SCAN_PER_MEMBER_S = 20e-6
 """A full pass is assumed to need this long for an unchanged member, as for a look-up in memory."""
 WRITES_PER_JOIN = 3
 """An agent that has just joined writes its node, service and check; anti-entropy makes at least 2 to 4 writes."""
-HEALTH_CHECK_INTERVAL_S = 10.0
-"""The pods' own health check runs this often, and its first success makes their service pass (manifests/workload/app.yaml)."""
 LEADER_LOST_AFTER_S = 1.5
 """The leader loses its lease after a heartbeat time-out of 1 s and a lease of 0.5 s."""
 ELECTION_DURATION_S = 2.0
@@ -42,48 +42,6 @@ CoordinateUpdatePeriod."""
 COORDINATE_BATCH_SIZE = 128
 RAFT_UTILIZATION_MAX = 0.95
 """Above this utilization, the backlog determines how long writes wait."""
-SPARE_CORES_MIN = 0.01
-"""At least this much CPU is left for answers. With a cap below its idle use a real core node never gets steady; the simulated one is
-only slow."""
-
-
-class BlockingQueries:
-    """Models the blocking queries, which load the servers when a change of a service wakes all clients that watch it.
-
-    Programs outside the cluster keep queries open for the app's instances. A change of one instance wakes all of them, and each answer
-    takes the servers a seconds of CPU. A query that is waiting for its answer is not woken again; it gets the newest state. With w queries
-    on a service, W on all, n changes in a second, and r cores of the core node beyond its use at rest:
-
-        waiting' = min(W, waiting + n w) - r / a,     wait of every request = waiting * a / r.
-
-    Sources: Consul's API, "Blocking Queries"; loadtests/watchers.py.
-
-    Attributes:
-        per_service: queries on one service.
-        total: queries on all services. A run with k times the pods of its experiment has k services.
-        answers_per_s: most queries that the servers answer per second.
-        waiting: queries that were woken and have no answer yet.
-    """
-
-    def __init__(self, per_service: int, times: float, core_cap_cores: float, costs: Costs) -> None:
-        """Start without waiting queries. The core node's CPU grows with the number of pods, like the number of app nodes."""
-        self.per_service, self.total = per_service, round(times * per_service)
-        self.answers_per_s = times * (max(SPARE_CORES_MIN, core_cap_cores - costs.core_cores) / costs.watch_answer_s)
-        self.waiting = 0.0
-        self._passing: NDArray[np.bool_] | None = None
-
-    def simulate_second(self, passing: NDArray[np.bool_]) -> None:
-        """Simulate one second. `passing` (K,) says whether each known pod passes its checks in the catalog."""
-        if not self.per_service:
-            return
-        before = passing if self._passing is None else self._passing
-        self._passing = passing.copy()
-        changed = int((passing[: len(before)] ^ before).sum()) + int(passing[len(before) :].sum())
-        self.waiting = max(0.0, min(self.total, self.waiting + changed * self.per_service) - self.answers_per_s)
-
-    def extra_latency_ms(self) -> float:
-        """Return how much longer than usual a request takes."""
-        return 1000 * self.waiting / self.answers_per_s
 
 
 class ConsulServers:
@@ -96,9 +54,10 @@ class ConsulServers:
         node: (M,) the same according to the catalog's `serfHealth` check, which the leader's loop writes.
         gone: (M,) whether gossip lists the agent as failed or left. A new agent is neither alive nor gone until gossip has heard of it.
         critical: (M,) the same according to the catalog. A new node has no `serfHealth` check until the loop reaches it.
+        left: (M,) whether gossip lists the agent as left.
         service_s: (M,) time in seconds from which the check of the pod's service passes; infinite if it does not.
         names_used: number of pods that the servers ever heard of; the rest are unused.
-        watches: the blocking queries for the pods' service.
+        watches: the blocking queries for the pods' services.
     """
 
     def __init__(self, pods: int, names: int, costs: Costs, rng: np.random.Generator, watches: BlockingQueries) -> None:
@@ -106,7 +65,7 @@ class ConsulServers:
         self.costs, self.rng, self.names_used, self.watches = costs, rng, pods, watches
         self.member = np.arange(names) < pods
         self.node = self.member.copy()
-        self.gone, self.critical = np.zeros(names, bool), np.zeros(names, bool)
+        self.gone, self.critical, self.left = (np.zeros(names, bool) for _ in range(3))
         self.service_s = np.where(self.member, 0.0, np.inf)
         self.waiting = deque[int]()
         self.writes_per_s = self.backlog = self._own = 0.0
@@ -121,7 +80,7 @@ class ConsulServers:
             self.writes_per_s = 0.0
         else:
             self._commit_writes(at_s, other_writes)
-        self.watches.simulate_second(self.passing_instances(at_s))
+        self.watches.simulate_second(at_s, self._pod_states(at_s))
 
     def is_leaderless(self, at_s: float) -> bool:
         """Return whether the servers have no leader."""
@@ -152,6 +111,11 @@ class ConsulServers:
         """
         return np.asarray(~self.critical[: self.names_used] & (self.service_s[: self.names_used] <= at_s))
 
+    def _pod_states(self, at_s: int) -> NDArray[np.int8]:
+        """Return the (K,) state of each known pod in the catalog."""
+        critical, left = (flags[: self.names_used].view(np.int8) for flags in (self.critical, self.left))
+        return np.asarray(SERVING * self.passing_instances(at_s).view(np.int8) + critical * (FAILED + (LEFT - FAILED) * left), np.int8)
+
     def _commit_writes(self, at_s: int, other_writes: float) -> None:
         loop = self._reconcile_members(at_s)
         coordinates = min(COORDINATE_BATCH_SIZE, int(self.member[: self.names_used].sum()) / COORDINATE_INTERVAL_S) / COORDINATE_BATCH_SIZE
@@ -169,7 +133,7 @@ class ConsulServers:
             if not 0 <= pod < len(self.member):
                 continue
             self.names_used = max(self.names_used, pod + 1)
-            self.member[pod], self.gone[pod] = state == "alive", state != "alive"
+            self.member[pod], self.gone[pod], self.left[pod] = state == "alive", state != "alive", state == "left"
             if len(self.waiting) < RECONCILE_QUEUE_SIZE:
                 self.waiting.append(pod)
 

@@ -39,6 +39,7 @@ class Deploys:
         write_ms = servers.write_ms(at_s)
         if write_ms is None or write_ms > STEP_TIMEOUT_MS:
             return self._count_failure("register")
+        servers.watches.note_deploy()
         quiet_ms = 1000 * float(self.rng.uniform(TEMPLATE_WAIT_S_MIN, TEMPLATE_WAIT_S_MAX))
         stale_ms = 1000 * max(0.0, at_s - balancer.reached_s)
         took_ms = login_ms + write_ms + quiet_ms + stale_ms + POLL_INTERVAL_MS / 2

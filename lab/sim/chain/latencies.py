@@ -38,7 +38,7 @@ class Latencies:
 
     def page_ms(self, platform: Platform) -> float | None:
         """Return the latency of a page from a random serving pod, or None if no pod serves."""
-        return self._draw_for_random_pod_ms("page", platform.serving_pod_rows(), platform)
+        return self._draw_for_random_pod_ms("page", platform.page_pod_rows(), platform)
 
     def cri_ms(self, platform: Platform, node: int) -> float:
         """Return the latency of a call to a node's runtime."""
@@ -46,8 +46,9 @@ class Latencies:
 
     def send_requests(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int]) -> None:
         """Simulate the users' requests of one second, each to a random serving pod. They fail if no pod serves."""
-        rows, costs = platform.serving_pod_rows(), self.costs
+        costs = self.costs
         for name, count in counts.items():
+            rows = platform.page_pod_rows() if name == "page" else platform.serving_pod_rows()
             written = min(count, REQUESTS_WRITTEN_MAX)
             moments_s = at_s + np.arange(written) / max(count, 1)
             if not len(rows):

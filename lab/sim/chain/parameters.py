@@ -29,7 +29,7 @@ class Timers:
         status_timeout_s: time-out of all calls for a status. It is taken from runtimeRequestTimeout, which limits the calls to the runtime
             anyway.
         monitor_s: node-monitor-period.
-        grace_s: node-monitor-grace-period; a node silent for longer is NotReady.
+        grace_s: node-monitor-grace-period, which is `shape.node_grace_period_s`; a node silent for longer is NotReady.
         toleration_s: tolerationSeconds of the pods; then they are evicted.
         cri_every_s: interval of the lab's probe of the runtime.
         cri_timeout_ms: its time-out.

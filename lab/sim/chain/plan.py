@@ -7,6 +7,7 @@ from lab.faults.fault import Fault
 from lab.faults.flap_broker import FlapBroker
 from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_broker import PauseBroker
+from lab.faults.rolling_update import RollingUpdate
 from lab.faults.stress_node import StressNode
 
 APP_NODE_COUNT = 5
@@ -84,6 +85,10 @@ class Scenario:
                 return round(self.pods * fault.pods_low / fault.pods_high)
         return self.pods
 
+    def rolling_update(self, at_s: float) -> RollingUpdate | None:
+        """Return the rolling update that is active at that time, if any."""
+        return next((fault for fault, _ in self._active_faults(at_s) if isinstance(fault, RollingUpdate)), None)
+
     def _active_faults(self, at_s: float) -> list[tuple[Fault, float]]:
         """Return the faults that act at that time, each with the second of its injection."""
         return [(fault, begin_s) for fault, begin_s, end_s in self.faults if begin_s <= at_s < end_s]
@@ -96,7 +101,7 @@ def arrivals_in_second(rate_per_s: float, at_s: int) -> int:
 
 def _why_unsupported(fault: Fault) -> str | None:
     """Return why the fault cannot be simulated, or None if it can."""
-    if isinstance(fault, PauseBroker | FlapBroker | ChurnPods | StressNode):
+    if isinstance(fault, PauseBroker | FlapBroker | ChurnPods | RollingUpdate | StressNode):
         return None
     if isinstance(fault, PartitionBroker):
         return None if fault.loss_ratio == 1 else "the simulator can drop all packets to the broker (loss_ratio 1), but not a share of them"

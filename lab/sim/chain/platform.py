@@ -26,8 +26,8 @@ class ClusterChange:
     Args:
         kind: `node` or `pod`.
         node: its name; empty if a pod has no node yet.
-        what: `True` or `Unknown` of a node; `created`, `scheduled`, `started` (its containers run), `running`, `evicting`, `stopping`
-            (they got their signal) or `deleted` of a pod.
+        what: `True` or `Unknown` of a node; `created`, `scheduled`, `started` (its containers run), `running`, `evicting`,
+            `terminating` (a rolling update ends it), `stopping` (they got their signal) or `deleted` of a pod.
         pod: its number.
     """
 
@@ -48,6 +48,7 @@ class PlatformLoad:
         burners: (N,) busy processes on each node, in addition to its pods.
         frozen_kubelets: number of nodes, counted from the first, whose kubelet is frozen.
         pods_wanted: pods that the deployment asks for.
+        pod_to_end: the row of a pod that it ends first.
         messages_per_s: (P,) gossip packets of each pod's agent, by row; None before the first second.
     """
 
@@ -57,6 +58,7 @@ class PlatformLoad:
     burners: tuple[int, ...] = ()
     frozen_kubelets: int = 0
     pods_wanted: int | None = None
+    pod_to_end: int | None = None
     messages_per_s: NDArray[np.float64] | None = None
 
 
@@ -89,6 +91,7 @@ class Platform:
         self.logger_cores: NDArray[np.float64] = np.zeros(nodes)
         self.evictions = self._pages = 0
         self.evicts_pods = True
+        self.routes_by_consul = False
         self.at_s = 0.0
         self.changes: list[ClusterChange] = []
         self._running, self._ready, self._serving = rows, self.nodes.ready.copy(), rows
@@ -96,6 +99,9 @@ class Platform:
     def simulate_second(self, at_s: float, demand: PlatformLoad) -> list[ClusterChange]:
         """Simulate the second that starts at `at_s`."""
         self.at_s, self.changes = at_s, []
+        if demand.pod_to_end is not None:
+            self._report_pod_change(demand.pod_to_end, "terminating")
+            self._terminate_pod(demand.pod_to_end)
         self._scale_deployment(demand.pods_wanted)
         written = self._lines_to_write(demand)
         self._distribute_cpu(demand, written)
@@ -110,13 +116,19 @@ class Platform:
         return self.changes
 
     def serving_pod_rows(self) -> PodRows:
-        """Return the rows of the pods that get users' requests, which are those running on a Ready node. The result is cached, because
+        """Return the rows of the pods that a NodePort uses, which are those running on a Ready node. The result is cached, because
         it is needed three times a second.
         """
         rows, ready = self.pods.rows_in_state(RUNNING), self.nodes.ready
         if rows is not self._running or not np.array_equal(ready, self._ready):
             self._running, self._ready, self._serving = rows, ready.copy(), rows[ready[self.pods.node[rows]]]
         return self._serving
+
+    def page_pod_rows(self) -> PodRows:
+        """Return the rows of the pods that get users' pages. A balancer that follows Consul uses a pod until its containers stop, even
+        if its node is NotReady.
+        """
+        return self.pods.rows_in_state(RUNNING, EVICTED, STOPPING) if self.routes_by_consul else self.serving_pod_rows()
 
     def backlog_lines(self) -> NDArray[np.float64]:
         """Return the (N,) lines on each node that have not been shipped."""
@@ -141,12 +153,14 @@ class Platform:
         """Return the (P,) lines that each pod is asked to write. The balancer sends pages to the pods in turn, and a NodePort sends the
         log burst to random ones.
         """
-        asked, serving = np.zeros(len(self.pods.state)), self.serving_pod_rows()
-        if len(serving):
-            pages = np.bincount((self._pages + np.arange(demand.pages)) % len(serving), minlength=len(serving))
+        asked = np.zeros(len(self.pods.state))
+        if len(rows := self.page_pod_rows()):
+            pages = np.bincount((self._pages + np.arange(demand.pages)) % len(rows), minlength=len(rows))
             self._pages += demand.pages
-            bursts = np.bincount(self.rng.integers(0, len(serving), demand.burst_requests), minlength=len(serving))
-            asked[serving] = self.costs.lines_per_request * pages + LINES_PER_BURST_REQUEST * bursts
+            asked[rows] = self.costs.lines_per_request * pages
+        if len(rows := self.serving_pod_rows()):
+            bursts = np.bincount(self.rng.integers(0, len(rows), demand.burst_requests), minlength=len(rows))
+            asked[rows] += LINES_PER_BURST_REQUEST * bursts
         return asked
 
     def _distribute_cpu(self, demand: PlatformLoad, asked: NDArray[np.float64]) -> None:

@@ -69,7 +69,8 @@ class Services:
     def _answering_pods(self, platform: Platform) -> np.ndarray:
         """Return (K,) whether each pod that the balancer knows has containers that serve."""
         answering = np.zeros(len(self.balancer.loaded), bool)
-        numbers = platform.pods.number[platform.pods.rows_in_state(RUNNING, EVICTED)]
+        rows = platform.page_pod_rows() if platform.routes_by_consul else platform.pods.rows_in_state(RUNNING, EVICTED)
+        numbers = platform.pods.number[rows]
         answering[numbers[numbers < len(answering)]] = True
         return answering
 

@@ -84,7 +84,7 @@ class VaultModel:
         writes = [servers.write_ms(at_s) for _ in range(LOGIN_WRITES)]
         if self.leader is None or any(write is None for write in writes):
             return None
-        took_ms = self.costs.login_ms + sum(write for write in writes if write is not None)
+        took_ms = self.costs.login_ms + sum(write for write in writes if write is not None) - servers.watches.drained_ms(LOGIN_WRITES)
         return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
 
     def _health_code(self, number: int, *, consul_down: bool) -> float | None:

@@ -9,20 +9,22 @@ import numpy as np
 from lab.experiments.experiment import Experiment
 from lab.history.history import Event
 from lab.sim.chain.agents import SERVER_COUNT, PodAgents
-from lab.sim.chain.consul import BlockingQueries, ConsulServers
+from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.latencies import Latencies
-from lab.sim.chain.parameters import Costs, system_share_factor
+from lab.sim.chain.parameters import Costs, Timers, system_share_factor
 from lab.sim.chain.plan import Scenario, arrivals_in_second
 from lab.sim.chain.platform import ClusterChange, Platform, PlatformLoad
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
+from lab.sim.chain.queries import create_queries
 from lab.sim.chain.record import FIDELITY_NOTES, NOT_MODELLED_NOTE, UNFITTED_NOTE, EventCollector, record_run_end, record_run_start
+from lab.sim.chain.rolling_update import RollingUpdater
 from lab.sim.chain.services import Services, unless_timed_out
 
 SAMPLED_NODES_MAX = 12
 """The history has the series of at most this many nodes: all at the lab's size, while thousands would make it too large."""
 SAMPLED_NODES_MAX_THINNED = 5
 """With a thinned pool it has the series of only this many nodes, because they take up two thirds of a long history."""
-POD_CHANGE_REASONS = {"created": "", "scheduled": "", "running": "", "evicting": "DeletionByTaintManager", "deleted": ""}
+POD_CHANGE_REASONS = {"created": "", "scheduled": "", "running": "", "evicting": "DeletionByTaintManager", "terminating": "", "deleted": ""}
 """Kubernetes reports these changes of pods, with these reasons."""
 REQUESTS_CSV_HEADER = "at_s,profile,name,latency_ms,status,error"
 
@@ -71,9 +73,13 @@ class Simulation:
         lines_per_s = plan.requests_per_s * costs.lines_per_request
         self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, rng, lines_per_s)
         self.platform.evicts_pods = experiment.kubernetes.evict_pods
+        # With a shared service, pages go to the pods of Ready nodes on either route, so that stored experiments keep their results.
+        self.platform.routes_by_consul = experiment.workload.through == "balancer" and bool(experiment.workload.own_services)
+        self.platform.timers = Timers(grace_s=float(shape.node_grace_period_s))
+        self._updater = RollingUpdater(plan.pods)
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
         self._latencies = Latencies(costs, rng)
-        watches = BlockingQueries(experiment.workload.watches, plan.times, shape.core_cap_cores, costs)
+        watches = create_queries(experiment, plan, costs, rng)
         self._services = Services(ConsulServers(plan.pods, len(self.agents.status), costs, rng, watches))
         self._rng = rng
         self._record = EventCollector()
@@ -83,13 +89,18 @@ class Simulation:
         """Simulate the second that starts at `at_s`, and take samples at its end."""
         up = self.plan.is_broker_up(at_s)
         pages, burst_requests = self._request_counts(at_s)
+        update = self.plan.rolling_update(at_s)
+        pods_wanted, pod_to_end = (
+            self._updater.next_scaling(at_s, self.platform, update.pause_s) if update else (self.plan.pods_wanted(at_s), None)
+        )
         demand = PlatformLoad(
             pages=pages,
             burst_requests=burst_requests,
             broker_up=up,
             burners=tuple(self.plan.stress_workers_by_node(at_s)),
             frozen_kubelets=self.plan.frozen_kubelets(at_s),
-            pods_wanted=self.plan.pods_wanted(at_s),
+            pods_wanted=pods_wanted,
+            pod_to_end=pod_to_end,
             messages_per_s=self.agents.messages_per_s(self.platform),
         )
         changes = self.platform.simulate_second(float(at_s), demand)

@@ -6,7 +6,7 @@ node was NotReady (status_call_s), and members noted as failed per thousand memb
 """
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -18,6 +18,7 @@ from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit.equations import Estimate
 from lab.sim.fit.observed import Floats
+from lab.sim.fit.store import Calibration
 
 FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
 LOGARITHM_OFFSET = 0.01
@@ -67,26 +68,29 @@ def log_measures(sums: Floats) -> Floats:
 
 
 def fit_dynamics(
-    real: Sequence[Floats], experiment: Experiment, costs: Costs, seeds: Sequence[int], say: Callable[[str], None]
+    real: Sequence[History], experiment: Experiment, known: Mapping[str, Estimate], seeds: Sequence[int], say: Callable[[str], None]
 ) -> dict[str, Estimate]:
-    """Fit the five parameters. If no run has an eviction, there is nothing to fit.
+    """Fit those of the five parameters that are not known yet. If no run has an eviction, there is nothing to fit.
 
     Args:
-        real: measures of the real runs.
+        real: the real runs.
         experiment: the experiment of these runs.
-        costs: with all other parameters already fitted.
+        known: the parameters that are already fitted.
         seeds: seeds to simulate at each step.
         say: receives the progress.
     """
     from scipy.optimize import least_squares  # noqa: PLC0415  # Only a fit needs SciPy, which is optional.
 
-    total = np.sum(real, axis=0)
+    total = np.sum([sum_run_measures(history) for history in real], axis=0)
     if total[3] <= 0:
         return {}
-    start = np.log([getattr(costs, name) for name in FITTED_COSTS])
+    recovery_s = [span[1] - span[0] if (span := history.phase_span_s("recovery")) else 0.0 for history in real]
+    experiment = experiment.model_copy(update={"recovery_s": float(np.mean(recovery_s))})  # The runs may have stopped early.
+    costs, names = Calibration(known, [], {}).costs(), [name for name in FITTED_COSTS if name not in known]
+    start = np.log([getattr(costs, name) for name in names])
 
     def residuals(values: Floats) -> Floats:
-        named: dict[str, Any] = dict(zip(FITTED_COSTS, map(float, np.exp(values)), strict=True))
+        named: dict[str, Any] = dict(zip(names, map(float, np.exp(values)), strict=True))
         say(f"{len(seeds)} seeds with {', '.join(f'{name} {value:.3g}' for name, value in named.items())}")
         sums = np.sum([sum_run_measures(simulate_history(experiment, replace(costs, **named), seed)) for seed in seeds], axis=0)
         return np.concatenate(
@@ -96,7 +100,7 @@ def fit_dynamics(
     solved = least_squares(residuals, start, diff_step=DERIVATIVE_STEP / np.maximum(np.abs(start), 1e-3), max_nfev=SOLVER_STEPS_MAX)
     errors = np.sqrt(np.diag(np.linalg.inv(solved.jac.T @ solved.jac)))
     estimates = {}
-    for name, value, error in zip(FITTED_COSTS, np.exp(solved.x), errors, strict=True):
+    for name, value, error in zip(names, np.exp(solved.x), errors, strict=True):
         factor = math.exp(1.96 * float(error))
         estimates[name] = Estimate(float(value), float(value) / factor, float(value) * factor, bool(error < math.log(10) / 2), len(real))
     return estimates

@@ -8,11 +8,15 @@ from statistics import NormalDist
 import numpy as np
 
 from lab.sim.chain.parameters import Costs, Timers, system_share_factor
-from lab.sim.fit.observed import SHIPPING_MIN_PER_S, Floats, RunObservations
+from lab.sim.fit.observed import POD_STEPS, SHIPPING_MIN_PER_S, Floats, RunObservations
 
 DEFAULT_COSTS = Costs()
 OBSERVATIONS_MIN = 20
 """A cost is fitted only if there are at least this many values."""
+REPLACEMENTS_MIN = 3
+"""A rolling update replaces few pods, but their times hardly differ."""
+CALL_SPREAD_MAX = 2.5
+"""The fit stays below this spread. If most calls time out, the renewals cannot tell a larger spread from a larger median."""
 RENEWAL_QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
 """The fit uses these quantiles of the time between renewals. They cover the middle and the tail; a run has too few renewals for higher
 ones."""
@@ -45,6 +49,9 @@ def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     system_share = estimates["system_share"].value if "system_share" in estimates else DEFAULT_COSTS.system_share
     starved_cores = [_pod_cores(run, run.full, system_share * _weighted_cap_cores(run)) for run in runs]
     _add_median_estimate(estimates, "starved_pod_cores", starved_cores)
+    full_cores = estimates["starved_pod_cores"].value if "starved_pod_cores" in estimates else DEFAULT_COSTS.starved_pod_cores
+    for name in POD_STEPS:
+        _add_median_estimate(estimates, name, [_runtime_work_s(run, name, full_cores) for run in runs], REPLACEMENTS_MIN)
     for what, full in runs[0].latencies:
         logs = [np.log(run.latencies[what, full]) for run in runs]
         name = f"starved_{what}" if full else what
@@ -57,11 +64,11 @@ def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     return estimates
 
 
-def _add_median_estimate(estimates: dict[str, Estimate], name: str, values: Sequence[Floats]) -> None:
+def _add_median_estimate(estimates: dict[str, Estimate], name: str, values: Sequence[Floats], count_min: int = OBSERVATIONS_MIN) -> None:
     """Add the median of all runs' values as an estimate. Its interval comes from the scatter between runs, or within the only run."""
     runs = [finite for of_run in values if len(finite := of_run[np.isfinite(of_run)])]
     together = np.concatenate([np.zeros(0), *runs])
-    if len(together) < OBSERVATIONS_MIN:
+    if len(together) < count_min:
         return
     middles = np.array([np.median(run) for run in runs]) if len(runs) > 1 else together
     value, error = float(np.median(together)), float(middles.std(ddof=1)) / math.sqrt(len(middles))
@@ -83,6 +90,15 @@ def _pod_cores(run: RunObservations, where: np.ndarray, system_cores: float) -> 
     """Solve for the CPU of a pod: CPU of a node without its loggers = CPU of the system + pods x CPU of a pod."""
     with_pods = np.asarray(where & (run.pods > 0))
     return np.asarray((run.cores - run.logger_cores - system_cores)[with_pods] / run.pods[with_pods])
+
+
+def _runtime_work_s(run: RunObservations, name: str, pod_cores: float) -> Floats:
+    """Solve for a step of a single pod: work = duration x the CPU that the system, the pods and the loggers leave of a full node."""
+    if not run.calm.any():
+        return np.zeros(0)
+    used_cores = DEFAULT_COSTS.system_cores + float(np.nanmedian((run.pods * pod_cores + run.logger_cores)[run.calm]))
+    work_s = run.pod_steps_s[name] * (run.cap_cores - used_cores)
+    return np.asarray(work_s[work_s > 0])
 
 
 def _throttle_exponents(run: RunObservations) -> Floats:
@@ -118,7 +134,8 @@ def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
         median_s, spread = np.exp(law)
         return np.asarray(np.log(timers.lease_renew_s + call_time_quantiles(median_s, spread, timers.lease_timeout_s)) - logs)
 
-    solved = least_squares(residuals, np.log([DEFAULT_COSTS.lease_call_s, DEFAULT_COSTS.call_spread]))
+    start = np.log([DEFAULT_COSTS.lease_call_s, DEFAULT_COSTS.call_spread])
+    solved = least_squares(residuals, start, bounds=(-np.inf, [np.inf, math.log(CALL_SPREAD_MAX)]))
     median_s, spread = map(float, np.exp(solved.x))
     cap_cores = float(np.mean([_weighted_cap_cores(run) for run in runs]))
     share = DEFAULT_COSTS.system_cores / cap_cores / (1 + median_s / DEFAULT_COSTS.lease_call_s)

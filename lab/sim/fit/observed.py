@@ -25,10 +25,15 @@ SHIPPING_MIN_PER_S = 20.0
 BUSY_LOGGERS_CAP_SHARE = 0.25
 """Containers take up a node's CPU if the loggers use this share of the cap; with a backlog they use half. If the runtime's work takes up
 the CPU instead, the loggers are idle and the kubelet is not starved."""
+BUSY_BACKLOG_BYTES = 500_000
+"""They must also have a backlog of this size, which takes several seconds to ship. On a small node, steady logs take a quarter of the
+cap."""
 SERVERS_SLOW_MS = 100.0
 """If reads at the servers take longer than this, thirty times their idle latency, reads through agents say nothing about the agent."""
 RENEWAL_GAP_S_MIN = 0.6
 """Two renewals closer together than this are the same one read twice, because the probe's clock and the lease's differ by less."""
+POD_STEPS = {"create_s": ("scheduled", "alive"), "stop_s": ("terminating", "left"), "remove_s": ("left", "deleted")}
+"""The runtime's work on a pod lies between these changes of the pod or of its agent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +51,7 @@ class RunObservations:
         load: (W, N, 2) CPU use divided by the cap, and the share of throttled periods.
         renewals_s: (R,) times between two lease renewals of a node whose containers take up its CPU.
         latencies: ms by (`read`, `cri`, `page`) and whether the nodes were full.
+        pod_steps_s: how long the runtime took for single pods, by the name of the cost. Only a rolling update without evictions shows it.
         shape: how the nodes shared their CPU.
     """
 
@@ -60,6 +66,7 @@ class RunObservations:
     load: Floats
     renewals_s: Floats
     latencies: Mapping[tuple[str, bool], Floats]
+    pod_steps_s: Mapping[str, Floats]
     shape: Shape
 
 
@@ -82,6 +89,7 @@ def read_observations(folder: Path) -> RunObservations:
     throttled, cores, loggers = map(grid.node_window_means, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
     at_rest = ~(grid.window_means("pods_pending", "lab") > 0)[:, None]
     full, shipped_per_s = throttled >= FULL_THROTTLED_RATIO, grid.window_means("shipped_lines_per_s", "logs")
+    busy = (loggers >= BUSY_LOGGERS_CAP_SHARE * cap_cores) & (grid.node_window_means("log_backlog_bytes") >= BUSY_BACKLOG_BYTES)
     return RunObservations(
         cap_cores=cap_cores,
         calibrated_cores=float(
@@ -94,10 +102,24 @@ def read_observations(folder: Path) -> RunObservations:
         full=full & at_rest,
         calm=(throttled < CALM_THROTTLED_RATIO) & at_rest & (shipped_per_s >= SHIPPING_MIN_PER_S)[:, None],
         load=np.stack([np.minimum(1.0, cores / cap_cores), throttled], axis=2),
-        renewals_s=grid.renewal_gaps_s(full & (loggers >= BUSY_LOGGERS_CAP_SHARE * cap_cores)),
+        renewals_s=grid.renewal_gaps_s(full & busy),
         latencies=grid.latencies_by_load(folder, throttled),
+        pod_steps_s=_pod_step_durations_s(history),
         shape=Shape.model_validate(history.header["experiment"]["shape"]),
     )
+
+
+def _pod_step_durations_s(history: History) -> dict[str, Floats]:
+    """Return the durations of each of `POD_STEPS`, if pods were replaced one at a time on nodes that had nothing else to do."""
+    changes = [(event["pod"], event["change"], event.at_s) for event in history.events_of("pod")]
+    changes += [(event["member"], event["state"], event.at_s) for event in history.events_of("member_change")]
+    first_s = {(pod, change): at_s for pod, change, at_s in reversed(changes)}
+    is_update = any(event["fault"] == "rolling-update" for event in history.events_of("fault"))
+    pods = sorted({pod for pod, _ in first_s}) if is_update and not any(change == "evicting" for _, change in first_s) else []
+    return {
+        name: np.array([first_s[pod, end] - first_s[pod, begin] for pod in pods if (pod, begin) in first_s and (pod, end) in first_s])
+        for name, (begin, end) in POD_STEPS.items()
+    }
 
 
 class _TimeWindows:

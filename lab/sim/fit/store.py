@@ -6,10 +6,14 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from lab.core.errors import Refused
+from lab.experiments.experiment import Experiment
 from lab.sim.chain.parameters import Costs
 from lab.sim.fit.equations import Estimate
 
 BUILTIN_CALIBRATION = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
+PER_POD_CALIBRATION = BUILTIN_CALIBRATION.with_name("calibration-per-pod.json")
+"""Experiments with a service per pod have their own calibration. The first one stays as it is, so that stored experiments keep their
+results."""
 USER_CALIBRATION_FILE = "simulator-calibration.json"
 """The user's own calibration has this name in the cache."""
 
@@ -65,11 +69,16 @@ def load_calibration(path: Path) -> Calibration:
     return calibration
 
 
-def current_calibration(cache: Path) -> tuple[Calibration, Path]:
-    """Return the calibration fitted on this machine, or else the one that comes with the lab, and its path.
+def builtin_calibration_path(experiment: Experiment | None) -> Path:
+    """Return the calibration that comes with the lab for this experiment, or for the gossip pool alone."""
+    return PER_POD_CALIBRATION if experiment and experiment.workload.own_services else BUILTIN_CALIBRATION
+
+
+def current_calibration(cache: Path, experiment: Experiment | None = None) -> tuple[Calibration, Path]:
+    """Return the calibration fitted on this machine, or else the one that comes with the lab for the experiment, and its path.
 
     Raises:
         Refused: the file exists but is not a calibration.
     """
-    path = cache / USER_CALIBRATION_FILE if (cache / USER_CALIBRATION_FILE).exists() else BUILTIN_CALIBRATION
+    path = cache / USER_CALIBRATION_FILE if (cache / USER_CALIBRATION_FILE).exists() else builtin_calibration_path(experiment)
     return load_calibration(path), path

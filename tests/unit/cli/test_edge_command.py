@@ -33,7 +33,7 @@ def edge_s() -> dict[str, float]:
 def backends(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, edge_s: dict[str, float]) -> FakeBackends:
     def outcome(world: str, experiment: Experiment) -> Any:
         outage_s = max((fault.heal_at_s for fault in experiment.faults), default=0)
-        return LOST if outage_s > edge_s[world] * (2 if experiment.workload.pods < 20 else 1) else HELD
+        return LOST if outage_s > edge_s[world] * (2 if experiment.workload.pods < 15 else 1) else HELD
 
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     return FakeBackends(monkeypatch, outcome)

@@ -103,7 +103,7 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
 def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeypatch, in_header):
     monkeypatch.chdir(tmp_path)
     test = FixTest.load(read_source("cascade"), [], ["sidecar-limit"])
-    fewer = {"workload.pods": 15, "workload.requests_per_s": 6.0}
+    fewer = {"workload.pods": 10, "workload.requests_per_s": 4.0}
     store_run(Path("runs/adapted"), Corrections(values=fewer | in_header).apply(test.unfixed), LOST)
     assert test.find_unfixed_run(None) is None  # Without a record of corrections, the user chose these values.
     settings = {"caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5}, "corrections": fewer | {"shape.cap_period_s": 0.75}}

@@ -1,0 +1,87 @@
+"""Tests the services per pod: whose queries a change wakes, how a name passes on, and how fast capped servers answer."""
+
+import numpy as np
+import pytest
+
+from lab.experiments.load import load_experiment
+from lab.sim.chain.parameters import Costs
+from lab.sim.chain.plan import Scenario
+from lab.sim.chain.queries import WorkloadQueries, answer_rate_per_s, create_queries
+from lab.sim.chain.workloads import FAILED, LEFT, NOT_SERVING, SERVING, WorkloadServices
+
+
+def three_services() -> WorkloadServices:
+    return WorkloadServices(3, np.random.default_rng(1))
+
+
+def woken(services: WorkloadServices, at_s: int, *states: int) -> set[int]:
+    return set(services.simulate_second(at_s, np.array(states, np.int8)).tolist())
+
+
+def test_a_change_wakes_only_its_own_service_while_all_others_have_an_instance() -> None:
+    services = three_services()
+    assert woken(services, 1, SERVING, NOT_SERVING, SERVING) == set()
+    assert woken(services, 2, SERVING, FAILED, SERVING) == {1}
+    assert woken(services, 3, SERVING, FAILED, LEFT) == {2}
+    assert woken(services, 4, SERVING, FAILED, LEFT) == set()
+
+
+def test_a_service_without_instances_is_woken_when_another_workload_gains_or_loses_one() -> None:
+    services = three_services()
+    assert woken(services, 1, LEFT, SERVING, SERVING) == {0}
+    assert woken(services, 2, LEFT, LEFT, SERVING) == {0, 1}
+    assert woken(services, 3, LEFT, LEFT, FAILED) == {2}
+    assert woken(services, 4, LEFT, LEFT, FAILED, SERVING) == set()
+    assert woken(services, 5, LEFT, LEFT, FAILED, SERVING) == {0, 1, services.name_of[3]}
+
+
+def test_a_canary_wakes_the_services_without_instances_once_no_workload_has_one() -> None:
+    services = three_services()
+    for at_s, last, expected in ((1, SERVING, set()), (3, LEFT, {0, 1, 2})):
+        woken(services, at_s, LEFT, LEFT, last)
+        services.note_change_of_other_service()
+        assert woken(services, at_s + 1, LEFT, LEFT, last) == expected
+
+
+def test_a_new_pod_waits_for_a_name_and_takes_that_of_the_pod_that_leaves() -> None:
+    services = three_services()
+    assert woken(services, 1, SERVING, SERVING, SERVING, SERVING) == woken(services, 2, SERVING, SERVING, SERVING, SERVING) == set()
+    seconds = [woken(services, at_s, SERVING, LEFT, SERVING, SERVING) for at_s in range(3, 30)]
+    assert [names for names in seconds if names] == [{1}] * 3  # The old pod leaves, the new one registers, and its check passes.
+    assert (services.name_of, services.instances.tolist()) == ({0: 0, 2: 2, 3: 1}, [1, 1, 1])
+
+
+@pytest.mark.parametrize(("other", "names"), [(NOT_SERVING, {0: 0, 1: 1, 2: 2}), (SERVING, {1: 1, 2: 2, 3: 0})])
+def test_a_pod_that_was_wrongly_marked_as_failed_keeps_its_name_unless_another_took_it(other: int, names: dict[int, int]) -> None:
+    services = three_services()
+    for at_s, first in enumerate((FAILED, FAILED, SERVING, SERVING)):
+        woken(services, at_s, first, SERVING, SERVING, other)
+    assert (services.name_of, services.instances.tolist()) == (names, [1, 1, 1])
+
+
+def test_a_waiting_query_is_not_woken_twice_and_a_login_waits_less_if_the_queue_drains() -> None:
+    queries = WorkloadQueries(200, three_services(), 50)
+    for at_s in range(60):
+        queries.simulate_second(at_s, np.array([SERVING if at_s % 2 else FAILED, SERVING, SERVING], np.int8))
+    assert (queries.extra_latency_ms(), queries.drained_ms(10)) == (pytest.approx(3000), pytest.approx(0, abs=200))
+    once = WorkloadQueries(200, three_services(), 100)
+    once.simulate_second(0, np.array([LEFT, SERVING, SERVING], np.int8))
+    assert 10 * once.extra_latency_ms() - once.drained_ms(10) == pytest.approx(1000 / (1 - 0.2), rel=0.01)
+
+
+def rate(*changes: str) -> float:
+    return answer_rate_per_s(load_experiment("cascade", changes), Costs())
+
+
+def test_the_servers_cap_limits_their_answers() -> None:
+    """Servers with 0.1 cores each, which is 2.8 times their use, took 25 s for 3,000 queries. That run did not go into the costs."""
+    assert 3000 / rate("shape.consul_cap_multiple=2.8") == pytest.approx(25, rel=0.2)
+    assert 0 < rate("shape.consul_cap_multiple=0.5") < rate("shape.consul_cap_multiple=3") < rate("shape.consul_cap_multiple=0")
+    assert rate("shape.consul_cap_multiple=100") == rate("shape.consul_cap_multiple=0")
+
+
+def test_services_and_the_servers_cpu_grow_with_the_agents() -> None:
+    experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=150"]))
+    small, large = (create_queries(experiment, Scenario(experiment), Costs(), np.random.default_rng(1)) for experiment in experiments)
+    assert (large.per_service, len(large.services.instances)) == (small.per_service, 150)
+    assert large.answers_per_s == pytest.approx(10 * small.answers_per_s)
