@@ -16,16 +16,17 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
 from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_atomically
+from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
 from lab.studies.edge.estimate import RUNS_MAX
 from lab.studies.edge.page import render_edge_page
 from lab.studies.edge.result import SearchResult
 from lab.studies.edge.spec import SearchSpec
+from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
-from lab.studies.former_values import read_source_of_study
 from lab.studies.study import Study
-from lab.studies.sweep.plan import StudyPlan
+from lab.studies.sweep.plan import StudyPlan, parse_variants
 
 DEFAULT_SEARCH_RANGE = "outage_s=5..300"
 
@@ -69,10 +70,12 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     """
     where = target.context.server if target else world
     suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
-    source = read_source_of_study(experiment, out or Path("runs") / f"edge-{experiment}{suffix}")
+    source = read_source(experiment)
     all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
     plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, all_arms)
-    spec = SearchSpec.parse(plan, source, at_least)
+    folder_of_builtin = out or Path("runs") / f"edge-{experiment}{suffix}"
+    loader = ExperimentLoader(source, plan.changes).continuing(plan, parse_variants((), all_arms), folder_of_builtin)
+    spec = SearchSpec.parse(plan, loader, at_least)
     for at_end in (*spec.experiments_at(spec.axis.harmless), *spec.experiments_at(spec.axis.harmful)):
         refuse_unsupported(at_end, world, existing_cluster=target is not None)
     experiments = {arm: spec.experiment(arm) for arm in spec.arms}
@@ -85,7 +88,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
         write_atomically(study.folder / "edge.json", json.dumps(answer.as_json(name, where, searches), indent=1, ensure_ascii=False) + "\n")
         write_atomically(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
 
-    runner = container_runner(study, spec.source, console, target)
+    runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
     if dry_run:
         action = "continue" if study.has_runs() else "start"

@@ -15,10 +15,10 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
-from lab.experiments.load import ExperimentSource, load_experiment, parse_location
+from lab.experiments.load import parse_location, read_source
 from lab.live.console import LabConsole, terminal
+from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
-from lab.studies.former_values import read_source_of_study
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 
@@ -77,12 +77,13 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all faults, then stops.
     `--world sim` uses all cores, or a Dask cluster.
     """
-    source = read_source_of_study(experiment, out)
+    source = read_source(experiment)
     all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
     plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, all_arms)
     variants = parse_variants(plan.varied, plan.arms)
     common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
-    study = Study("sweep", out, plan, {variant: load_experiment(source, [*common, *variant.settings]) for variant in variants})
+    loader = ExperimentLoader(source, common).continuing(plan, variants, out)
+    study = Study("sweep", out, plan, {variant: loader.load(variant.settings) for variant in variants})
     if world == "kind" and scheduler is not None:
         raise Refused(
             f"run on containers at {scheduler}", "--scheduler only works with --world sim", "add --world sim, or remove --scheduler"
@@ -94,7 +95,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     for variant_experiment in study.experiments.values():
         refuse_unsupported(variant_experiment, world, existing_cluster=target is not None)
     console = terminal()
-    runner = container_runner(study, source, console, target)
+    runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
     if dry_run:
         console.line(f"This would run {pluralize(repeat, 'round')} of {pluralize(len(variants), 'variant')} in {out}.")
@@ -116,10 +117,10 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 
-def container_runner(study: Study, source: ExperimentSource, console: LabConsole, target: OptionalRemoteTarget) -> "ContainerRunner | None":
+def container_runner(study: Study, loader: ExperimentLoader, console: LabConsole, target: OptionalRemoteTarget) -> "ContainerRunner | None":
     """Return the runner for a study on containers, or None for a simulated study."""
     if study.plan.world == "sim":
         return None
     from lab.studies.containers import ContainerRunner  # noqa: PLC0415  # a simulated study needs no clients for containers
 
-    return ContainerRunner(study, source, console, target)
+    return ContainerRunner(study, loader, console, target)

@@ -16,7 +16,7 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ExperimentSource, load_experiment, parse_location
+from lab.experiments.load import parse_location
 from lab.images import containers
 from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
@@ -24,6 +24,7 @@ from lab.platform import components
 from lab.platform.overlays import Overlay
 from lab.sizing.loop import SizingMissed
 from lab.sizing.record import Sizing
+from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
 from lab.studies.shared_caps import STEADY_PHASE_ONLY, sizing_from
 from lab.studies.study import Study, completed_verdict
@@ -37,7 +38,7 @@ class ContainerRunner:
 
     Args:
         study: the study that the runs belong to.
-        source: the experiment as the user wrote it.
+        loader: loads its experiment with further settings.
         console: shows the progress.
         target: an existing cluster, or None for kind.
 
@@ -45,8 +46,8 @@ class ContainerRunner:
         Refused: the study varies the nodes of an existing cluster.
     """
 
-    def __init__(self, study: Study, source: ExperimentSource, console: LabConsole, target: remote.RemoteTarget | None) -> None:
-        self._study, self._source, self._console, self._target = study, source, console, target
+    def __init__(self, study: Study, loader: ExperimentLoader, console: LabConsole, target: remote.RemoteTarget | None) -> None:
+        self._study, self._loader, self._console, self._target = study, loader, console, target
         self._cleanup = ExitStack()
         self._experiments: Sequence[Experiment] = ()
         self._cluster: ExistingCluster | None = None
@@ -108,7 +109,7 @@ class ContainerRunner:
         folder, settings = self._study.folder / SIZING_FOLDER, (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY)
         if not (completed_verdict(folder) and self._study.has_runs()):  # A study without runs may have been changed.
             self._console.line("The nodes are first sized for the unchanged load, in a run without faults.")
-            self._execute(load_experiment(self._source, [*self._study.plan.changes, *settings]), settings, folder, None)
+            self._execute(self._loader.load(settings), settings, folder, None)
         return folder
 
     def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, sizing: Sizing | None) -> Verdict:

@@ -11,13 +11,14 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.paths import expand_user
-from lab.experiments.load import ExperimentSource, load_experiment, read_source
+from lab.experiments.load import read_source
 from lab.experiments.runbook_files import load_runbook, runbook_override
 from lab.faults.do_nothing import DoNothing
 from lab.faults.operator_action import OperatorAction
 from lab.live.console import LabConsole
 from lab.report.folder import read_and_judge
 from lab.report.runbooks import ComparedRun, markdown_table, render_comparison, summarize_for_comparison
+from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, parse_variants
 
@@ -31,7 +32,7 @@ class RunbookComparison:
     """Holds the sweep that is to be run, which may have no variant, and the stored runs that are shown with it."""
 
     study: Study
-    source: ExperimentSource
+    loader: ExperimentLoader
     stored: Sequence[ComparedRun]
 
     def print_plan(self, rounds: int, console: LabConsole) -> None:
@@ -58,7 +59,7 @@ class RunbookComparison:
 
         self.study.check_folder(console)
         try:
-            with ContainerRunner(self.study, self.source, console, None) as runner:
+            with ContainerRunner(self.study, self.loader, console, None) as runner:
                 return run_sweep(self.study, runner, rounds, console)
         finally:
             self._write_results(rounds, console)
@@ -104,15 +105,15 @@ def plan_comparison(arguments: Sequence[str], experiment: str, changes: Sequence
         first = next(iter(runbooks.values()))[0]
         runbooks = {CONTROL: [DoNothing(action="do-nothing", after_link=first.after_link, wait_s=first.wait_s)], **runbooks}
     arms = tuple(f"{name}: {shlex.quote(runbook_override(steps))}" for name, steps in runbooks.items())
-    source = read_source(experiment)
+    plan = StudyPlan(experiment, tuple(changes), (), ORDER_SEED, arms=arms)
     variants = parse_variants((), arms) if arms else []
-    experiments = {variant: load_experiment(source, [*changes, *variant.settings]) for variant in variants}
+    loader = ExperimentLoader(read_source(experiment), changes).continuing(plan, variants, out)
+    experiments = {variant: loader.load(variant.settings) for variant in variants}
     for loaded in experiments.values():
         refuse_unsupported(loaded, "kind")
         if loaded.hold:
             raise Refused(f"compare runbooks in {experiment}", "each run would wait for you to end it", "add --set hold=false")
-    plan = StudyPlan(experiment, tuple(changes), (), ORDER_SEED, arms=arms)
-    return RunbookComparison(Study("sweep", out, plan, experiments), source, stored)
+    return RunbookComparison(Study("sweep", out, plan, experiments), loader, stored)
 
 
 def _runbook_name(argument: str) -> str:

@@ -14,7 +14,7 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.studies.inputs import deployment_digests, input_digests
+from lab.studies.inputs import EQUIVALENT_INPUTS, deployment_digests, input_digests
 from lab.studies.sweep.plan import StudyPlan, Variant
 
 PLAN_FILE = "sweep.json"
@@ -83,8 +83,8 @@ class Study:
         return stored
 
     def has_runs(self) -> bool:
-        """Return whether the folder has a finished run. A simulated run is a JSON file, and any other run is a folder."""
-        return any((path.suffix == ".json" and path.is_file()) or completed_verdict(path) for path in self.folder.glob("[0-9]*"))
+        """Return whether the folder has a finished run."""
+        return has_finished_run(self.folder)
 
     def _refuse_changes(self, stored: dict[str, Any], current: dict[str, Any]) -> None:
         action, undo = f"continue the {self.kind} in {self.folder}", f"undo the change, or {ANOTHER_FOLDER_HINT}"
@@ -97,8 +97,14 @@ class Study:
             dict.fromkeys(change for title in now for change in _describe_differences(_add_field_defaults(before[title]), now[title]))
         ):
             raise Refused(action, f"the experiment has changed since the {self.kind} started: {_abbreviate_changes(changes)}", undo)
-        if changes := [name for name, digest in stored.get("inputs", {}).items() if current["inputs"].get(name, digest) != digest]:
+        inputs = [known for known in stored.get("inputs", {}).items() if known not in EQUIVALENT_INPUTS]
+        if changes := [name for name, digest in inputs if current["inputs"].get(name, digest) != digest]:
             raise Refused(action, f"changed since the {self.kind} started: {_abbreviate_changes(changes)}", undo)
+
+
+def has_finished_run(folder: Path) -> bool:
+    """Return whether a study's folder has a finished run. A simulated run is a JSON file, and any other run is a folder."""
+    return any((path.suffix == ".json" and path.is_file()) or completed_verdict(path) for path in folder.glob("[0-9]*"))
 
 
 def completed_verdict(folder: Path) -> Verdict | None:

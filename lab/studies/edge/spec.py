@@ -7,8 +7,9 @@ from typing import Any
 from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ExperimentSource, load_experiment, parse_location
+from lab.experiments.load import parse_location
 from lab.studies.edge.estimate import SearchAxis
+from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
 
 
@@ -18,20 +19,20 @@ class SearchSpec:
 
     Args:
         plan: the arguments. Its `varied` has only the field's name, so that a search can continue with another range.
-        source: the experiment as the user wrote it.
+        loader: loads the experiment of a run.
         axis: the range of values.
         is_integer: whether the field takes only whole numbers.
         at_least: the value that the nodes must survive, if the user gave one.
     """
 
     plan: StudyPlan
-    source: ExperimentSource
+    loader: ExperimentLoader
     axis: SearchAxis
     is_integer: bool = False
     at_least: float | None = None
 
     @classmethod
-    def parse(cls, plan: StudyPlan, source: ExperimentSource, at_least: str | None) -> "SearchSpec":
+    def parse(cls, plan: StudyPlan, loader: ExperimentLoader, at_least: str | None) -> "SearchSpec":
         """Parse the `FIELD=FROM..TO` in `plan.varied`, and check the experiment at both ends of the range.
 
         Raises:
@@ -46,7 +47,7 @@ class SearchSpec:
             raise Refused(
                 f"use --vary {varied}", "it is not FIELD=FROM..TO with two positive numbers and two dots", "--vary outage_s=30s..5m"
             )
-        spec = cls(replace(plan, varied=(field,)), source, SearchAxis(ends[0], ends[1]))
+        spec = cls(replace(plan, varied=(field,)), loader, SearchAxis(ends[0], ends[1]))
         if any(parse_location(setting.partition("=")[0]) == parse_location(field) for arm in spec.arms for setting in arm.settings):
             raise Refused(f"use --vary {varied}", f"an arm also sets {field}", "give each field once")
         experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
@@ -82,7 +83,7 @@ class SearchSpec:
 
     def experiment(self, variant: Variant, number: int = 1) -> Experiment:
         """Return a variant's experiment for the run with this number. Each run has its own seed."""
-        experiment = load_experiment(self.source, [*self.plan.changes, *variant.settings])
+        experiment = self.loader.load(variant.settings)
         return experiment.model_copy(update={"seed": experiment.seed + number - 1})
 
     def experiments_at(self, value: float) -> list[Experiment]:
