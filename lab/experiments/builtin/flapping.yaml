@@ -11,7 +11,7 @@ seed: 20190115
 # The synthetic log burst of 7,000 lines a second does harm even without a fault: lab run flood-only
 steady_s: 40
 outage_s: 80
-flood_s: 45
+flood_s: 20
 recovery_s: 300
 metastable_after_s: 60
 
@@ -20,6 +20,7 @@ workload:
   services: per-pod
   watches: 3000
   requests_per_s: 6
+  lines_per_request: 150
   flood_lines_per_s: 7000
   through: balancer
 

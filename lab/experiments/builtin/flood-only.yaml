@@ -8,7 +8,7 @@ seed: 20190115
 # This control shows which failures come from the volume of the flood, and not from the backlog of an outage.
 steady_s: 40
 outage_s: 40
-flood_s: 45
+flood_s: 20
 recovery_s: 300
 metastable_after_s: 60
 
@@ -17,6 +17,7 @@ workload:
   services: per-pod
   watches: 3000
   requests_per_s: 6
+  lines_per_request: 150
   flood_lines_per_s: 7000
   through: balancer
 

@@ -9,7 +9,7 @@ seed: 20190115
 # Without the outage: lab run flood-only. To find the volume: --vary workload.flood_lines_per_s=2000,4000,7000
 steady_s: 40      # This gives 40 samples per series.
 outage_s: 40
-flood_s: 45       # A starved node loses its pods after 30 s, and the burst takes longer to ship.
+flood_s: 20       # The burst then adds about as many lines as the outage of cascade.
 recovery_s: 300
 metastable_after_s: 60
 
@@ -18,6 +18,7 @@ workload:
   services: per-pod
   watches: 3000
   requests_per_s: 6
+  lines_per_request: 150
   flood_lines_per_s: 7000
   through: balancer
 

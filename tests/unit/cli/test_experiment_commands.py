@@ -18,7 +18,7 @@ def test_the_list_names_each_experiment_what_it_must_show_and_how_long_it_takes(
     assert simulated == {name for name, row in rows.items() if row["simulated"]}
     assert simulated & {"cascade", "domino", "log-loss", "partition"} == {"cascade", "domino"}
     assert f"{rows['baseline']['title']}; links that fire: none; {rows['baseline']['lasts_s']:.0f} s" in text
-    assert rows["flapping"]["lasts_s"] == 465
+    assert rows["flapping"]["lasts_s"] == 440
 
 
 def test_the_output_of_show_is_a_valid_experiment(lab: Lab) -> None:
@@ -33,7 +33,7 @@ def test_a_new_experiment_validates_and_passes_a_dry_run(lab: Lab) -> None:
     born = lab("experiments", "new", "My Test (2).yml", "--from", "flapping", "--set", "workload.pods=3")
     assert (born.code, born.text.strip()) == (0, "wrote My Test (2).yml; run it with: lab run './My Test (2).yml'")
     assert "never overwrites" in lab("experiments", "new", "My Test (2).yml").text
-    assert "valid (my-test-2, 1 fault, 465 s, links that fire: 0, 1" in lab("experiments", "validate", "My Test (2).yml").text
+    assert "valid (my-test-2, 1 fault, 440 s, links that fire: 0, 1" in lab("experiments", "validate", "My Test (2).yml").text
     assert '"count": 3' in lab("run", "./My Test (2).yml", "--dry-run").text
 
 
