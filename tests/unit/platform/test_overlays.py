@@ -28,7 +28,7 @@ from lab.shippers.table import SHIPPERS
     ],
 )
 def test_compared_settings_are_components(settings, overlay, components, tmp_path):
-    experiment = load_experiment("log-burst", ["workload.services=shared", *settings])
+    experiment = load_experiment("log-burst", ["workload.services=shared", "workload.lines_per_request=20", *settings])
     assert (Overlay.from_experiment(experiment), overlays.vault_storage_of(overlay.annotation)) == (overlay, overlay.vault)
     made = overlays.kustomization(overlay, paths.project() / "manifests", tmp_path)
     assert [Path(name).name for name in made["components"]] == components.split()

@@ -1,7 +1,7 @@
 """Tests the probes of nodes: CPU use, lease age, the Ready condition and the runtime's latency."""
 
-from types import SimpleNamespace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from probe_fakes import Events, answers, listed, over_time, pod, sampled

@@ -13,8 +13,8 @@ def test_the_log_burst_starts_when_the_broker_is_back() -> None:
         (40, "heal", "release"),
         (40, "begin-phase", "flood"),
         (40, "flood", "flood"),
-        (85, "begin-phase", "recovery"),
-        (85, "steady-load", "flood"),
+        (60, "begin-phase", "recovery"),
+        (60, "steady-load", "flood"),
     ]
 
 
