@@ -21,8 +21,7 @@ ENGINE_COMMAND_PATTERN = re.compile(r"\S*\b(dockerd|containerd|docker-proxy)\s")
 class LabCpu:
     """Measures the cores used by the runner, its children and the node agent, and separately by the load generators.
 
-    CPU time has steps of 10 ms, so over an interval of 10 s the error is 0.1 % of a core. Reading the load's many threads takes about 20
-    ms.
+    CPU time has steps of 10 ms, so over an interval of 10 s the error is 0.1 % of a core.
     """
 
     family: ReadProcessTree

@@ -32,7 +32,7 @@ class Baseline:
         return missing if missing <= written * share + STANDARD_DEVIATIONS * deviation else round(written * share)
 
     def gap_lines_max(self, written: int) -> float:
-        """Return the most lines in a row that a sampler with this share leaves out of so many."""
+        """Return the longest gap that a sampler with this share is expected to leave in `written` lines."""
         if not self.missing or not written:
             return 0.0
         return inf if self.missing >= self.written else log(LONG_GAP_CHANCE / written) / log(self.missing / self.written)
