@@ -12,7 +12,6 @@ from lab.core.errors import Aborted, Unavailable
 from lab.core.progress import Progress, Step
 from lab.faults.fault import Fault
 from lab.faults.line_writers import LineWriters
-from lab.faults.pause_broker import WITNESS_TIMEOUT_S, PauseBroker
 from lab.history.recorder import Recorder
 from lab.runner.heal import not_healed_error
 from lab.runner.injector import FaultInjector
@@ -186,11 +185,12 @@ class Rounds:
         duration_s = max(run.scenario.duration_s for run in runs)
         mark = Mark(at_s=self.recorder.now_s(), label="Kafka away", scenarios=tuple(run.scenario.name for run in runs), lasts=True)
         self._kafka_is_away = True
-        outage = self._inject(PauseBroker(fault="pause-broker"), duration_s + OVERRUN_S)
+        freezes = [self._inject(one.freeze(), duration_s + OVERRUN_S) for one in self.testbed.destinations]
         self._record(results.MARK_EVENT, mark)
         self._run_scenarios(runs, step, {run: duration_s - run.scenario.duration_s for run in runs})
-        was_away = not self.cluster.broker_answers(WITNESS_TIMEOUT_S)
-        self._heal(outage)
+        was_away = not any(one.answers() for one in self.testbed.destinations)
+        for freeze in freezes:
+            self._heal(freeze)
         self._kafka_is_away = False
         until_s = self.recorder.now_s()
         self._record(results.MARK_EVENT, mark.model_copy(update={"until_s": until_s}))
@@ -225,7 +225,7 @@ class Rounds:
                 waited_s = clock.now_s() - begun_s
                 is_overdue = waited_s >= wait_s + WAIT_EXTENSION_S
                 if is_overdue and not is_read:
-                    self.testbed.topics.poll(START_TIMEOUT_S)
+                    self._read(START_TIMEOUT_S)
                 counts = self._counts(runs, wait_s)
                 rows = [count for by_shipper in counts.values() for own in by_shipper.values() for count in own.values()]
                 missing = sum(count.missing for count in rows)
@@ -258,17 +258,20 @@ class Rounds:
         self.check_for_abort()
         self.cluster.clock.sleep(TICK_S)
         self._tallies = self.testbed.written()
-        self.testbed.topics.expect(self._tallies)
         is_read = False
         with contextlib.suppress(Unavailable):
             self._idle.add(self.recorder.now_s(), self.cluster.nodes.machine_cpu())
         if not self._kafka_is_away:
             with contextlib.suppress(Unavailable):  # The final count reports a lasting error.
-                self.testbed.topics.poll(POLL_TIMEOUT_S)
+                self._read(POLL_TIMEOUT_S)
                 is_read = True
         for run in itertools.chain(*self._rounds):
             run.observe(self._tallies)
         return is_read
+
+    def _read(self, timeout_s: float) -> None:
+        for destination in self.testbed.destinations:
+            destination.read(self._tallies, timeout_s)
 
     def _flush_s(self) -> float:
         return max(deployment.flush_s for deployment in self.testbed.deployments.values())

@@ -11,6 +11,8 @@ from lab.core.strict import Strict
 Object = dict[str, Any]
 InputKind = Literal["chart", "manifests", "config"]
 SecurityProtocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+OutputKind = Literal["kafka", "opensearch", "otlp-grpc", "otlp-http", "loki", "splunk", "json"]
+"""`opensearch` is the bulk API, which Elasticsearch has too. `json` is any other POST of JSON or text."""
 OWNER_LABEL = "cascade-lab/shipper"
 """All objects and pods of a deployment have this label, with its name."""
 EVERY_LINE = "*"
@@ -62,21 +64,39 @@ class BrokerCertificate:
 
 
 @dataclass(frozen=True, slots=True)
+class HttpAddress:
+    """Describes an address at which the shipper expects an HTTP or gRPC server, and how it connects.
+
+    `login` has the name and the whole value of the header that the server must demand, such as `Authorization` and `Bearer abc`.
+    """
+
+    host: str
+    port: int
+    tls: bool = False
+    client_certificate: bool = False
+    login: tuple[str, str] | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Output:
-    """Describes a Kafka output, whose lines are counted by themselves.
+    """Describes an output, whose lines are counted by themselves.
 
     Args:
-        topics: the topics among which it chooses for each line; `*` stands for a part that is computed at run time.
+        topics: the Kafka topics among which it chooses for each line; `*` stands for a part that is computed at run time.
         route: is equal for outputs that get the same lines. It is `EVERY_LINE` for one that gets all, and empty if it is unknown.
+        kind: the protocol that it speaks.
+        addresses: the servers among which it chooses, unless it writes to Kafka.
     """
 
     topics: tuple[str, ...]
     route: str = ""
+    kind: OutputKind = "kafka"
+    addresses: tuple[HttpAddress, ...] = ()
 
     @property
     def title(self) -> str:
         """Return its name in results."""
-        return ", ".join(self.topics)
+        return ", ".join(self.topics or [f"{address.host}:{address.port}" for address in self.addresses])
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -120,7 +140,7 @@ class Deployment:
         samples: whether one of these settings may drop lines by chance or by a count.
         rate_limit: the lowest limit on the rate among these settings.
         retry_pause_s: the longest pause between its retries, which is infinite if the pauses grow without a limit.
-        outputs: its Kafka outputs. Those whose lines cannot be told apart are merged.
+        outputs: its outputs. Those whose lines cannot be told apart are merged.
         tested: the paths of its inputs that read the logs of the lab's pods.
         untested: a sentence for each part of its config about which a shipper test says nothing.
         substitutions: a sentence for each thing that the lab supplies or changes.

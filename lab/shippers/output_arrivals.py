@@ -1,14 +1,11 @@
-"""Follows each Kafka output of a shipper by itself, so that one output cannot hide the loss of another."""
+"""Follows each output of a shipper by itself, so that one output cannot hide the loss of another."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.adapters.kafka_topic import TopicReader
-from lab.core.clock import Clock
-from lab.shippers.arrivals import LineArrivals, TopicFollower
-from lab.shippers.deployment import EVERY_LINE, Deployment, Output
-from lab.shippers.table import Shipper
-from lab.shippers.topics import topic_pattern
+from lab.shippers.arrivals import LineArrivals
+from lab.shippers.deployment import EVERY_LINE, Output
+from lab.shippers.destinations.destination import Destination
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,11 +34,10 @@ class ShipperArrivals:
         return min((self.by_output[output].highest_number(stream) for output in self.delivering), default=0)
 
 
-def follow_outputs(
-    deployments: Sequence[Deployment], reader: TopicReader, clock: Clock
-) -> tuple[TopicFollower, dict[str, ShipperArrivals]]:
-    """Return a follower of all outputs' topics, and the lines that it counts for each shipper, by name."""
-    keys = {one.name: {output: f"{one.name}/{output.title}" for output in one.outputs} for one in deployments}
-    patterns = {key: list(map(topic_pattern, output.topics)) for own in keys.values() for output, key in own.items()}
-    follower = TopicFollower([Shipper(key) for key in patterns], reader, clock, patterns, sized=True)
-    return follower, {name: ShipperArrivals({output: follower.arrivals[key] for output, key in own.items()}) for name, own in keys.items()}
+def arrivals_by_shipper(destinations: Sequence[Destination]) -> dict[str, ShipperArrivals]:
+    """Return the lines of each shipper, by name, over all destinations."""
+    by_shipper: dict[str, ShipperArrivals] = {}
+    for destination in destinations:
+        for name, by_output in destination.arrivals.items():
+            by_shipper.setdefault(name, ShipperArrivals({})).by_output.update(by_output)
+    return by_shipper

@@ -9,7 +9,6 @@ from importlib import resources
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
-from lab.adapters.kafka_topic import FETCH_TIMEOUT_S, TopicReader
 from lab.adapters.kube import NAME_LABEL, NAMESPACES, Kube, Object
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
@@ -17,9 +16,10 @@ from lab.core.polling import poll
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
 from lab.shippers import containers, host_paths
 from lab.shippers.deployment import OWNER_LABEL, Deployment
+from lab.shippers.destinations.destination import Destination
 from lab.shippers.metrics import metrics_path, parse_metrics
 from lab.shippers.no_lines import nothing_delivered_error
-from lab.shippers.output_arrivals import follow_outputs
+from lab.shippers.output_arrivals import arrivals_by_shipper
 from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS
 from lab.shippers.tally import parse_tallies
 from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods
@@ -66,20 +66,22 @@ class Testbed:
     Attributes:
         deployments: the installed shippers, by name.
         writers: the namespace, labels and annotations of the pods that write lines.
-        topics: reads the topics of all shippers.
+        destinations: the servers to which they write.
         arrivals: the lines that have arrived from each shipper, by name.
     """
 
     __test__ = False  # pytest collects classes by this name.
 
-    def __init__(self, cluster: Cluster, kube: Kube, reader: TopicReader, deployments: Sequence[Deployment], writers: WriterPods) -> None:
+    def __init__(
+        self, cluster: Cluster, kube: Kube, destinations: Sequence[Destination], deployments: Sequence[Deployment], writers: WriterPods
+    ) -> None:
         self.deployments = {deployment.name: deployment for deployment in deployments}
         self.writers = writers
-        self.topics, self.arrivals = follow_outputs(deployments, reader, cluster.clock)
+        self.destinations = destinations
+        self.arrivals = arrivals_by_shipper(destinations)
         self._namespace_path = f"{NAMESPACES}/{writers.namespace}"
         self._cluster = cluster
         self._kube = kube
-        self._reader = reader
         self._pods: dict[str, tuple[float, list[Object]]] = {}
 
     # These methods concern the pods that write lines.
@@ -197,22 +199,6 @@ class Testbed:
         """Return the error for a shipper from which no line has arrived."""
         arrivals = max(self.arrivals[name].by_output.values(), key=lambda lines: len(lines.unreadable))
         return nothing_delivered_error(self._kube, self.deployments[name], arrivals, waited_s)
-
-    # These methods concern Kafka.
-
-    @_retried
-    def topic_ids(self) -> dict[str, str]:
-        """Return the id of each of the shippers' topics that exists."""
-        return {partition.topic: partition.topic_id for _, partition in self.topics.partitions()}
-
-    def delete_topics(self, names: Sequence[str]) -> None:
-        """Delete these topics."""
-        self._reader.delete_topics(names)
-
-    @_retried
-    def create_topics(self, names: Sequence[str]) -> None:
-        """Create these topics, unless a shipper has already made Kafka do so."""
-        self._reader.create_topics(names, FETCH_TIMEOUT_S)
 
     def _await_service_account(self) -> None:
         """Wait until the writers' namespace has its default account. The API server rejects pods before that."""

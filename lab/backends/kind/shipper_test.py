@@ -22,6 +22,7 @@ from lab.platform import overlays, reset
 from lab.runner.folder import choose_folder
 from lab.runner.shipper_test import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
 from lab.runner.watchdog_client import Watchdog
+from lab.shippers.destinations.kafka.destination import KafkaDestination
 from lab.shippers.testbed import Testbed
 
 
@@ -47,7 +48,7 @@ class _KindLab:
         cluster.mark_dirty()
         kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
         reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
-        return Testbed(cluster, kube, reader, self._shippers, self._writers)
+        return Testbed(cluster, kube, [KafkaDestination(cluster, reader, self._shippers)], self._shippers, self._writers)
 
     def opened(self, folder: Path) -> None:
         if self._live_page:

@@ -1,5 +1,6 @@
 """Deletes the shippers' topics and creates them again. Only the lines after the deletion count, since earlier ones go with the topic."""
 
+from lab.shippers.destinations.destination import Recreatable
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.scenario import Scenario, ScenarioContext, Steps
 
@@ -8,7 +9,7 @@ KAFKA_TIMEOUT_S = 20.0
 
 
 def _run(context: ScenarioContext) -> Steps:
-    testbed = context.testbed
+    testbed = next(one for one in context.testbed.destinations if isinstance(one, Recreatable))
     old = testbed.topic_ids()
     testbed.delete_topics(list(old))
     context.mark("Topic deleted")

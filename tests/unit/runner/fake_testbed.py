@@ -7,7 +7,8 @@ from types import SimpleNamespace
 from lab.adapters.kafka_topic import Partition
 from lab.core.errors import Aborted
 from lab.shippers.deployment import Output
-from lab.shippers.output_arrivals import follow_outputs
+from lab.shippers.destinations.kafka.destination import KafkaDestination
+from lab.shippers.output_arrivals import arrivals_by_shipper
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 from lab.shippers.testbed import Order, ShipperPod
 from lab.shippers.writer_pods import DEFAULT_WRITERS
@@ -58,7 +59,8 @@ class FakeTestbed:
             name: SimpleNamespace(**vars(one), name=name, discovery_s=0.0, outputs=[Output((name,), "pods"), *one.copies])
             for name, one in habits.items()
         }
-        self.topics, self.arrivals = follow_outputs(list(self.deployments.values()), self, self.clock)
+        self.destinations = [KafkaDestination(cluster, self, list(self.deployments.values()))]
+        self.arrivals = arrivals_by_shipper(self.destinations)
         self.writers = DEFAULT_WRITERS
         self.log = defaultdict(list)
         self.ids = {output.title: "old" for one in self.deployments.values() for output in one.outputs}
@@ -167,11 +169,8 @@ class FakeTestbed:
     def nothing_delivered_error(self, name, waited_s):
         return Aborted(f"get log lines from the shipper {name}")
 
-    def topic_ids(self):
-        return dict(self.ids)
-
     def delete_topics(self, names):
         self.ids, self.log = {}, defaultdict(list)
 
-    def create_topics(self, names):
+    def create_topics(self, names, timeout_s):
         self.ids = dict.fromkeys(names, "new")

@@ -237,7 +237,7 @@ def test_scenario_that_did_not_happen_gives_no_verdict(tmp_path, scenario, metho
     lab = Lab({"it": Habits()})
     setattr(lab.testbed, method, lambda *_: 0)
     if scenario == "topic-recreated":
-        lab.testbed.create_topics = lambda _: None
+        lab.testbed.create_topics = lambda *_: None
     judged = lab.run(tmp_path, scenario)
     assert (judged.test.results[scenario].shippers["it"].proof.happened, judged.scorecard.exit_code) == (False, 3)
 

@@ -1,0 +1,1 @@
+"""Runs the lab's Kafka as a destination."""
