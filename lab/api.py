@@ -194,7 +194,7 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
 
 def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `lab shipper test`.
     *inputs: str | Path | ShipperInput,
-    scenarios: Sequence[str] = (),
+    scenarios: Sequence[str | Path] = (),
     quick: bool = False,
     accept: Sequence[str] = (),
     wait_s: float | None = None,
@@ -202,6 +202,7 @@ def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `l
     writers: WriterPods = DEFAULT_WRITERS,
     variants: Sequence[str | Path] = (),
     out: str | Path | None = None,
+    **options: Any,
 ) -> JudgedShipperTest:
     """Test log shippers side by side, like `lab shipper test`, and return `folder`, the counts in `test`, and the verdict in `scorecard`.
 
@@ -209,7 +210,7 @@ def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `l
 
     Args:
         inputs: charts, manifests, config files or names of stock shippers. A `ShipperInput` has its own values and options.
-        scenarios: the scenarios to run; default: all.
+        scenarios: the names or files of the scenarios to run; default: the usual selection.
         quick: runs the short selection.
         accept: the scenarios whose losses do not fail the test.
         wait_s: how long to wait for missing lines after each round; default: as the shippers' retries need.
@@ -217,12 +218,13 @@ def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `l
         writers: the namespace, labels and annotations of the pods that write lines.
         variants: values files, each of which makes a release of the chart with its values added last.
         out: folder of the run; default: runs/UTC-shipper-test.
+        options: `thorough`, `all_nodes`, `explore_minutes`, `seed`, `max_memory`, `max_disk` and `max_burst`, as for the command.
 
     Raises:
         LabError: the test was refused, aborted or not healed.
         KeyboardInterrupt: Ctrl-C; everything is removed first.
     """
-    options = {"scenarios": scenarios, "quick": quick, "accept": accept, "wait_s": wait_s, "max_duplicates": max_duplicates}
+    options |= {"scenarios": scenarios, "quick": quick, "accept": accept, "wait_s": wait_s, "max_duplicates": max_duplicates}
     return execute_shipper_plan(plan_shipper_request(ShipperRequest.of(*inputs, writers=writers, variants=variants, **options)), out)
 
 

@@ -14,6 +14,7 @@ from lab.report.scorecard.exports import export_junit
 from lab.report.scorecard.markdown import render_markdown
 from lab.report.scorecard.page import render_scorecard_page
 from lab.report.scorecard.terminal import scorecard_lines
+from lab.report.scorecard.wording import SHORTEST_FILE
 from lab.shippers.results import ShipperTest
 
 
@@ -55,6 +56,7 @@ def write_files(judged: JudgedShipperTest) -> None:
         "verdict.json": card.to_json(),
         **export_junit(test, card),
         "summary.md": render_markdown(test.plan, card),
+        **({SHORTEST_FILE: card.exploration.shortest} if card.exploration and card.exploration.shortest else {}),
         "report.html": render_scorecard_page(test, card),
     }
     for name, content in files.items():
@@ -74,9 +76,11 @@ def finish_shipper_test(folder: Path, console: LabConsole) -> int:
     judged = judge_folder(folder)
     for pieces in scorecard_lines(judged.scorecard):
         console.styled_line(pieces)
-    if failed := [
-        one.scenario for shipper in judged.scorecard.shippers for one in shipper.scenarios if one.outcome == "failed" and one.is_loss
-    ]:
+    found = judged.scorecard.exploration
+    losses = [one for shipper in judged.scorecard.shippers for one in shipper.scenarios if one.outcome == "failed" and one.is_loss]
+    if found and found.shortest:
+        console.line(f"to repeat this loss, replace --explore by: --scenario {quote(str(folder / SHORTEST_FILE))}")
+    elif failed := [one.copy_of or one.scenario for one in losses]:
         console.line(f"to accept a known loss, add for example: --accept {quote(failed[0])}")
     try:
         write_files(judged)

@@ -7,28 +7,30 @@ from functools import partial
 from itertools import permutations
 
 from lab.backends import provenance, shipper_input
+from lab.backends.scenario_selection import ScenarioSelection, select_scenarios
 from lab.backends.shipper_request import ShipperRequest
 from lab.clusters.kind.config import main_config
 from lab.core.errors import Refused
+from lab.core.formatting import number, pluralize
 from lab.core.progress import Progress
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.command_log import without_set_values
 from lab.live.console import LabConsole
-from lab.runner.shipper_rounds import late_lines_wait_s
 from lab.shippers.advice.fixes import describe_config
 from lab.shippers.deployment import OWNER_LABEL, Deployment
+from lab.shippers.destinations.servers import servers_of
 from lab.shippers.install import require_compatible
+from lab.shippers.late_lines import plan_wait
 from lab.shippers.load import load_deployment
 from lab.shippers.plan import plan_lines
-from lab.shippers.results import Plan, PlannedScenario, PlannedShipper
-from lab.shippers.scenarios.control import CONTROL
+from lab.shippers.results import Plan, PlannedShipper
 from lab.shippers.scenarios.scenario import Scenario
-from lab.shippers.scenarios.table import arrange_rounds, parse_names, select_scenarios
+from lab.shippers.scenarios.search import Search
+from lab.shippers.scenarios.table import arrange_rounds
 from lab.shippers.writer_pods import LAB_NAMESPACE
 
 FLUSH_S_MAX = 1200.0
-"""A test waits for a flush up to ten times, and must end within four hours."""
-_KAFKA_STATES = {"up": "Kafka is up", "away": "Kafka is away", "changed": "Kafka is up"}
+"""A test waits for a flush up to ten times, and must end within hours."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,37 +40,67 @@ class PlannedTest:
     request: ShipperRequest
     deployments: Sequence[Deployment]
     rounds: Sequence[Sequence[Scenario]]
-    accepted: Sequence[str]
+    selection: ScenarioSelection
+
+    @property
+    def accepted(self) -> list[str]:
+        """Return the names of the scenarios whose losses do not fail the test."""
+        return [scenario.name for scenario in self.selection.accepted]
+
+    def search(self) -> Search | None:
+        """Return a new search, if the request explores."""
+        return Search(self.request.seed, _app_nodes(), self.selection.accepted) if self.request.explore_minutes else None
 
     def lines(self) -> list[str]:
         """Describe the deployments and the rounds."""
-        lines = [line for deployment in self.deployments for line in (*plan_lines(deployment, coverage=True), "")]
-        lines.append(f"{'Writers':<13}{self.request.writers.describe()}")
-        for number, scenarios in enumerate(self.rounds, 1):
-            duration_s = max(scenario.duration_s for scenario in scenarios)
-            wait_s = self.request.wait_s or late_lines_wait_s(scenarios, self.deployments)
-            wait_s += max(deployment.flush_s for deployment in self.deployments)
-            times = f"{_KAFKA_STATES[scenarios[0].kafka]}; about {duration_s:g} s, then up to {wait_s:.0f} s for late lines"
-            lines.append(f"{f'Round {number}':<13}{', '.join(scenario.name for scenario in scenarios)} ({times})")
-        if self.request.max_duplicates is not None:
-            lines.append(f"{'Duplicates':<13}at most {self.request.max_duplicates:,} in each scenario")
-        return [*lines, *([f"{'Accepted':<13}losses in {', '.join(self.accepted)}"] if self.accepted else [])]
+        request, limits = self.request, self.request.limits()
+        rows = [("Server", text) for text in dict.fromkeys(server.description for one in self.deployments for server in servers_of(one))]
+        rows.append(("Writers", request.writers.describe()))
+        rows += [(f"Round {place}", self._describe_round(scenarios)) for place, scenarios in enumerate(self.rounds, 1)]
+        reasons: dict[str, list[str]] = {}
+        for scenario in self.selection.not_applicable(self.deployments):
+            reasons.setdefault(scenario.why_not_applicable(self.deployments[0]), []).append(scenario.name)
+        rows += [("Not run", f"{', '.join(names)}, because {reason}") for reason, names in reasons.items()]
+        optional = {
+            "Explore": request.explore_minutes and f"random sequences for up to {request.explore_minutes:g} minutes, seed {request.seed}",
+            "Duplicates": request.max_duplicates is not None and f"at most {request.max_duplicates:,} in each scenario",
+            "Memory": limits.memory_bytes and f"at most {number(limits.memory_bytes, 'B')}",
+            "Disk": limits.disk_bytes and f"at most {number(limits.disk_bytes, 'B')} on a node",
+            "CPU burst": limits.burst and f"at most {limits.burst:g} times the use at rest",
+            "Accepted": self.accepted and f"losses in {', '.join(self.accepted)}",
+        }
+        rows += [(label, text) for label, text in optional.items() if isinstance(text, str)]
+        shippers = [line for deployment in self.deployments for line in (*plan_lines(deployment, coverage=True), "")]
+        return [*shippers, *(f"{label:<13}{text}" for label, text in rows)]
+
+    def _describe_round(self, scenarios: Sequence[Scenario]) -> str:
+        first, duration_s = scenarios[0], max(scenario.duration_s for scenario in scenarios)
+        wait_s = max(
+            plan_wait(scenario, duration_s if first.frozen else scenario.outage_s, deployment, self.request.wait_s).at_most_s
+            for scenario in scenarios
+            for deployment in self.deployments
+        )
+        names = f"{first.copy_of} on {pluralize(len(scenarios), 'node')}" if first.copy_of else ", ".join(one.name for one in scenarios)
+        outage = "the destination is frozen; " if first.frozen else ""
+        return f"{names} ({outage}about {duration_s:.0f} s, then up to {wait_s:.0f} s for late lines)"
 
     def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""
         command = self.request.command()
         for deployment in self.deployments:
             command = deployment.redact(command)
-        scenarios = [
-            PlannedScenario(name=scenario.name, title=scenario.title, round=number)
-            for number, scenarios in enumerate(self.rounds, 1)
-            for scenario in scenarios
-        ]
+        placed = [(scenario, place) for place, scenarios in enumerate(self.rounds, 1) for scenario in scenarios]
+        # The scorecard omits the scenarios of other destinations, unless the user has named them or expects them by default.
+        skipped = self.selection.not_applicable(self.deployments)
+        placed += [(scenario, 0) for scenario in skipped if scenario in self.selection.named or scenario.selection != "thorough"]
+        sources = zip(self.deployments, self.request.sources(), strict=True)
         return Plan(
-            shippers=tuple(map(_planned_shipper, self.deployments, (one.path for one in self.request.sources()))),
-            scenarios=tuple(scenarios),
+            shippers=tuple(_planned_shipper(one, source.path, [scenario for scenario, _ in placed]) for one, source in sources),
+            scenarios=tuple(scenario.planned(place) for scenario, place in placed),
             accepted=tuple(self.accepted),
             duplicates_max=self.request.max_duplicates,
+            limits=self.request.limits(),
+            untried=tuple(scenario.name for scenario in self.selection.untried(self.deployments)),
             writers=self.request.writers.describe(),
             command=command,
             git=dict(provenance.git_state()),
@@ -90,7 +122,7 @@ def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: 
 
 
 def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
-    names, accepted = parse_names(request.scenarios), parse_names(request.accept)
+    selection = select_scenarios(request)
     helm, kubectl = partial(ensure_helm, progress), partial(ensure_kubectl, progress)
     deployments = [load_deployment(one, helm=helm, kubectl=kubectl, writers=request.writers) for one in request.sources()]
     for slow in (deployment for deployment in deployments if deployment.flush_s > FLUSH_S_MAX):
@@ -98,11 +130,12 @@ def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
         raise Refused(f"test {slow.name}", cause, "for the test, shorten its flush interval, or Fluentd's timekey and timekey_wait")
     require_compatible(deployments)
     _require_separate_topics(deployments)
-    scenarios = select_scenarios(names, quick=request.quick)
-    if CONTROL not in scenarios and any(deployment.filters for deployment in deployments):
-        scenarios = [CONTROL, *scenarios]  # Only the control shows what a filter drops without a fault.
-    rounds = arrange_rounds(scenarios, list(main_config().roles.values()).count("app"))
-    return PlannedTest(request, _with_namespace(deployments, request.writers.namespace), rounds, accepted)
+    rounds = arrange_rounds(selection.to_run(deployments), _app_nodes())
+    return PlannedTest(request, _with_namespace(deployments, request.writers.namespace), rounds, selection)
+
+
+def _app_nodes() -> int:
+    return list(main_config().roles.values()).count("app")
 
 
 def _with_namespace(deployments: Sequence[Deployment], name: str) -> list[Deployment]:
@@ -125,7 +158,7 @@ def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
             raise Refused(f"run {one.name} next to {other.name}", cause, "give them different topics, or compare two tests with lab diff")
 
 
-def _planned_shipper(deployment: Deployment, source: str) -> PlannedShipper:
+def _planned_shipper(deployment: Deployment, source: str, scenarios: Sequence[Scenario]) -> PlannedShipper:
     return PlannedShipper(
         name=deployment.name,
         source=deployment.redact(without_set_values([source])[0]),
@@ -141,5 +174,7 @@ def _planned_shipper(deployment: Deployment, source: str) -> PlannedShipper:
         left_out=deployment.left_out,
         warnings=deployment.warnings,
         untested=deployment.untested,
+        servers=tuple(server.description for server in servers_of(deployment)),
+        not_applicable={one.name: reason for one in scenarios if (reason := one.why_not_applicable(deployment))},
         **describe_config(deployment),
     )

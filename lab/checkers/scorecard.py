@@ -6,18 +6,18 @@ from typing import Literal
 
 from pydantic import Field
 
-from lab.checkers.loss_extent import WORST_CASES, describe_extent
+from lab.checkers.cost import CostVerdict, judge_cost
+from lab.checkers.loss_extent import describe_extent
 from lab.checkers.own_metrics import MetricsAnswer, check_own_metrics
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import pluralize
 from lab.shippers.advice.fixes import fixes_for, instruction, lines_to_add
-from lab.shippers.results import Count, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
+from lab.shippers.results import Count, Exploration, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
 
-Outcome = Literal["failed", "unknown", "accepted", "passed"]
-OUTCOMES_WORST_FIRST: tuple[Outcome, ...] = ("failed", "unknown", "accepted", "passed")
-EXIT_CODES: dict[Outcome, int] = {"failed": 1, "unknown": 3, "accepted": 0, "passed": 0}
-SPEED_DEPENDENT_SCENARIOS = frozenset({"short-lived-pods", "backlog"})
-"""In these the shipper must read a file before the kubelet removes it, so a machine without spare CPU can cause the loss."""
+Outcome = Literal["failed", "unknown", "accepted", "passed", "skipped"]
+"""A scenario is skipped if it does not apply to the shipper's destination."""
+OUTCOMES_WORST_FIRST: tuple[Outcome, ...] = ("failed", "unknown", "accepted", "passed", "skipped")
+EXIT_CODES: dict[Outcome, int] = {"failed": 1, "unknown": 3, "accepted": 0, "passed": 0, "skipped": 0}
 
 
 class ScenarioVerdict(VerdictPart):
@@ -30,12 +30,13 @@ class ScenarioVerdict(VerdictPart):
     evidence: str = Field("", description="what the lab observed of the scenario")
     notes: list[str] = Field(default_factory=list, description="why the outcome is unknown, and what else affected it")
     metrics: MetricsAnswer | None = Field(None, description="whether the shipper's metrics admitted the loss; null without a loss")
-    output: str = Field("", description="the topics of the output whose count this is, if the config has several outputs")
+    output: str = Field("", description="the topics or hosts of the output whose count this is, if the config has several outputs")
     outputs: dict[str, Count] = Field(default_factory=dict, description="the count of each output, if the config has several")
     silent_outputs: list[str] = Field(default_factory=list, description="the outputs that got no line, and are not tested")
     excess_duplicates: int = Field(0, description="the duplicates above the limit, in the output with the most")
     extent: str = Field("", description="the loss in terms that do not depend on the scenario's length")
     worst_case: bool = Field(False, description="the loss occurred in a worst case that the lab forces")
+    copy_of: str = Field("", description="the scenario that ran on all nodes, if this is the result of one of them")
 
     @property
     def is_loss(self) -> bool:
@@ -62,6 +63,8 @@ class ShipperVerdict(VerdictPart):
     outcome: Outcome
     scenarios: list[ScenarioVerdict]
     advice: list[Advice]
+    servers: list[str] = Field(default_factory=list, description="the servers that the lab ran for its outputs")
+    cost: list[CostVerdict] = Field(default_factory=list, description="what it used on one node; empty if that was not measured")
 
 
 class Scorecard(VerdictPart):
@@ -74,6 +77,8 @@ class Scorecard(VerdictPart):
     exit_code: int
     reasons: list[str] = Field(description="why the test as a whole is incomplete")
     shippers: list[ShipperVerdict]
+    untried: list[str] = Field(default_factory=list, description="the built-in scenarios that apply, but were not selected")
+    exploration: Exploration | None = Field(None, description="what --explore found")
 
     def to_json(self) -> str:
         """Return the text of verdict.json."""
@@ -89,7 +94,15 @@ def judge_shipper_test(test: ShipperTest) -> Scorecard:
         reasons.append(f"The test {state}{f': {test.reason}' if test.reason else '.'}")
     outcomes = [shipper.outcome for shipper in shippers]
     outcome = worst_outcome([*outcomes, "unknown"] if reasons else outcomes)
-    return Scorecard(status=test.status, outcome=outcome, exit_code=EXIT_CODES[outcome], reasons=reasons, shippers=shippers)
+    return Scorecard(
+        status=test.status,
+        outcome=outcome,
+        exit_code=EXIT_CODES[outcome],
+        reasons=reasons,
+        shippers=shippers,
+        untried=list(test.plan.untried),
+        exploration=test.exploration,
+    )
 
 
 def worst_outcome(outcomes: Iterable[Outcome]) -> Outcome:
@@ -99,7 +112,8 @@ def worst_outcome(outcomes: Iterable[Outcome]) -> Outcome:
 
 def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict:
     verdicts = [_judge_scenario(test, shipper, scenario) for scenario in test.plan.scenarios]
-    outcome = worst_outcome(verdict.outcome for verdict in verdicts)
+    cost = judge_cost(test, shipper.name)
+    outcome = worst_outcome([*(one.outcome for one in verdicts), *(one.outcome for one in cost if one.outcome != "passed")])
     return ShipperVerdict(
         name=shipper.name,
         program=shipper.program,
@@ -107,15 +121,19 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
         outcome=outcome,
         scenarios=verdicts,
         advice=_advise(shipper, verdicts),
+        servers=list(shipper.servers),
+        cost=cost,
     )
 
 
 def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: PlannedScenario) -> ScenarioVerdict:
+    if reason := shipper.not_applicable.get(scenario.name):
+        return ScenarioVerdict(scenario=scenario.name, outcome="skipped", notes=[f"It does not apply, because {reason}."])
     result = test.results.get(scenario.name)
     if result is None or (measured := result.shippers.get(shipper.name)) is None:
-        return ScenarioVerdict(scenario=scenario.name, outcome="unknown", notes=["Its lines were not counted."])
-    count, is_accepted = measured.count, scenario.name in test.plan.accepted
-    doubt = _doubt(result, measured)
+        return ScenarioVerdict(scenario=scenario.name, outcome="unknown", notes=["Its lines were not counted."], copy_of=scenario.copy_of)
+    count, is_accepted = measured.count, scenario.original in test.plan.accepted
+    doubt = _doubt(scenario, result, measured)
     is_loss = not doubt and bool(count.missing or count.stuck)
     duplicates = max(one.duplicates for one in (count, *measured.outputs.values()))
     excess = 0 if test.plan.duplicates_max is None else max(0, duplicates - test.plan.duplicates_max)
@@ -123,8 +141,8 @@ def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: Planne
     notes = [*([doubt] if doubt else []), *_count_notes(shipper, measured)]
     if excess:
         notes.append(f"There were {pluralize(duplicates, 'duplicate')}, and the limit is {test.plan.duplicates_max:,}.")
-    if is_loss and scenario.name in WORST_CASES:
-        notes.append(f"This is a worst case. {WORST_CASES[scenario.name]}")
+    if is_loss and scenario.worst_case:
+        notes.append(f"This is a worst case. {scenario.worst_case}")
     if is_loss and not measured.proof.happened:
         notes.append("The scenario did not happen as planned, so the loss may have another cause.")
     if result.saturation and (count.missing or count.stuck):
@@ -148,8 +166,9 @@ def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: Planne
         outputs=measured.outputs,
         silent_outputs=list(measured.silent_outputs),
         excess_duplicates=excess,
-        extent=describe_extent(test, scenario.name, count) if is_loss else "",
-        worst_case=is_loss and scenario.name in WORST_CASES,
+        extent=describe_extent(test, scenario, count) if is_loss else "",
+        worst_case=is_loss and bool(scenario.worst_case),
+        copy_of=scenario.copy_of,
     )
 
 
@@ -164,7 +183,7 @@ def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[
         yield f"The output to {title} got no line, so it is not tested. If it is meant for other pods, make the writers match those."
 
 
-def _doubt(result: ScenarioResult, measured: ShipperOutcome) -> str:
+def _doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperOutcome) -> str:
     """Return the reason why the count decides nothing, or an empty text. A cut line is a loss whatever else happened."""
     count = measured.count
     if not count.written:
@@ -175,15 +194,15 @@ def _doubt(result: ScenarioResult, measured: ShipperOutcome) -> str:
         return ""
     if count.still_arriving and not count.stuck:
         return f"Lines were still arriving after a wait of {result.waited_s:.0f} s, so the missing ones may only be late."
-    if result.saturation and (not count.lost or result.scenario in SPEED_DEPENDENT_SCENARIOS):
+    if result.saturation and (not count.lost or scenario.needs_speed):
         return "The shipper may only have lacked CPU: stop other work, or test fewer shippers at once."
     return ""
 
 
 def _advise(shipper: PlannedShipper, verdicts: Sequence[ScenarioVerdict]) -> list[Advice]:
     """Return advice for every scenario with a loss. Where the lab knows no cause, it says so."""
-    losses = [verdict.scenario for verdict in verdicts if verdict.is_loss]
-    explainable = [verdict.scenario for verdict in verdicts if verdict.is_loss and verdict.happened]
+    losses = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss))
+    explainable = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss and verdict.happened))
     advice = []
     for fix in fixes_for(shipper.program):
         if fix.name not in shipper.applied_fixes and (scenarios := [name for name in explainable if name in fix.scenarios]):

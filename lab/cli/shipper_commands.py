@@ -1,5 +1,7 @@
 """Defines `lab shipper test` and `lab shipper scenarios`."""
 
+import inspect
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -12,7 +14,8 @@ from lab.cli.output import path_option
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
 from lab.live.console import terminal
 from lab.shippers.deployment import ShipperInput
-from lab.shippers.scenarios.table import SCENARIOS
+from lab.shippers.scenarios.steps.table import STEPS
+from lab.shippers.scenarios.table import SCENARIOS, find_scenarios
 from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
 
 EXIT_CODES = (
@@ -43,10 +46,11 @@ def _writer_option(kind: str) -> object:
 
 @register_subcommand(
     "lab shipper test fluent-bit --quick",
-    "lab shipper test ./chart -f values.yaml",
+    "lab shipper test ./chart -f values.yaml --thorough --max-memory 200Mi",
+    "lab shipper test ./chart --explore 20",
     "lab shipper test ./chart --variant today.yaml --variant proposed.yaml",
     "lab shipper test helmrelease.yaml --dry-run",
-    "lab shipper test fluent-bit.conf --scenario outage --scenario backlog",
+    "lab shipper test fluent-bit.conf --scenario outage --scenario my-steps.yaml",
     "lab shipper test collector.yaml --accept short-lived-pods --out result",
     "lab shipper test filebeat filebeat-lossless --open",
     exits=EXIT_CODES,
@@ -79,13 +83,28 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     skip_init_containers: Annotated[
         list[str] | None, typer.Option("--skip-init-container", metavar="NAME", help="leave out this init container; can be repeated")
     ] = None,
-    scenarios: Annotated[list[str] | None, _scenario_option("--scenario", "run only this scenario")] = None,
+    scenarios: Annotated[
+        list[str] | None, _scenario_option("--scenario", "run only this scenario, by its name or from a file of steps")
+    ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="run only the control, the updates and the kill")] = False,
+    thorough: Annotated[bool, typer.Option("--thorough", help="run every scenario, also those with faults in combination")] = False,
+    all_nodes: Annotated[
+        bool, typer.Option("--all-nodes", help="run each scenario on all nodes, for losses that depend on timing")
+    ] = False,
+    explore_minutes: Annotated[
+        float | None, typer.Option("--explore", metavar="MINUTES", help="run random sequences of steps, and shorten one that loses lines")
+    ] = None,
+    seed: Annotated[int, typer.Option(metavar="NUMBER", help="decides the sequences of --explore")] = 1,
     accept: Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")] = None,
     wait_s: Annotated[
         float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines; default: by the config's retries")
     ] = None,
     max_duplicates: Annotated[int | None, typer.Option(metavar="LINES", help="fail a scenario with more duplicates than this")] = None,
+    max_memory: Annotated[str | None, typer.Option(metavar="SIZE", help="fail if the shipper needs more memory, such as 200Mi")] = None,
+    max_disk: Annotated[str | None, typer.Option(metavar="SIZE", help="fail if the shipper stores more on a node, such as 1GB")] = None,
+    max_burst: Annotated[
+        float | None, typer.Option(metavar="MULTIPLE", help="fail if its CPU after an outage exceeds this multiple of its use at rest")
+    ] = None,
     writer_namespace: Annotated[str, typer.Option(metavar="NAME", help="namespace of the pods that write lines")] = LAB_NAMESPACE,
     writer_labels: Annotated[list[str] | None, _writer_option("label")] = None,
     writer_annotations: Annotated[list[str] | None, _writer_option("annotation")] = None,
@@ -100,8 +119,9 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     The shipper must write to Kafka; other destinations are not supported.
     Give it what your team has in git, unchanged: the lab supplies the brokers, secrets and certificates, and blocks all other addresses.
     It starts its cluster if needed, runs pods that write numbered lines, and counts them in Kafka while things go wrong. The scorecard
-    says where lines were lost, whether the shipper's own metrics showed it, and what to change. All scenarios take about 12 minutes, and
-    `--quick` about 4. The run's folder has report.html, junit.xml, summary.md and verdict.json. Ctrl-C removes everything, then stops.
+    says where lines were lost, whether the shipper's own metrics showed it, what the shipper costs, and what to change. The usual scenarios
+    take about 10 minutes, `--quick` about 3 and `--thorough` about 18. The run's folder has report.html, junit.xml, summary.md and
+    verdict.json. Ctrl-C removes everything, then stops.
 
     Several inputs run side by side if they write to different topics. The options apply to each of them.
     """
@@ -115,6 +135,8 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     labels, annotations = parse_pairs("--writer-label", writer_labels or ()), parse_pairs("--writer-annotation", writer_annotations or ())
     writers = WriterPods(writer_namespace, labels, annotations)
     request = ShipperRequest(sources, scenarios or (), quick, accept or (), wait_s, max_duplicates, writers, variants or ())
+    request = replace(request, thorough=thorough, all_nodes=all_nodes, explore_minutes=explore_minutes, seed=seed)
+    request = replace(request, max_memory=max_memory, max_disk=max_disk, max_burst=max_burst)
     test = plan_shipper_test(request, console, dry_run=dry_run)
     if dry_run:
         return
@@ -123,14 +145,34 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     raise typer.Exit(exit_code)
 
 
-@register_subcommand("lab shipper scenarios", see=("lab shipper test",), name="scenarios")
-def list_scenarios() -> None:
+@register_subcommand(
+    "lab shipper scenarios",
+    "lab shipper scenarios flapping > my-steps.yaml",
+    "lab shipper scenarios --steps",
+    see=("lab shipper test",),
+    name="scenarios",
+)
+def list_scenarios(
+    name: Annotated[
+        str, typer.Argument(metavar="[SCENARIO]", help="print this one as a file", show_default=False, autocompletion=_complete_scenario)
+    ] = "",
+    steps: Annotated[bool, typer.Option("--steps", help="list the steps of which scenarios are made")] = False,
+) -> None:
     """List the scenarios of a shipper test.
 
-    Each is a way to lose log lines. `lab shipper test` takes their names with `--scenario` and `--accept`.
+    Each is a way to lose log lines. `lab shipper test` takes their names with `--scenario` and `--accept`. To write your own, print one
+    as a file, change its steps, and give the file to `--scenario`.
     """
-    width = max(len(scenario.name) for scenario in SCENARIOS)
-    terminal().line(
-        f"{'SCENARIO':<{width}}  SECONDS  QUICK  WHAT HAPPENS",
-        *(f"{one.name:<{width}}  {one.duration_s:>7g}  {'yes' if one.quick else '':<5}  {one.title}." for one in SCENARIOS),
-    )
+    if name:
+        scenario = find_scenarios([name])[0]
+        typer.echo(replace(scenario, name=f"my-{scenario.name}").to_yaml(), nl=False)
+    elif steps:
+        for step in STEPS.values():
+            defaults = ", ".join(f"{key}: {field.default}".removesuffix(".0") for key, field in step.model_fields.items())
+            terminal().line(f"{step.name} ({defaults})", f"    {inspect.getdoc(step)}")
+    else:
+        width = max(len(scenario.name) for scenario in SCENARIOS)
+        terminal().line(
+            f"{'SCENARIO':<{width}}  SECONDS  RUNS FROM  WHAT HAPPENS",
+            *(f"{one.name:<{width}}  {one.duration_s:>7.0f}  {one.selection:<9}  {one.title}." for one in SCENARIOS),
+        )

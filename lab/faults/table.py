@@ -4,6 +4,7 @@ from typing import Any, get_args
 
 from lab.faults.add_cpu import AddAppCpu, AddConsulCpu
 from lab.faults.churn_pods import ChurnPods
+from lab.faults.cut_off_node import CutOffNode
 from lab.faults.do_nothing import DoNothing
 from lab.faults.fault import Action, Fault, Remedy
 from lab.faults.flap_broker import FlapBroker
@@ -19,7 +20,6 @@ from lab.faults.redeploy_agents import RedeployAgents
 from lab.faults.rolling_update import RollingUpdate
 from lab.faults.scale_app import ScaleApp
 from lab.faults.shed_queries import ShedQueries
-from lab.faults.small_log_files import SmallLogFiles
 from lab.faults.stop_broker import StopBroker
 from lab.faults.stop_evictions import StopEvictions
 from lab.faults.stress_node import StressNode
@@ -47,6 +47,6 @@ def _classes_by_name(union: Any, field: str) -> dict[str, Any]:
 FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
 ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
-SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(LineWriters | SmallLogFiles, "fault")
+SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(LineWriters | CutOffNode, "fault")
 """Only a shipper test injects these. They are in the ledger like the others, but an experiment cannot name them."""
 OPERATOR_ACTIONS: dict[str, type[OperatorAction]] = _classes_by_name(AnyOperatorAction, "action")

@@ -10,7 +10,7 @@ from lab.core.stored import open_stored
 from lab.history.header import FORMAT
 from lab.history.history import HISTORY_FILE, Event, History, parse_event
 from lab.shippers import results
-from lab.shippers.results import LinesSample, Mark, Plan, ScenarioResult, Scrape, ShipperTest, Status
+from lab.shippers.results import AddedRound, Exploration, LinesSample, Mark, Plan, ScenarioResult, Scrape, ShipperTest, Status
 
 Model = TypeVar("Model", bound=BaseModel)
 _END_STATUSES: dict[str, Status] = {"completed": "completed", "interrupted": "interrupted"}
@@ -51,8 +51,10 @@ def shipper_test_of(history: History) -> ShipperTest:
         lines.setdefault(sample.scenario, []).append(sample)
     marks = [_parse(Mark, event) for event in history.events_of(results.MARK_EVENT)]
     counted = [_parse(ScenarioResult, event) for event in history.events_of(results.SCENARIO_EVENT)]
+    plan, exploration = _parse(Plan, first), history.last_event(results.EXPLORATION_EVENT)
+    added = [one for event in history.events_of(results.ROUND_EVENT) for one in _parse(AddedRound, event).scenarios]
     return ShipperTest(
-        plan=_parse(Plan, first),
+        plan=plan.model_copy(update={"scenarios": (*plan.scenarios, *added)}),
         status=_END_STATUSES.get(end["status"], "aborted") if end else "running",
         reason=str(end.get("reason", "")) if end else "",
         stage=str(stage.get("title", "")) if stage else "",
@@ -61,6 +63,7 @@ def shipper_test_of(history: History) -> ShipperTest:
         marks=sorted({(mark.at_s, mark.label, mark.scenarios): mark for mark in marks}.values(), key=lambda mark: mark.at_s),
         results={result.scenario: result for result in counted},
         scrapes=[_parse(Scrape, event) for event in history.events_of(results.SCRAPE_EVENT)],
+        exploration=_parse(Exploration, exploration) if exploration else None,
     )
 
 

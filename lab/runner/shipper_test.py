@@ -12,16 +12,19 @@ from lab.core.paths import FAULT_LEDGER_FILE, LOCK, STATE
 from lab.core.progress import Progress
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.history.recorder import Recorder
+from lab.runner.exploration import explore
 from lab.runner.folder import choose_folder, make_folder, require_free_space
 from lab.runner.heal import claim_and_heal, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
 from lab.runner.lock import run_lock
 from lab.runner.run import RunOutcome, Status, as_lab_error, describe_failure
+from lab.runner.shipper_faults import ShipperFaults
 from lab.runner.shipper_rounds import Rounds
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.results import PLAN_EVENT, STAGE_EVENT, Plan
 from lab.shippers.scenarios.scenario import Scenario
+from lab.shippers.scenarios.search import Search
 from lab.shippers.testbed import Testbed
 
 FOLDER_NAME = "shipper-test"
@@ -34,13 +37,13 @@ class ShipperLab(Protocol):
     def cluster(self) -> Cluster: ...
 
     def prepare(self) -> Testbed:
-        """Leave the cluster with Kafka and without a workload, and return the test's connections to it."""
+        """Leave the cluster without a workload, and return the test's connections to it."""
 
     def opened(self, folder: Path) -> None:
         """Start showing the test, whose folder now has a history."""
 
     def install(self, meanwhile: Callable[[], None]) -> None:
-        """Install the shippers with an empty Kafka. `meanwhile` runs before their pods are created."""
+        """Install the shippers with empty destinations. `meanwhile` runs before their pods are created."""
 
     def uninstall(self) -> None:
         """Remove the shippers, also after a failed `install`."""
@@ -53,9 +56,11 @@ class ShipperTestRequest:
     Args:
         plan: is stored as the first event.
         rounds: the scenarios of each round.
-        wait_s: how long to wait for late lines, or None for each round's default.
+        wait_s: how long to wait for late lines, or None to follow the shippers' configs.
         out: folder of the run; None for `runs/UTC-shipper-test`.
         state: folder of ledger and lock.
+        search: proposes further rounds after these.
+        search_s: the time for those rounds.
     """
 
     plan: Plan
@@ -63,6 +68,8 @@ class ShipperTestRequest:
     wait_s: float | None = None
     out: Path | None = None
     state: Path = STATE
+    search: Search | None = None
+    search_s: float = 0.0
 
 
 def execute_shipper_test(request: ShipperTestRequest, lab: ShipperLab, progress: Progress, watchdog: Watchdog) -> RunOutcome:
@@ -98,10 +105,13 @@ def execute_shipper_test(request: ShipperTestRequest, lab: ShipperLab, progress:
             lock.record_run_folder(folder)
             lab.opened(folder)
             watchdog.start()
-            rounds = Rounds(cluster, testbed, progress, recorder, injector, check_for_abort, request.wait_s)
+            faults = ShipperFaults(injector, recorder, cluster.clock)
+            rounds = Rounds(cluster, testbed, progress, recorder, faults, check_for_abort, request.wait_s)
             recorder.record(STAGE_EVENT, title="Installing the shippers")
             lab.install(lambda: rounds.create_writers(request.rounds))
             rounds.run()
+            if request.search:
+                explore(rounds, request.search, request.search_s)
 
         status, error = _run_until_end(run, interrupts)
         failure = _clean_up(lab, injector, progress) or as_lab_error(status, error)

@@ -2,17 +2,29 @@
 
 Times are seconds on the run clock. The history begins with a `shipper_test` event (`Plan`) and ends with an `end` event. Between them
 are events of the kinds `lines` (`LinesSample`), `mark` (`Mark`), `scrape` (`Scrape`), `scenario` (`ScenarioResult`), `stage` and `fault`.
+An exploration adds `round` (`AddedRound`) and `exploration` (`Exploration`).
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt
+from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt, PositiveFloat, PositiveInt, model_validator
 
 PLAN_EVENT, LINES_EVENT, MARK_EVENT = "shipper_test", "lines", "mark"
 SCRAPE_EVENT, SCENARIO_EVENT, STAGE_EVENT = "scrape", "scenario", "stage"
+ROUND_EVENT, EXPLORATION_EVENT = "round", "exploration"
 Status = Literal["running", "completed", "aborted", "interrupted"]
+_LOGS_REMOVED = "The lab removes a deleted pod's log after 2 s, while the kubelet can leave it for up to a minute."
+_TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
+    "short-lived-pods": {"worst_case": _LOGS_REMOVED, "needs_speed": True},
+    "deleted-pods": {"worst_case": _LOGS_REMOVED},
+    "backlog": {
+        "worst_case": "The lab rotates the log every 20 s. At this rate, a file of the default 10 MiB would last about 100 s.",
+        "needs_speed": True,
+    },
+}
+"""A history that stores no steps is from a version whose scenarios had these traits."""
 
 
 class _Stored(BaseModel):
@@ -24,7 +36,8 @@ class _Stored(BaseModel):
 class PlannedShipper(_Stored):
     """Describes a deployment without its secrets. `source` is the input as the user named it.
 
-    The last four fields are from `lab.shippers.advice.fixes.describe_config`, and the rest is as in `Deployment`.
+    `not_applicable` says for some scenarios why they do not apply. The last four fields are from
+    `lab.shippers.advice.fixes.describe_config`, and the rest is as in `Deployment`.
     """
 
     name: str
@@ -41,6 +54,8 @@ class PlannedShipper(_Stored):
     left_out: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()
+    servers: tuple[str, ...] = ()
+    not_applicable: dict[str, str] = Field(default_factory=dict)
     classic_syntax: bool = False
     applied_fixes: tuple[str, ...] = ()
     other_chart: bool = False
@@ -48,29 +63,88 @@ class PlannedShipper(_Stored):
 
 
 class PlannedScenario(_Stored):
-    """Describes a scenario. `title` is a sentence without a full stop. Scenarios of one `round` run at the same time."""
+    """Describes a scenario.
+
+    Args:
+        name: its name in results.
+        title: a sentence without a full stop.
+        round: scenarios of one round run at the same time. It is 0 for one that applies to no shipper.
+        steps: the names of its steps.
+        worst_case: says how the lab makes it harder than it usually is.
+        needs_speed: a machine without spare CPU can cause a loss in it.
+        copy_of: the scenario that runs on all nodes, if this is one node's copy.
+    """
 
     name: str
     title: str = ""
     round: int = 1
+    steps: tuple[str, ...] = ()
+    worst_case: str = ""
+    needs_speed: bool = False
+    copy_of: str = ""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _add_traits(cls, fields: Any) -> Any:
+        is_without_steps = isinstance(fields, dict) and "steps" not in fields
+        return _TRAITS_WITHOUT_STEPS.get(str(fields.get("name")), {}) | fields if is_without_steps else fields
+
+    @property
+    def original(self) -> str:
+        """Return the name by which the user knows it."""
+        return self.copy_of or self.name
+
+
+class CostLimits(_Stored):
+    """Holds the limits on a shipper's cost. `burst` is a multiple of its CPU at rest."""
+
+    memory_bytes: PositiveInt | None = None
+    disk_bytes: PositiveInt | None = None
+    burst: PositiveFloat | None = None
 
 
 class Plan(_Stored):
     """Describes a shipper test.
 
     `accepted` names the scenarios whose losses the user accepts, and `duplicates_max` limits the duplicates in each scenario. `writers`
-    describes the pods that write the lines.
+    describes the pods that write the lines. `untried` names the built-in scenarios that apply but were not selected.
     """
 
     shippers: tuple[PlannedShipper, ...]
     scenarios: tuple[PlannedScenario, ...]
     accepted: tuple[str, ...] = ()
     duplicates_max: NonNegativeInt | None = None
+    limits: CostLimits = CostLimits()
+    untried: tuple[str, ...] = ()
     writers: str = ""
     command: str = ""
     started_utc: str = ""
     git: dict[str, Any] = Field(default_factory=dict)
     host: dict[str, Any] = Field(default_factory=dict)
+
+
+class AddedRound(_Stored):
+    """Adds scenarios to the plan."""
+
+    scenarios: tuple[PlannedScenario, ...]
+
+
+class Exploration(_Stored):
+    """Holds the state of `--explore`, after each of its rounds.
+
+    Args:
+        seed: has decided the random sequences.
+        random: the number of random sequences.
+        shorter: the number of shorter sequences that were tried after a loss.
+        shipper: the shipper with that loss.
+        shortest: the scenario file of the shortest sequence with a loss, or an empty text.
+    """
+
+    seed: int
+    random: NonNegativeInt = 0
+    shorter: NonNegativeInt = 0
+    shipper: str = ""
+    shortest: str = ""
 
 
 class LinesSample(_Stored):
@@ -118,7 +192,7 @@ class Count(_Stored):
         filtered: lines that the config drops on purpose, estimated from a sampler's share in the control or from a limit on the rate.
         lost: missing lines that the shipper has passed: it delivered later ones, or their pod is gone.
         never_arrived: missing lines after the last one that arrived.
-        excused: lines that are too large for Kafka, and are missing or cut. No shipper can deliver them whole.
+        excused: lines that are too large for the destination, and are missing or cut. No shipper can deliver them whole.
         duplicates: additional copies, which are not part of the sum.
         stuck: the shipper has stopped sending, although the pod still writes.
         still_arriving: lines were still coming when the wait ended, so the missing ones may only be late.
@@ -146,6 +220,27 @@ class Count(_Stored):
         """Return the number of lines that should have arrived whole, and did not."""
         return self.cut + self.lost + self.never_arrived
 
+    @property
+    def is_certain_loss(self) -> bool:
+        """Return whether something is wrong that a longer wait would not change."""
+        return bool(self.cut or self.stuck or (self.missing and not self.still_arriving))
+
+
+class Cost(_Stored):
+    """Holds what a shipper has used on the node of one scenario. A figure that was not measured is None.
+
+    Args:
+        memory_bytes: the peak of its container's anonymous memory.
+        disk_bytes: the peak of what it has stored on the node.
+        cpu_cores: its average CPU during the steps.
+        burst_cores: its highest CPU over a few seconds after the destination's return.
+    """
+
+    memory_bytes: NonNegativeInt | None = None
+    disk_bytes: NonNegativeInt | None = None
+    cpu_cores: float | None = None
+    burst_cores: float | None = None
+
 
 class Proof(_Stored):
     """Says in a sentence what the lab observed, and whether that shows that the scenario happened."""
@@ -165,6 +260,7 @@ class ShipperOutcome(_Stored):
         log_tail: the end of its log, without secrets, if lines are missing.
         outputs: the count of each output by its topics, if the config has several.
         silent_outputs: the outputs that got no line and are not counted, because the config may mean them for other pods.
+        cost: what it has used.
     """
 
     count: Count
@@ -174,6 +270,7 @@ class ShipperOutcome(_Stored):
     log_tail: str = ""
     outputs: dict[str, Count] = Field(default_factory=dict)
     silent_outputs: tuple[str, ...] = ()
+    cost: Cost = Cost()
 
 
 class ScenarioResult(_Stored):
@@ -212,6 +309,7 @@ class ShipperTest:
         marks: the faults, in order of time. A period that has not ended has no `until_s`.
         results: the result of each scenario that has been counted, by name.
         scrapes: the successful scrapes of the shippers' own metrics, in order of time.
+        exploration: what `--explore` has found.
     """
 
     plan: Plan
@@ -223,3 +321,4 @@ class ShipperTest:
     marks: list[Mark]
     results: Mapping[str, ScenarioResult]
     scrapes: Sequence[Scrape] = ()
+    exploration: Exploration | None = None

@@ -1,43 +1,52 @@
 """Counts the lines of one scenario and one output of a shipper, and decides how long to wait for late ones."""
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from lab.shippers.arrivals import LineArrivals
 from lab.shippers.deployment import RateLimit
+from lab.shippers.destinations.servers import LINE_BYTES_MAX
 from lab.shippers.filtering import Baseline, rate_limited, sampler_baseline
 from lab.shippers.results import Count
-from lab.shippers.scenarios.scenario import HEARTBEATS_PER_S
+from lab.shippers.scenarios.context import HEARTBEATS_PER_S
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 QUIET_S = 10.0
 """Lines are still coming if one has arrived within this time, plus the shipper's flush interval."""
 STUCK_S = 45.0
 """A shipper that sends nothing for this long, plus its flush interval, is stuck, unless its config pauses longer between retries."""
+REPEATING_S = 2.0
+"""Duplicates are still coming if one has arrived within this time."""
+RATE_PERIOD_S = 2.0
+"""The rate of the lines is measured over this time, which has ten writes."""
 
 
 @dataclass(slots=True)
 class ScenarioCount:
-    """Follows what arrives from one output of a shipper in one scenario. Call `update` after each poll of the topics.
+    """Follows what arrives from one output of a shipper in one scenario. Call `update` after each read of the destination.
 
     Args:
         arrivals: the output's lines.
         pods: the scenario's pods. Only the first one is not deleted, and its heartbeats show whether the shipper still sends.
-        oversized: the numbers of the first pod's lines that Kafka cannot take.
+        line_bytes: the sizes of the first pod's long lines, by their numbers.
         flush_s: the longest time for which the shipper's config holds a line back.
         samples: whether the config may have a sampler. A filter by a condition excuses nothing, because all lines have the same text.
         rate_limit: the config's limit on the rate of lines.
+        line_bytes_max: the longest line that the destination takes.
     """
 
     arrivals: LineArrivals
     pods: Sequence[str]
-    oversized: Collection[int] = ()
+    line_bytes: Mapping[int, int] = field(default_factory=dict)
     flush_s: float = 0.0
     samples: bool = False
     rate_limit: RateLimit | None = None
+    line_bytes_max: int = LINE_BYTES_MAX
     _retry_pause_s: float = 0.0
-    _writing_s: float = 0.0
+    _writing_periods: list[tuple[int, float]] = field(default_factory=list)
+    _duplicates: int = 0
+    _duplicate_arrived_s: float = -REPEATING_S
     _updated_s: float | None = None
     _written: dict[str, int] = field(default_factory=dict)
     _last_heartbeat: int = 0
@@ -61,6 +70,14 @@ class ScenarioCount:
         """Return whether a heartbeat has arrived that was written after all counted lines."""
         return self.arrivals.highest_number(self._heartbeat) > self._last_heartbeat
 
+    def is_repeating(self, now_s: float) -> bool:
+        """Return whether duplicates are still coming."""
+        return now_s - self._duplicate_arrived_s < REPEATING_S
+
+    @property
+    def _oversized(self) -> list[int]:
+        return [number for number, size in self.line_bytes.items() if size > self.line_bytes_max]
+
     @property
     def _heartbeat(self) -> str:
         return self.pods[0] + HEARTBEAT_SUFFIX
@@ -71,7 +88,7 @@ class ScenarioCount:
         if (written := {pod: tallies.get(pod, 0) for pod in self.pods}) != self._written:
             self._written, self._last_heartbeat = written, tallies.get(self._heartbeat, 0)
         if self.written > written_before and self._updated_s is not None:
-            self._writing_s += now_s - self._updated_s
+            self._add_writing(self.written - written_before, now_s - self._updated_s)
         self._updated_s = now_s
         lines, heartbeats = self.arrived, self.arrivals.distinct[self._heartbeat]
         if lines > self._lines:
@@ -79,6 +96,8 @@ class ScenarioCount:
         if lines > self._lines or heartbeats > self._heartbeats:
             self._anything_arrived_s = now_s
         self._lines, self._heartbeats = lines, heartbeats
+        if (duplicates := sum(self.arrivals.repeated[pod] for pod in self.pods)) > self._duplicates:
+            self._duplicates, self._duplicate_arrived_s = duplicates, now_s
 
     def begin_wait(self, tallies: Mapping[str, int], now_s: float, retry_pause_s: float) -> None:
         """Note that the scenario and its fault are over. Silence counts from now, and only a later heartbeat shows a recovery."""
@@ -96,7 +115,7 @@ class ScenarioCount:
         whole = cut = absent = excused = 0
         for pod, written in self._written.items():
             seen, cut_lines = self.arrivals.seen.get(pod, bytearray(b"\1")), self.arrivals.cut[pod]
-            too_large = {number for number in self.oversized if pod == first and number <= written}
+            too_large = {number for number in self._oversized if pod == first and number <= written}
             arrived = seen.count(1, 1, written + 1)
             cut_here = {number for number in cut_lines if number <= written}
             absent_too_large = sum(seen[number : number + 1] != b"\1" for number in too_large)
@@ -130,17 +149,29 @@ class ScenarioCount:
         if not baseline.missing and self.rate_limit is None:
             return 0
         gaps = self._gaps()
-        limited = rate_limited(self.rate_limit, self.written, self._writing_s, HEARTBEATS_PER_S, gaps) if self.rate_limit else 0
-        return max(limited, baseline.sampled_out(self.written, gaps))
+        return max(self._rate_limited(gaps), baseline.sampled_out(self.written, gaps))
+
+    def _add_writing(self, lines: int, seconds: float) -> None:
+        periods = self._writing_periods
+        lines_before, seconds_before = periods.pop() if periods and periods[-1][1] < RATE_PERIOD_S else (0, 0.0)
+        periods.append((lines_before + lines, seconds_before + seconds))
+
+    def _rate_limited(self, gaps: Sequence[int]) -> int:
+        """Return the lines that the config's limit explains. Only the periods above it count, since slow ones save nothing up."""
+        if (limit := self.rate_limit) is None:
+            return 0
+        fast = [(lines, seconds) for lines, seconds in self._writing_periods if lines > (limit.lines_per_s - HEARTBEATS_PER_S) * seconds]
+        slow_lines = sum(lines for lines, _ in self._writing_periods) - sum(lines for lines, _ in fast)
+        return rate_limited(limit, self.written - slow_lines, sum(seconds for _, seconds in fast), HEARTBEATS_PER_S, gaps)
 
     def _gaps(self) -> list[int]:
         return [len(gap) for pod in self._written for gap in self._gaps_of(pod)]
 
     def _gaps_of(self, pod: str) -> list[range]:
-        """Return the numbers in each run of a pod's lines that have not arrived, without the lines that Kafka cannot take."""
+        """Return the numbers in each run of a pod's lines that have not arrived, without the lines that are too large."""
         written = self._written.get(pod, 0)
         seen = self.arrivals.seen.get(pod, bytearray(b"\1"))[: written + 1].ljust(written + 1, b"\0")
-        for number in (number for number in self.oversized if pod == self.pods[0] and number <= written):
+        for number in (number for number in self._oversized if pod == self.pods[0] and number <= written):
             seen[number] = 1
         return [range(*gap.span()) for gap in re.finditer(rb"\0+", seen)]
 
@@ -149,4 +180,4 @@ class ScenarioCount:
         if self.has_caught_up:
             return 0
         written, highest = self._written.get(self.pods[0], 0), self.arrivals.highest_number(self.pods[0])
-        return max(0, written - highest) - sum(highest < number <= written for number in self.oversized)
+        return max(0, written - highest) - sum(highest < number <= written for number in self._oversized)

@@ -26,6 +26,8 @@ from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods
 
 PODS_CACHE_S = 1.0
 """Scenarios ask for the shippers' pods twice a second, and each list costs the API server CPU."""
+USAGE_PODS_CACHE_S = 30.0
+"""A reading of the usage needs a new list only when a container has ended."""
 SCRAPE_TIMEOUT_S = 2.0
 SHELL_TIMEOUT_S = 30.0
 """A short script takes 0.1 s in an idle node, and many seconds on a saturated machine."""
@@ -38,12 +40,42 @@ _retried = retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_att
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """Tells a writer what to write. `sizes` has the bytes of single lines by their number, and a `lines_max` of 0 is no limit."""
+    """Tells a writer what to write.
+
+    Args:
+        lines_per_s: the rate of the counted lines.
+        heartbeats_per_s: the rate of the lines that only show whether the shipper still sends.
+        sizes: the bytes of single lines, by their numbers.
+        lines_max: the number of its last line, or 0 for no limit.
+        text_bytes: the bytes of the other lines' texts, in turn.
+        crash_after: the number of the line after which it exits with an error, or 0.
+        status: the value of a further field in each line.
+    """
 
     lines_per_s: float = 0.0
     heartbeats_per_s: float = 0.0
     sizes: Mapping[int, int] = field(default_factory=dict)
     lines_max: int = 0
+    text_bytes: Sequence[int] = ()
+    crash_after: int = 0
+    status: int | str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class WriterPod:
+    """Describes a pod that writes lines. `uid` is empty if it does not exist."""
+
+    uid: str = ""
+    restarts: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerUsage:
+    """Holds the CPU time of a container since its start, and its anonymous memory if the kernel counts that."""
+
+    container_id: str
+    cpu_s: float
+    memory_bytes: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +142,14 @@ class Testbed:
         self._kube.delete(f"{self._namespace_path}/pods/{pod}")
 
     @_retried
+    def writer_pod(self, pod: str) -> WriterPod:
+        """Return the present state of a pod."""
+        for found in self._kube.get(f"{self._namespace_path}/pods", {"fieldSelector": f"metadata.name={pod}"})["items"]:
+            statuses = found.get("status", {}).get("containerStatuses", ())
+            return WriterPod(found["metadata"]["uid"], sum(status.get("restartCount", 0) for status in statuses))
+        return WriterPod()
+
+    @_retried
     def written(self) -> dict[str, int]:
         """Return the lines that each pod has written, and its heartbeats under their own name."""
         return {name: tally.written_lines for name, tally in parse_tallies(self._cluster.nodes.read_counter_files()).items()}
@@ -118,9 +158,9 @@ class Testbed:
         """Return the names of a pod's log files."""
         return self._shell(node, f"ls {self._log_folder(pod)} 2>/dev/null || true").split()
 
-    def count_partial_lines(self, node: str, pod: str) -> int:
-        """Return how many entries in a pod's log are pieces of a line that continues in the next entry."""
-        return int(self._shell(node, f"cat {self._log_folder(pod)}/*.log | grep -c '^[^ ]* stdout P ' || true"))
+    def count_in_log(self, node: str, pod: str, pattern: str) -> int:
+        """Return how many entries of a pod's log match a pattern of grep, without those in rotated files."""
+        return int(self._shell(node, f"cat {self._log_folder(pod)}/*.log | grep -c {shlex.quote(pattern)} || true"))
 
     def remove_logs(self, node: str, pods: Sequence[str]) -> None:
         """Remove the logs of deleted pods at once, so that no later shipper reads them."""
@@ -128,10 +168,10 @@ class Testbed:
 
     # These methods concern the shippers.
 
-    def shipper_pods(self, node: str) -> dict[str, list[ShipperPod]]:
+    def shipper_pods(self, node: str, age_s_max: float = PODS_CACHE_S) -> dict[str, list[ShipperPod]]:
         """Return the pods of each shipper on a node, oldest first. There are two or none during an update."""
         now_s = self._cluster.clock.now_s()
-        if node not in self._pods or now_s - self._pods[node][0] >= PODS_CACHE_S:
+        if node not in self._pods or now_s - self._pods[node][0] >= age_s_max:
             self._pods[node] = now_s, self._list_pods(node)
         return {
             name: [_shipper_pod(pod, deployment.workload.container) for pod in self._pods[node][1] if _belongs_to(pod, deployment)]
@@ -191,6 +231,17 @@ class Testbed:
             return parse_metrics(deployment.program, self._cluster.nodes.shell(node, f"nsenter --net=/proc/{process}/ns/net {curl}"))
         return {}
 
+    def usage(self, node: str) -> dict[str, ContainerUsage]:
+        """Return the usage of each shipper's oldest running container on a node."""
+        usage = self._usage_of(node, self.shipper_pods(node, USAGE_PODS_CACHE_S))
+        return usage if len(usage) == len(self.deployments) else self._usage_of(node, self.shipper_pods(node))
+
+    def disk_bytes(self, node: str) -> dict[str, int]:
+        """Return what each shipper has stored on a node: in its state paths, its emptyDir volumes and its container's own layer."""
+        pods = self.shipper_pods(node)
+        script = "\n".join(_disk_script(deployment, pods[name]) for name, deployment in self.deployments.items())
+        return {name: 1024 * int(kib) for name, kib in zip(self.deployments, self._shell(node, script).split(), strict=False)}
+
     def log_tail(self, name: str, pod: ShipperPod) -> str:
         """Return the end of the log of a shipper's pod, without secrets."""
         return containers.pod_log_tail(self._kube, self.deployments[name], pod.name)
@@ -199,6 +250,11 @@ class Testbed:
         """Return the error for a shipper from which no line has arrived."""
         arrivals = max(self.arrivals[name].by_output.values(), key=lambda lines: len(lines.unreadable))
         return nothing_delivered_error(self._kube, self.deployments[name], arrivals, waited_s)
+
+    def _usage_of(self, node: str, pods: Mapping[str, Sequence[ShipperPod]]) -> dict[str, ContainerUsage]:
+        owners = {pod.container_id: name for name, own in pods.items() for pod in reversed(own) if pod.container_id}
+        read = self._cluster.nodes.cgroup_usage(node, list(owners))
+        return {name: ContainerUsage(one, *read[one][:2]) for one, name in owners.items() if one in read}
 
     def _await_service_account(self) -> None:
         """Wait until the writers' namespace has its default account. The API server rejects pods before that."""
@@ -227,6 +283,15 @@ class Testbed:
     @_retried
     def _shell(self, node: str, script: str) -> str:
         return self._cluster.nodes.shell(node, script, timeout_s=SHELL_TIMEOUT_S)
+
+
+def _disk_script(deployment: Deployment, pods: Sequence[ShipperPod]) -> str:
+    """Return a script that prints one number of KiB."""
+    paths = ["*".join(map(shlex.quote, path.split("*"))) for path in deployment.state_paths]
+    for pod in pods:
+        paths.append(f"/var/lib/kubelet/pods/{shlex.quote(pod.uid)}/volumes/kubernetes.io~empty-dir")
+        paths.append(f"$(grep -F {shlex.quote(f'/{pod.container_id}/rootfs ')} /proc/mounts | grep -o 'upperdir=[^,]*' | cut -d= -f2)")
+    return f"{{ du -skc /dev/null {' '.join(paths)} 2>/dev/null || true; }} | tail -n 1 | cut -f 1"
 
 
 def _belongs_to(pod: Object, deployment: Deployment) -> bool:
@@ -268,7 +333,7 @@ def _writer_pod(node: str, pod: str, writers: WriterPods) -> Object:
     volumes = [{"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}} for name, path in folders.items()]
     spec = {
         "nodeName": node,
-        "restartPolicy": "Never",
+        "restartPolicy": "OnFailure",
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": 5,

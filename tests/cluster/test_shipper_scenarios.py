@@ -5,6 +5,7 @@ import subprocess
 import pytest
 
 from lab.clusters.kind.cluster import open_all
+from lab.faults.cut_off_node import CHAIN
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
 from lab.history.shipper_test import read_shipper_test
 from tests.cluster.command import LAB, docker, lab, wait_for
@@ -13,21 +14,22 @@ pytestmark = pytest.mark.cluster
 
 
 def active_faults():
-    """Ask Kafka, the nodes and the API server for what the scenario backlog changes."""
+    """Ask Kafka, the nodes and the API server for what the scenarios change."""
     cluster = open_all()[0]
-    script = f"grep -ho containerLogMaxSize /var/lib/kubelet/config.yaml; ls -d {ORDERS_FOLDER} 2>/dev/null; true"
+    script = f"iptables -w -S | grep -o {CHAIN}; ls -d {ORDERS_FOLDER} 2>/dev/null; true"
     on_nodes = {word for node in cluster.app_nodes for word in docker("exec", node, "sh", "-c", script).split()}
     writers = {WRITER_NAME} if cluster.kube().pods(f"app.kubernetes.io/name={WRITER_NAME}") else set()
     return on_nodes | writers | (set() if cluster.broker_answers(2.0) else {"Kafka away"})
 
 
-def test_faults_of_a_test_that_is_killed_in_the_outage_are_healed_without_a_command(up, tmp_path):
+@pytest.mark.parametrize(("scenario", "label", "fault"), [("backlog", "Kafka away", "Kafka away"), ("refused", "Refused", CHAIN)])
+def test_faults_of_a_test_that_is_killed_in_the_outage_are_healed_without_a_command(up, tmp_path, scenario, label, fault):
     up()
     history = tmp_path / "run" / "history.jsonl"
-    with subprocess.Popen([*LAB, "shipper", "test", "syslog-ng", "--scenario", "backlog", "--out", tmp_path / "run"]) as process:
+    with subprocess.Popen([*LAB, "shipper", "test", "syslog-ng", "--scenario", scenario, "--out", tmp_path / "run"]) as process:
         try:
-            wait_for(lambda: process.poll() is not None or (history.exists() and "Kafka away" in history.read_text()), 900)
-            assert active_faults() == {"containerLogMaxSize", ORDERS_FOLDER, WRITER_NAME, "Kafka away"}
+            wait_for(lambda: process.poll() is not None or (history.exists() and f'"{label}"' in history.read_text()), 900)
+            assert active_faults() == {ORDERS_FOLDER, WRITER_NAME, fault}
         finally:
             process.kill()
     wait_for(lambda: not active_faults(), 120)

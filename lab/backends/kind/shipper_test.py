@@ -83,7 +83,8 @@ def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: 
         lab = _KindLab(console, test, resources, live_page=live_page)
         engine = lab.cluster.docker.info()
         host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
-        request = ShipperTestRequest(test.stored_plan().model_copy(update={"host": host}), test.rounds, test.request.wait_s, out)
+        plan, search_s = test.stored_plan().model_copy(update={"host": host}), 60 * (test.request.explore_minutes or 0)
+        request = ShipperTestRequest(plan, test.rounds, test.request.wait_s, out, search=test.search(), search_s=search_s)
         outcome = execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
     if outcome.error is None:
         return outcome.folder, finish_shipper_test(outcome.folder, console)

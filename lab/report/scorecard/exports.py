@@ -5,16 +5,24 @@ from collections.abc import Callable, Mapping
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.spreadsheet import csv_text
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
-from lab.report.scorecard.wording import explain, summarize
+from lab.report.scorecard.wording import COST_TITLES, explain, summarize
 from lab.shippers.results import Count, ShipperTest
 
-_JUNIT_OUTCOMES: Mapping[str, Outcome] = {"failed": "failure", "unknown": "error", "accepted": "skipped", "passed": "passed"}
+_JUNIT_OUTCOMES: Mapping[str, Outcome] = {
+    "failed": "failure",
+    "unknown": "error",
+    "accepted": "skipped",
+    "passed": "passed",
+    "skipped": "skipped",
+}
 """An accepted loss is skipped, because a build server shows a passed case in green."""
 
 
 def export_junit(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
-    """Return `junit.xml`, with a case for each scenario of each shipper, and one more if the test did not finish."""
+    """Return `junit.xml`, with a case for each scenario and each limit of each shipper, and one more if the test did not finish."""
     cases = [_junit_case(test, shipper, verdict) for shipper in card.shippers for verdict in shipper.scenarios]
+    limited = [(shipper, cost) for shipper in card.shippers for cost in shipper.cost if cost.limit and cost.name != "duplicates"]
+    cases += [JunitCase(f"{one.name}: {COST_TITLES[cost.name]}", _JUNIT_OUTCOMES[cost.outcome], cost.text) for one, cost in limited]
     cases += [JunitCase("the test finished", "error", reason) for reason in card.reasons]
     facts = {"command": test.plan.command, "commit": str(test.plan.git.get("commit", "unknown")), "outcome": card.outcome}
     times = {"time": f"{test.end_s:.3f}", **({"timestamp": test.plan.started_utc[:19]} if test.plan.started_utc else {})}
@@ -22,7 +30,8 @@ def export_junit(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
 
 
 def _junit_case(test: ShipperTest, shipper: ShipperVerdict, verdict: ScenarioVerdict) -> JunitCase:
-    advice = [f"{one.cause} {one.instruction}\n{one.lines}{one.note}" for one in shipper.advice if verdict.scenario in one.scenarios]
+    name = verdict.copy_of or verdict.scenario
+    advice = [f"{one.cause} {one.instruction}\n{one.lines}{one.note}" for one in shipper.advice if name in one.scenarios]
     message = "\n".join([("The loss is accepted. " if verdict.outcome == "accepted" else "") + " ".join(explain(verdict)), *advice])
     result = test.results.get(verdict.scenario)
     took_s = max(result.at_s - result.began_s, 0.0) if result else 0.0

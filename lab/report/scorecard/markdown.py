@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and
-from lab.report.scorecard.wording import OUTCOME_TITLES, describe_loss, explain, short_result, summarize
+from lab.report.scorecard.wording import COST_TITLES, OUTCOME_TITLES, describe_loss, explain, remarks, short_result, summarize
 from lab.shippers.results import Plan
 
 _MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
@@ -21,6 +21,7 @@ def render_markdown(plan: Plan, card: Scorecard) -> str:
         lines.append(_table_row(escape(scenario.name), *(_cell(shipper.scenarios[place]) for shipper in card.shippers)))
     if any(verdict.metrics for shipper in card.shippers for verdict in shipper.scenarios):
         lines.append(_table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
+    lines += _cost_and_remarks(card)
     for planned in plan.shippers:
         if planned.untested:
             lines += ["", f"Not tested in {escape(planned.name)}: {escape(' '.join(planned.untested))}"]
@@ -51,6 +52,23 @@ def _cell(verdict: ScenarioVerdict) -> str:
     text = escape(short_result(verdict))
     loss = escape(describe_loss(verdict))
     return (f"**{text}**" if verdict.outcome == "failed" else text) + (f": {loss}" if loss else "")
+
+
+def _cost_and_remarks(card: Scorecard) -> Iterator[str]:
+    """Yield the last rows of the table, and the sentences below it."""
+    if any(shipper.cost for shipper in card.shippers):
+        yield from (_table_row(title, *(_cost_cell(shipper, name) for shipper in card.shippers)) for name, title in COST_TITLES.items())
+    if any(shipper.servers for shipper in card.shippers):
+        yield _table_row("server", *(escape("; ".join(shipper.servers)) for shipper in card.shippers))
+    for sentence in remarks(card):
+        yield from ("", escape(sentence))
+    if card.exploration and card.exploration.shortest:
+        yield from ("", *_code_block(card.exploration.shortest.rstrip(), "yaml"))
+
+
+def _cost_cell(shipper: ShipperVerdict, name: str) -> str:
+    cost = next((one for one in shipper.cost if one.name == name), None)
+    return "-" if cost is None else f"**{escape(cost.text)}**" if cost.outcome == "failed" else escape(cost.text)
 
 
 def _admitted_cell(shipper: ShipperVerdict) -> str:

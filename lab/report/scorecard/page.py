@@ -109,7 +109,7 @@ def _scorecard_rows(test: ShipperTest, card: Scorecard, *, is_live: bool) -> lis
 
 
 def _cell(shipper: str, verdict: ScenarioVerdict, samples: Sequence[LinesSample], *, is_live: bool) -> dict[str, str]:
-    if is_live and verdict.count is None:
+    if is_live and verdict.count is None and verdict.outcome != "skipped":
         progress = f"{samples[-1].arrived.get(shipper, 0):,} of {samples[-1].written:,} arrived" if samples else "not started"
         return {"shipper": shipper, "state": "running" if samples else "waiting", "text": progress, "detail": ""}
     return {"shipper": shipper, "state": verdict.outcome, "text": wording.short_result(verdict), "detail": wording.cell_detail(verdict)}

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 from lab.checkers.scorecard import Scorecard, ShipperVerdict
 from lab.core.formatting import join_with_and
-from lab.report.scorecard.wording import OUTCOME_TITLES, cell_detail, explain, short_result, summarize
+from lab.report.scorecard.wording import COST_TITLES, OUTCOME_TITLES, cell_detail, explain, remarks, short_result, summarize
 
 StyledLine = list[tuple[str, str]]
-STYLES = {"failed": "bold red", "unknown": "yellow", "accepted": "yellow", "passed": "green"}
-MARKS = {"failed": "FAIL", "unknown": "?", "accepted": "LOSS", "passed": "ok"}
+STYLES = {"failed": "bold red", "unknown": "yellow", "accepted": "yellow", "passed": "green", "skipped": "dim"}
+MARKS = {"failed": "FAIL", "unknown": "?", "accepted": "LOSS", "passed": "ok", "skipped": "-"}
 
 
 def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
@@ -18,14 +18,28 @@ def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
     for shipper in card.shippers:
         yield []
         yield [(f"Scorecard of {shipper.name}", "bold"), (f" ({shipper.kind})", "dim")]
+        yield from ([(f"  Server: {server}", "dim")] for server in shipper.servers)
         width = max((len(verdict.scenario) for verdict in shipper.scenarios), default=0)
         results = [short_result(verdict) for verdict in shipper.scenarios]
         for verdict, result in zip(shipper.scenarios, results, strict=True):
-            known = f"{'':<{max(map(len, results)) - len(result)}}  {cell_detail(verdict)}" if verdict.metrics else ""
+            known = f"{'':<{max(map(len, results)) - len(result)}}  {cell_detail(verdict)}" if cell_detail(verdict) else ""
             style = STYLES[verdict.outcome]
             yield [(f"  {MARKS[verdict.outcome]:<5}", style), (f"{verdict.scenario:<{width}}  ", ""), (result, style), (known, "dim")]
+        yield from _cost_lines(shipper)
     yield []
+    yield from ([(sentence, "")] for sentence in remarks(card))
+    if card.exploration:
+        yield from ([(f"    {line}", "cyan")] for line in card.exploration.shortest.splitlines())
     yield [(f"{OUTCOME_TITLES[card.outcome]}: ", STYLES[card.outcome]), (summarize(card), "")]
+
+
+def _cost_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:
+    if shipper.cost:
+        yield [("Cost on one node", "bold")]
+    width = max(map(len, COST_TITLES.values()))
+    for cost in shipper.cost:
+        mark = "" if cost.limit is None or cost.name == "duplicates" else MARKS[cost.outcome]
+        yield [(f"  {mark:<5}", STYLES[cost.outcome]), (f"{COST_TITLES[cost.name]:<{width}}  {cost.text}", "")]
 
 
 def _detail_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:

@@ -6,7 +6,15 @@ from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
 from lab.shippers.results import Count
 
-OUTCOME_TITLES = {"failed": "Failed", "unknown": "No verdict", "accepted": "Passed with accepted losses", "passed": "Passed"}
+OUTCOME_TITLES = {
+    "failed": "Failed",
+    "unknown": "No verdict",
+    "accepted": "Passed with accepted losses",
+    "passed": "Passed",
+    "skipped": "Not run",
+}
+COST_TITLES = {"memory": "peak memory", "disk": "disk on the node", "duplicates": "duplicates at an update", "burst": "CPU burst"}
+SHORTEST_FILE = "shortest-loss.yaml"
 
 
 def summarize(card: Scorecard) -> str:
@@ -18,14 +26,35 @@ def summarize(card: Scorecard) -> str:
     return " ".join([sentence, *card.reasons])
 
 
+def remarks(card: Scorecard) -> Iterator[str]:
+    """Yield the sentences below the scorecard: the scenarios on all nodes, the exploration, and what a pass has not tried."""
+    for shipper in card.shippers:
+        for name in dict.fromkeys(verdict.copy_of for verdict in shipper.scenarios if verdict.copy_of):
+            copies = [verdict for verdict in shipper.scenarios if verdict.copy_of == name]
+            unknown = sum(verdict.outcome == "unknown" for verdict in copies)
+            losing = f"{sum(verdict.is_loss for verdict in copies)} of {pluralize(len(copies), 'node')}"
+            yield f"In {name}, {shipper.name} lost lines on {losing}{f', and has no verdict on {unknown}' if unknown else ''}."
+    if found := card.exploration:
+        tried = f"The lab ran {pluralize(found.random, 'random sequence')} with seed {found.seed}"
+        if found.shortest:
+            yield f"{tried}, and {pluralize(found.shorter, 'shorter one')}. The shortest in which {found.shipper} lost lines follows."
+        else:
+            yield f"{tried}, and found no loss. Another --seed gives other sequences."
+    elif card.untried and card.exit_code == 0:
+        yield f"This pass does not cover {pluralize(len(card.untried), 'other scenario')}; --thorough runs all, with faults in combination."
+
+
 def _describe_shipper(shipper: ShipperVerdict) -> str:
-    total = pluralize(len(shipper.scenarios), "scenario")
+    total = pluralize(sum(verdict.outcome != "skipped" for verdict in shipper.scenarios), "scenario")
     losses = [verdict for verdict in shipper.scenarios if verdict.is_loss and verdict.count]
     unknown = sum(verdict.outcome == "unknown" for verdict in shipper.scenarios)
     repeating = [verdict.scenario for verdict in shipper.scenarios if verdict.excess_duplicates]
     silent = list(dict.fromkeys(title for verdict in shipper.scenarios for title in verdict.silent_outputs))
     others = [f"sent too many duplicates in {join_with_and(repeating)}"] if repeating else []
     others += [f"wrote nothing to {join_with_and(silent)}"] if silent else []
+    for outcome, verb in (("failed", "exceeded its limit on"), ("unknown", "has no figure for its limit on")):
+        if titles := [COST_TITLES[cost.name] for cost in shipper.cost if cost.outcome == outcome]:
+            others.append(f"{verb} {join_with_and(titles)}")
     if not losses:
         return join_with_and([f"has no verdict in {unknown} of {total}" if unknown else f"lost no line in {total}", *others])
     missing = sum(verdict.count.missing for verdict in losses if verdict.count)
@@ -40,7 +69,7 @@ def _describe_shipper(shipper: ShipperVerdict) -> str:
 def short_result(verdict: ScenarioVerdict) -> str:
     """Return the text of a cell of the scorecard, such as `1,840 lost (0.8 %)`."""
     if (count := verdict.count) is None:
-        return "not counted"
+        return "does not apply" if verdict.outcome == "skipped" else "not counted"
     counts = [count, *verdict.outputs.values()]
     others = [f"{lines:,} {fate}" for fate in ("filtered", "joined") if (lines := max(getattr(one, fate) for one in counts))]
     others += [f"nothing in {title}" for title in verdict.silent_outputs]
@@ -61,6 +90,8 @@ def describe_loss(verdict: ScenarioVerdict) -> str:
 
 def cell_detail(verdict: ScenarioVerdict) -> str:
     """Return the text beside a cell of the scorecard."""
+    if verdict.outcome == "skipped":
+        return verdict.notes[0].partition("because ")[2].removesuffix(".")
     return "; ".join(filter(None, [f"in its metrics: {verdict.metrics.admitted}" if verdict.metrics else "", describe_loss(verdict)]))
 
 
@@ -79,7 +110,7 @@ def describe_count(count: Count) -> str:
         "lost": count.lost,
         "never arrived": count.never_arrived,
         "filtered on purpose": count.filtered,
-        "too large for Kafka": count.excused,
+        "too large for the destination": count.excused,
     }
     parts = [f"{count.whole:,} arrived whole", *(f"{lines:,} {fate}" for fate, lines in fates.items() if lines)]
     duplicates = f"; {pluralize(count.duplicates, 'duplicate')}" if count.duplicates else ""

@@ -1,1 +1,1 @@
-"""Has one file for each way to lose a log line. `table.py` lists them."""
+"""Defines the scenarios of a shipper test. A scenario is a sequence of steps, and `table.py` lists the built-in ones."""

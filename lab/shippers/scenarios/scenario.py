@@ -1,88 +1,20 @@
-"""Defines a scenario, and what it can do on its node.
+"""Defines a scenario: a sequence of steps on one node."""
 
-A scenario's `run` is a generator that yields whenever it waits, so that all scenarios of a round run in one thread. It returns its proof.
-"""
-
-from collections.abc import Callable, Generator, Mapping, Sequence
-from dataclasses import dataclass, field
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Literal
 
-from lab.core.clock import Clock
-from lab.faults.fault import Fault
-from lab.shippers.results import Proof
-from lab.shippers.testbed import Order, Testbed
+from lab.shippers.deployment import Deployment
+from lab.shippers.destinations.servers import servers_of
+from lab.shippers.results import PlannedScenario
+from lab.shippers.scenarios.context import ScenarioContext, Waiting
+from lab.shippers.scenarios.steps.outages import Reconnect
+from lab.shippers.scenarios.steps.step import Step
+from lab.shippers.scenarios.steps.topics import RecreateTopics
 
-Steps = Generator[None, None, Proof | Mapping[str, Proof]]
-"""The proof is one for all shippers, or one for each by name."""
-LINES_PER_S = 50.0
-"""This is a busy service's rate. A gap of a tenth of a second still shows."""
-HEARTBEATS_PER_S = 10.0
-"""A config that keeps one line in ten still delivers a heartbeat each second."""
-LOG_REMOVAL_S = 2.0
-"""The kubelet needs about this long to stop a deleted pod and to remove its container."""
-
-
-@dataclass(slots=True)
-class ScenarioContext:
-    """Gives a scenario its node.
-
-    Args:
-        testbed: acts on the cluster.
-        clock: tells the time.
-        node: the app node that only this scenario uses in its round.
-        pods: the pods whose lines are counted. The first one stays until the end, and shows whether the shipper is stuck.
-        mark: labels the present moment in the charts.
-        scrape: stores the shippers' own metrics. Call it before a restart, which resets them.
-
-    Attributes:
-        oversized: the numbers of the first pod's lines that Kafka cannot take.
-        restarts: how often the scenario has restarted each shipper's container.
-    """
-
-    testbed: Testbed
-    clock: Clock
-    node: str
-    pods: list[str]
-    mark: Callable[[str], None]
-    scrape: Callable[[], None]
-    oversized: set[int] = field(default_factory=set)
-    restarts: int = 0
-
-    def write(self, lines_per_s: float = LINES_PER_S, sizes: Mapping[int, int] | None = None) -> None:
-        """Make the first pod write until the scenario ends. `sizes` has the bytes of single lines, by their number."""
-        self.testbed.order(self.node, self.pods[0], Order(lines_per_s, HEARTBEATS_PER_S, dict(sizes or {})))
-
-    def written(self, pod: str = "") -> int:
-        """Return the lines that a pod, by default the first, has written."""
-        return self.testbed.written().get(pod or self.pods[0], 0)
-
-    def delete_pods(self, pods: Sequence[str]) -> Generator[None, None, bool]:
-        """Delete pods that have stopped writing, and return whether their logs are gone.
-
-        The kubelet removes a log either at once or in its next garbage collection, up to a minute later. The lab removes what the kubelet
-        has left, so that every test sees the first case.
-        """
-
-        def are_gone() -> bool:
-            return not any(self.testbed.log_files(self.node, pod) for pod in pods)
-
-        self.mark("Pods deleted" if len(pods) > 1 else "Pod deleted")
-        for pod in pods:
-            self.testbed.delete_writer(pod)
-        if not (yield from self.wait_for(are_gone, LOG_REMOVAL_S)):
-            self.testbed.remove_logs(self.node, pods)
-        return are_gone()
-
-    def sleep(self, seconds: float) -> Generator[None, None, None]:
-        """Let this time pass."""
-        yield from self.wait_for(lambda: False, seconds)
-
-    def wait_for(self, condition: Callable[[], object], timeout_s: float) -> Generator[None, None, bool]:
-        """Wait until the condition holds or the time is up, and return whether it holds."""
-        deadline_s = self.clock.now_s() + timeout_s
-        while not (holds := bool(condition())) and self.clock.now_s() < deadline_s:
-            yield
-        return holds
+Selection = Literal["quick", "default", "thorough"]
+"""Each selection includes the ones before it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,19 +24,89 @@ class Scenario:
     Args:
         name: its name for `--scenario` and `--accept`.
         title: says what happens, in a sentence without a full stop.
-        run: makes it happen, and returns the proof.
-        duration_s: its usual length. In an outage, shorter scenarios start later, so that no time-out costs them a line.
-        kafka: `up`, `away` for its whole length, or `changed` if it affects all nodes and needs a round of its own.
-        quick: it is part of `--quick`.
-        extra_pods: the number of further pods that are running, and known to the shippers, when it begins.
-        node_faults: returns the faults that its node has during the round.
+        steps: happen one after another.
+        selection: the smallest selection that has it.
+        frozen: the destination is frozen for its whole length. Such scenarios share one outage, and the shorter ones start later.
+        on_all_nodes: it runs on every node at once.
+        copy_of: the name of the scenario that runs on all nodes, if this is one node's copy.
     """
 
     name: str
     title: str
-    run: Callable[[ScenarioContext], Steps]
-    duration_s: float
-    kafka: Literal["up", "away", "changed"] = "up"
-    quick: bool = False
-    extra_pods: int = 0
-    node_faults: Callable[[str], Sequence[Fault]] = lambda _: ()
+    steps: Sequence[Step]
+    selection: Selection = "thorough"
+    frozen: bool = False
+    on_all_nodes: bool = False
+    copy_of: str = ""
+
+    @property
+    def duration_s(self) -> float:
+        """Return its usual length."""
+        return sum(seconds for seconds, _ in self._durations())
+
+    @property
+    def outage_s(self) -> float:
+        """Return how long the destination usually takes no lines from its node."""
+        return sum(seconds for seconds, in_outage in self._durations() if in_outage)
+
+    @property
+    def affects_all_nodes(self) -> bool:
+        """Return whether it needs a round of its own."""
+        return any(isinstance(step, RecreateTopics) for step in self.steps)
+
+    def why_not_applicable(self, deployment: Deployment) -> str:
+        """Return a clause that says why it does not apply to this shipper, or an empty text."""
+        servers = servers_of(deployment)
+        lacking = (step.needs for step in self.steps if step.needs and not any(step.needs in server.features for server in servers))
+        return next((f"{servers[0].title} has no {feature}" for feature in lacking), "")
+
+    def copies(self, nodes: int) -> list["Scenario"]:
+        """Return a copy for each node."""
+        return [replace(self, name=f"{self.name}-node{number + 1}", copy_of=self.name, on_all_nodes=False) for number in range(nodes)]
+
+    def run(self, context: ScenarioContext) -> Waiting:
+        """Take the steps, and end the outage that they have left."""
+        for step in self.steps:
+            if proof := (yield from step.run(context)):
+                context.observer.add_proof(proof)
+        context.end_outage()
+
+    def planned(self, round_number: int) -> PlannedScenario:
+        """Return what the history stores about it."""
+        return PlannedScenario(
+            name=self.name,
+            title=self.title,
+            round=round_number,
+            steps=tuple(step.name for step in self.steps),
+            worst_case=" ".join(dict.fromkeys(step.worst_case for step in self.steps if step.worst_case)),
+            needs_speed=any(step.needs_speed for step in self.steps),
+            copy_of=self.copy_of,
+        )
+
+    def to_yaml(self) -> str:
+        """Return it as a file for `--scenario`. A frozen destination becomes a step that cuts the node off."""
+        lines = [f"name: {self.name}", f"title: {json.dumps(self.title)}", f"nodes: {'all' if self.on_all_nodes else 1}", "steps:"]
+        lines += ["  - {step: cut-off, seconds: 2}"] if self.frozen else []
+        for step in self.steps:
+            settings = (f", {key}: {value:g}" if isinstance(value, float) else f", {key}: {value}" for key, value in step)
+            lines.append(f"  - {{step: {step.name}{''.join(settings)}}}")
+        return "\n".join(lines) + "\n"
+
+    def _durations(self) -> Iterator[tuple[float, bool]]:
+        """Yield the length of each step, and whether it is in an outage."""
+        in_outage = False
+        for step in self.steps:
+            in_outage = step.is_outage_after(before=in_outage) or self.frozen
+            yield step.duration_s + in_outage * step.longer_in_outage_s, in_outage
+
+
+def misplaced_step(steps: Sequence[Step]) -> str:
+    """Return a clause that says which step cannot stand where it does, or an empty text."""
+    in_outage = False
+    for number, step in enumerate(steps, 1):
+        if isinstance(step, Reconnect) and not in_outage:
+            return f"step {number} ends an outage, but none has begun"
+        if isinstance(step, RecreateTopics) and number > 1:
+            return f"step {number} deletes the topics with the lines of earlier steps, so it must be the first"
+        in_outage = step.is_outage_after(before=in_outage)
+    return ""

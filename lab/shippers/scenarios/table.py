@@ -1,61 +1,84 @@
-"""Lists the scenarios, and arranges a selection in rounds. To add one, create a file in this folder and add it to `SCENARIOS`."""
+"""Lists the built-in scenarios, and arranges a selection in rounds."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
+from typing import get_args
 
 from lab.core.errors import Refused
-from lab.shippers.scenarios.backlog import BACKLOG
-from lab.shippers.scenarios.control import CONTROL
-from lab.shippers.scenarios.deleted_pods import DELETED_PODS
-from lab.shippers.scenarios.kill_in_outage import KILL_IN_OUTAGE
-from lab.shippers.scenarios.long_lines import LONG_LINES
-from lab.shippers.scenarios.outage import OUTAGE
-from lab.shippers.scenarios.oversized_line import OVERSIZED_LINE
-from lab.shippers.scenarios.rolling_update import ROLLING_UPDATE
-from lab.shippers.scenarios.scenario import Scenario
-from lab.shippers.scenarios.short_lived_pods import SHORT_LIVED_PODS
-from lab.shippers.scenarios.topic_recreated import TOPIC_RECREATED
-from lab.shippers.scenarios.update_in_outage import UPDATE_IN_OUTAGE
+from lab.shippers.scenarios.scenario import Scenario, Selection
+from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
+from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
+from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
+from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.topics import RecreateTopics
+from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
+
+# With 2,000 lines, a sampler's share is known to a few percent.
+CONTROL = Scenario("control", "Nothing goes wrong", [Write(seconds=10, lines_per_s=200)], "quick")
+_UPDATE = [Write(seconds=5), UpdateShipper()]
+# Shippers store their offsets at least every 10 s.
+_KILL = [Write(seconds=15), KillShipper()]
+# librdkafka and the Collector give a line up after 300 s. At this rate, the log is not rotated.
+_OUTAGE = [Write(seconds=315, lines_per_s=20)]
 
 SCENARIOS = [
     CONTROL,
-    ROLLING_UPDATE,
-    SHORT_LIVED_PODS,
-    LONG_LINES,
-    OVERSIZED_LINE,
-    OUTAGE,
-    UPDATE_IN_OUTAGE,
-    KILL_IN_OUTAGE,
-    BACKLOG,
-    DELETED_PODS,
-    TOPIC_RECREATED,
+    Scenario("rolling-update", "The shipper gets a rolling update", _UPDATE, "quick"),
+    Scenario("short-lived-pods", "Pods live for two seconds", [RunShortLivedPods()], "default"),
+    Scenario("long-lines", "Lines above 16 KB are split by the container runtime", [WriteLongLines()], "default"),
+    Scenario("oversized-line", "One line is larger than 1 MiB", [WriteOversizedLine()], "default"),
+    Scenario("outage", "The destination is away for more than five minutes", _OUTAGE, "default", frozen=True),
+    Scenario("update-in-outage", "The shipper gets a rolling update in an outage", _UPDATE, "quick", frozen=True),
+    Scenario("kill-in-outage", "The shipper is killed in an outage", _KILL, "quick", frozen=True),
+    Scenario("backlog", "A backlog outgrows the shipper's queue", [WriteBacklog()], "default", frozen=True),
+    Scenario("deleted-pods", "Pods are deleted in an outage", [DeletePods()], "default", frozen=True),
+    Scenario("topic-recreated", "The topic is deleted and created again", [RecreateTopics()], "default"),
+    Scenario(
+        "backlog-then-update",
+        "In one outage, a backlog builds up and the shipper is updated",
+        [CutOff(seconds=2), WriteBacklog(seconds=140), UpdateShipper()],
+    ),
+    Scenario(
+        "deleted-pods-then-update",
+        "In one outage, pods are deleted and the shipper is updated",
+        [CutOff(seconds=2), DeletePods(), UpdateShipper()],
+    ),
+    Scenario("flapping", "The destination is away for 15 s and back for 5 s, four times", [CutOff(seconds=15), Reconnect()] * 4),
+    Scenario("fast-rotation", "The log is rotated every 20 s while the destination is up", [RotateLog(times=3)]),
+    Scenario("refused", "The destination refuses connections for a minute", [RefuseConnections(seconds=60)]),
+    Scenario("update-full-log", "The shipper is updated while a log file is nearly full", [FillLog(), UpdateShipper()]),
+    Scenario("container-crash", "A container crashes and is restarted, twice", [Write(seconds=3), CrashContainer(), CrashContainer()]),
+    Scenario("pod-replaced", "A pod is replaced under the same name", [Write(seconds=5), ReplacePod(seconds=10)]),
 ]
 
 
-def parse_names(texts: Iterable[str]) -> list[str]:
-    """Return the scenarios that these texts name, each one or several with commas.
+def find_scenarios(names: Iterable[str], own: Sequence[Scenario] = ()) -> list[Scenario]:
+    """Return the built-in or own scenarios that these texts name, each one or several with commas.
 
     Raises:
         Refused: there is no such scenario.
     """
-    known = [scenario.name for scenario in SCENARIOS]
-    names = [name.strip().lower() for text in texts for name in text.split(",")]
-    for name in names:
+    known = [scenario.name for scenario in (*SCENARIOS, *own)]
+    wanted = [name.strip().lower() for text in names for name in text.split(",")]
+    for name in wanted:
         if name not in known:
             close = get_close_matches(name, known, 1)
             raise Refused(f"find the scenario {name!r}", f"there are {', '.join(known)}", close[0] if close else "lab shipper scenarios")
-    return [name for name in known if name in names]
+    return [scenario for scenario in (*SCENARIOS, *own) if scenario.name in wanted]
 
 
-def select_scenarios(names: Collection[str], *, quick: bool) -> list[Scenario]:
-    """Return the named scenarios, together with the quick ones if `quick` is set. Without either, return all."""
-    return [scenario for scenario in SCENARIOS if scenario.name in names or (scenario.quick if quick else not names)]
+def scenarios_of(selection: Selection) -> list[Scenario]:
+    """Return the built-in scenarios of a selection."""
+    rank = get_args(Selection).index
+    return [scenario for scenario in SCENARIOS if rank(scenario.selection) <= rank(selection)]
 
 
 def arrange_rounds(scenarios: Sequence[Scenario], nodes: int) -> list[list[Scenario]]:
-    """Group the scenarios that can run at the same time, one on each node. Those that disturb the shippers most come last."""
+    """Group the scenarios that can run at the same time, one on each node. Those that disturb all shippers come last."""
     rounds = []
-    for kafka, size in (("up", nodes), ("away", nodes), ("changed", 1)):
-        alike = [scenario for scenario in scenarios if scenario.kafka == kafka]
-        rounds += [alike[first : first + size] for first in range(0, len(alike), size)]
-    return rounds
+    for frozen in (False, True):
+        alike = [one for one in scenarios if one.frozen == frozen and not one.affects_all_nodes]
+        single = [one for one in alike if not one.on_all_nodes]
+        rounds += [single[first : first + nodes] for first in range(0, len(single), nodes)]
+        rounds += [one.copies(nodes) for one in alike if one.on_all_nodes]
+    return [*rounds, *([one] for one in scenarios if one.affects_all_nodes)]

@@ -2,86 +2,13 @@
 
 import os
 import signal
-from types import SimpleNamespace
 
 import pytest
-from fake_testbed import FakeTestbed, Habits
+from fake_shipper_lab import Lab, cells, counts, losing
+from fake_testbed import Habits
 
-from lab.backends.scorecard import judge_folder
-from lab.core.errors import Refused
-from lab.core.ledger import Ledger
-from lab.core.paths import FAULT_LEDGER_FILE
-from lab.faults.line_writers import ORDERS_FOLDER
-from lab.report.scorecard.wording import short_result
-from lab.runner.shipper_test import ShipperTestRequest, execute_shipper_test
 from lab.shippers.deployment import Output, RateLimit
-from lab.shippers.results import Plan, PlannedScenario, PlannedShipper, Proof
 from lab.shippers.scenarios import table
-from lab.shippers.scenarios.scenario import Scenario
-from tests.fakes import FakeAgent, FakeClock, FakeCluster, FakeProgress, FakeWatchdog
-
-
-class Agent(FakeAgent):
-    """Also keeps the marker files of the test's faults, and the machine's CPU counters."""
-
-    def __init__(self, clock):
-        super().__init__()
-        self.clock, self.markers, self.idle_share = clock, set(), 0.5
-
-    def run(self, node, argv, timeout_s):
-        words = argv[-1].replace(";", " ").split()
-        if argv[0] == "test":
-            return [int((node, argv[-1]) not in self.markers), ""]
-        paths = {(node, word) for word in words if word == ORDERS_FOLDER or word.endswith("small-log-files")}
-        self.markers = self.markers - paths if "rm" in words else self.markers | paths
-        return [0, ""]
-
-    def machine_cpu(self):
-        return SimpleNamespace(idle_s=self.idle_share * self.clock.now_s(), all_s=self.clock.now_s())
-
-
-class Lab:
-    def __init__(self, habits):
-        clock = FakeClock()
-        self.cluster = FakeCluster(Agent(clock), clock)
-        self.cluster.app_nodes = ("one", "two", "three", "four", "five")
-        self.cluster.nodes.machine_cpu = self.cluster.agent.machine_cpu
-        self.testbed = FakeTestbed(self.cluster, habits)
-        self.is_installed = False
-
-    def prepare(self):
-        return self.testbed
-
-    def opened(self, folder):
-        pass
-
-    def install(self, meanwhile):
-        self.is_installed = True
-        meanwhile()
-
-    def uninstall(self):
-        self.is_installed = False
-
-    def run(self, folder, *names, quick=False, wait_s=None):
-        rounds = table.arrange_rounds(table.select_scenarios(names, quick=quick), 5)
-        plan = Plan(
-            shippers=[PlannedShipper(name=name, filters=one.filters) for name, one in self.testbed.habits.items()],
-            scenarios=[PlannedScenario(name=one.name, round=number) for number, each in enumerate(rounds, 1) for one in each],
-        )
-        request = ShipperTestRequest(plan, rounds, wait_s, folder / "run", folder / "state")
-        self.outcome = execute_shipper_test(request, self, FakeProgress(), FakeWatchdog())
-        agent = self.cluster.agent
-        assert not any([self.is_installed, agent.frozen, agent.markers, agent.held])
-        assert Ledger(folder / "state" / FAULT_LEDGER_FILE.name).open_entries() == []
-        return judge_folder(self.outcome.folder)
-
-
-def counts(judged, shipper="it"):
-    return {name: result.shippers[shipper].count for name, result in judged.test.results.items()}
-
-
-def losing(judged, shipper):
-    return {name for name, count in counts(judged, shipper).items() if count.missing or count.stuck}
 
 
 @pytest.fixture(scope="module")
@@ -102,7 +29,7 @@ def test_shippers_side_by_side_each_get_their_own_losses(tmp_path):
 
 
 def test_every_scenario_is_proven_and_its_count_adds_up(full):
-    assert list(full.test.results) == [scenario.name for scenario in table.SCENARIOS]
+    assert list(full.test.results) == [scenario.name for scenario in table.scenarios_of("default")]
     for result in full.test.results.values():
         for outcome in result.shippers.values():
             count = outcome.count
@@ -160,12 +87,6 @@ def test_lines_dropped_on_purpose_are_told_from_losses(tmp_path):
     assert losing(judged, "it") == {"kill-in-outage"}
     assert (killed.lost, killed.filtered) == (pytest.approx(75, abs=4), pytest.approx(0.9 * killed.written, abs=4))
     assert "control" in losing(judged, "undeclared")
-
-
-def cells(judged):
-    return {
-        verdict.scenario: short_result(verdict).replace("\N{NO-BREAK SPACE}", " ") for verdict in judged.scorecard.shippers[0].scenarios
-    }
 
 
 def test_output_that_gives_up_is_not_hidden_by_one_that_does_not(tmp_path):
@@ -228,8 +149,9 @@ def test_saturated_machine_is_said(tmp_path):
         ("kill-in-outage", "kill_shippers"),
         ("deleted-pods", "delete_writer"),
         ("short-lived-pods", "delete_writer"),
-        ("long-lines", "count_partial_lines"),
-        ("oversized-line", "count_partial_lines"),
+        ("long-lines", "count_in_log"),
+        ("oversized-line", "count_in_log"),
+        ("pod-replaced", "delete_writer"),
         ("topic-recreated", "delete_topics"),
     ],
 )
@@ -259,20 +181,3 @@ def test_interrupt_in_the_outage_heals_everything_and_keeps_earlier_results(tmp_
     lab.testbed.kill_shippers = lambda _: os.kill(os.getpid(), signal.SIGTERM)
     judged = lab.run(tmp_path, "control", "kill-in-outage", "backlog")
     assert (judged.test.status, list(judged.test.results), lab.outcome.error.exit_code) == ("interrupted", ["control"], 4)
-
-
-def test_made_up_scenario_needs_only_a_table_entry(tmp_path, monkeypatch):
-    def burst(context):
-        context.write(1000)
-        yield from context.sleep(2)
-        return Proof(happened=context.written() >= 2000, evidence="It wrote a burst.")
-
-    monkeypatch.setattr(table, "SCENARIOS", [*table.SCENARIOS, Scenario("burst", "A pod writes a burst", burst, 2)])
-    assert [len(each) for each in table.arrange_rounds(table.SCENARIOS, 5)] == [5, 1, 5, 1]
-    judged = Lab({"it": Habits()}).run(tmp_path, *table.parse_names(["Burst, control"]))
-    assert (counts(judged)["burst"].whole >= 2000, judged.scorecard.exit_code) == (True, 0)
-
-
-def test_misspelt_scenario_is_refused_with_the_closest_name():
-    with pytest.raises(Refused, match="try: outage"):
-        table.parse_names(["outgae"])

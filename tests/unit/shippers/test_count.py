@@ -16,7 +16,7 @@ from lab.shippers.arrivals import LineArrivals
 from lab.shippers.deployment import RateLimit
 from lab.shippers.filtering import Baseline
 from lab.shippers.scenario_count import ScenarioCount
-from lab.shippers.scenarios import long_lines
+from lab.shippers.scenarios.steps.long_lines import LONG_SIZES
 from lab.shippers.scenarios.writer import format_line
 
 POD, BEAT = "app-x", "app-x.heartbeat"
@@ -137,7 +137,7 @@ def test_duplicates_fail_only_above_a_limit(limit, expected):
 @pytest.mark.parametrize(("mask", "written"), [(r"\w{32,}", 500), (r"[a-z0-9]{16,}", 500), (r"\b\d{6}\b", 110_000), (r"\d{13,16}", 500)])
 def test_masked_lines_are_not_lost(mask, written):
     pattern = re.compile(mask)
-    assert cell(follow(written, [pattern.sub("[hidden]", text).encode() for text in lines(written, sizes=long_lines.SIZES)])) == (
+    assert cell(follow(written, [pattern.sub("[hidden]", text).encode() for text in lines(written, sizes=LONG_SIZES)])) == (
         "no loss",
         0,
     )

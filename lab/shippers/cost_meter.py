@@ -1,0 +1,55 @@
+"""Measures what one shipper costs on the node of one scenario."""
+
+from dataclasses import dataclass, field
+
+from lab.shippers.results import Cost
+from lab.shippers.testbed import ContainerUsage
+
+BURST_WINDOW_S = 3.0
+"""A burst is the highest average over this time. A shorter one would depend on the moments of the readings."""
+
+
+@dataclass(slots=True)
+class CostMeter:
+    """Collects readings of a shipper's container, which may be replaced in the meantime."""
+
+    _cpu_s: list[tuple[float, float]] = field(default_factory=list)
+    _last: ContainerUsage | None = None
+    _memory_bytes: int | None = None
+    _disk_bytes: int | None = None
+
+    def add(self, at_s: float, usage: ContainerUsage) -> None:
+        """Add a reading. A new container counts from its first one, so its start is no burst."""
+        used_s = usage.cpu_s - self._last.cpu_s if self._last and self._last.container_id == usage.container_id else 0.0
+        self._cpu_s.append((at_s, used_s + (self._cpu_s[-1][1] if self._cpu_s else 0.0)))
+        self._last = usage
+        if usage.memory_bytes is not None:
+            self._memory_bytes = max(self._memory_bytes or 0, usage.memory_bytes)
+
+    def add_disk(self, size_bytes: int) -> None:
+        """Add a reading of what it has stored on the node."""
+        self._disk_bytes = max(self._disk_bytes or 0, size_bytes)
+
+    def cost(self, steps_ended_s: float, returned_s: float | None) -> Cost:
+        """Return the cost. `returned_s` is the end of the first outage, if there was one."""
+        during = [reading for reading in self._cpu_s if reading[0] <= steps_ended_s]
+        return Cost(
+            memory_bytes=self._memory_bytes,
+            disk_bytes=self._disk_bytes,
+            cpu_cores=_cores(during[0], during[-1]) if len(during) > 1 and during[-1][0] > during[0][0] else None,
+            burst_cores=None if returned_s is None else self._burst(returned_s),
+        )
+
+    def _burst(self, returned_s: float) -> float | None:
+        after = [reading for reading in self._cpu_s if reading[0] >= returned_s - BURST_WINDOW_S]
+        windows, end = [], 0
+        for begin in after:
+            while end < len(after) and after[end][0] - begin[0] < BURST_WINDOW_S:
+                end += 1
+            if end < len(after):
+                windows.append(_cores(begin, after[end]))
+        return max(windows, default=None)
+
+
+def _cores(begin: tuple[float, float], end: tuple[float, float]) -> float:
+    return round((end[1] - begin[1]) / (end[0] - begin[0]), 5)

@@ -1,0 +1,113 @@
+"""Gives the steps of a scenario their node.
+
+A step is a generator that yields whenever it waits, so that all scenarios of a round run in one thread.
+"""
+
+from collections.abc import Callable, Generator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Protocol
+
+from lab.core.clock import Clock
+from lab.faults.fault import Fault
+from lab.shippers.results import Proof
+from lab.shippers.testbed import Order, Testbed
+
+Proofs = Proof | Mapping[str, Proof]
+"""This is one proof for all shippers, or one for each by name."""
+Waiting = Generator[None, None, None]
+LINES_PER_S = 50.0
+"""This is a busy service's rate. A gap of a tenth of a second still shows."""
+HEARTBEATS_PER_S = 10.0
+"""A config that keeps one line in ten still delivers a heartbeat each second."""
+USUAL_ORDER = Order(LINES_PER_S)
+
+
+class Observer(Protocol):
+    """Records what a scenario does."""
+
+    def add_proof(self, proof: Proofs) -> None:
+        """Note what shows that a step has happened, or that it has not."""
+
+    def mark(self, label: str) -> None:
+        """Label the present moment in the charts."""
+
+    def scrape(self) -> None:
+        """Store the shippers' own metrics. Call it before a restart, which resets them."""
+
+    def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
+        """Inject faults that keep lines from their destination."""
+
+    def end_outage(self) -> None:
+        """Heal these faults."""
+
+
+@dataclass(slots=True)
+class ScenarioContext:
+    """Holds the state that the steps of one scenario share.
+
+    Args:
+        testbed: acts on the cluster.
+        clock: tells the time.
+        node: the app node that only this scenario uses in its round.
+        pods: the pods whose lines are counted. The first one stays until the end, and shows whether the shipper is stuck.
+        observer: records what happens.
+
+    Attributes:
+        line_bytes: the sizes of the first pod's long lines, by their numbers.
+        restarts: how often the scenario has restarted each shipper's container.
+    """
+
+    testbed: Testbed
+    clock: Clock
+    node: str
+    pods: list[str]
+    observer: Observer
+    line_bytes: dict[int, int] = field(default_factory=dict)
+    restarts: int = 0
+    _is_writing: bool = False
+    _pods_taken: int = 1
+    _prove_outage: Callable[[], Proofs] | None = None
+
+    def write(self, order: Order = USUAL_ORDER) -> None:
+        """Make the first pod follow this order until it gets another, or the scenario ends."""
+        self._is_writing = True
+        self.line_bytes |= order.sizes
+        self.testbed.order(self.node, self.pods[0], replace(order, heartbeats_per_s=HEARTBEATS_PER_S))
+
+    def keep_writing(self) -> None:
+        """Make the first pod write at the usual rate, unless it is writing already."""
+        if not self._is_writing:
+            self.write()
+
+    def written(self, pod: str = "") -> int:
+        """Return the lines that a pod, by default the first, has written."""
+        return self.testbed.written().get(pod or self.pods[0], 0)
+
+    def take_pods(self, count: int) -> list[str]:
+        """Return some of the scenario's extra pods, which no other step has used."""
+        self._pods_taken += count
+        return self.pods[self._pods_taken - count : self._pods_taken]
+
+    def begin_outage(self, label: str, faults: Sequence[Fault], prove: Callable[[], Proofs]) -> None:
+        """Begin an outage in place of the present one. `prove` is called when it is about to end."""
+        self.end_outage()
+        self.observer.begin_outage(label, faults)
+        self._prove_outage = prove
+
+    def end_outage(self) -> None:
+        """End the outage, if there is one."""
+        if self._prove_outage is not None:
+            self.observer.add_proof(self._prove_outage())
+            self._prove_outage = None
+            self.observer.end_outage()
+
+    def sleep(self, seconds: float) -> Waiting:
+        """Let this time pass."""
+        yield from self.wait_for(lambda: False, seconds)
+
+    def wait_for(self, condition: Callable[[], object], timeout_s: float) -> Generator[None, None, bool]:
+        """Wait until the condition holds or the time is up, and return whether it holds."""
+        deadline_s = self.clock.now_s() + timeout_s
+        while not (holds := bool(condition())) and self.clock.now_s() < deadline_s:
+            yield
+        return holds

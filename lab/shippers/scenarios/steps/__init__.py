@@ -1,0 +1,1 @@
+"""Has the steps of which scenarios are made. `table.py` lists them."""

@@ -1,0 +1,53 @@
+"""Has the steps that write lines above 16 KB, such as stack traces. The container runtime splits those into pieces."""
+
+from collections.abc import Generator, Mapping
+
+from lab.shippers.results import Proof
+from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
+from lab.shippers.scenarios.steps.step import Running, Seconds, Step
+from lab.shippers.testbed import Order
+
+LONG_SIZES = {100: 20_000, 200: 40_000, 300: 300_000}
+"""These are the bytes of the long lines, by number. They are above the runtime's limit, and above common buffers of 32 and 256 KB."""
+OVERSIZED_NUMBER, OVERSIZED_BYTES = 205, 2_000_000
+"""The line has more than 1 MiB after compression. It is written together with the lines around it."""
+WRITE_TIMEOUT_S = 20.0
+_PIECE = "^[^ ]* stdout P "
+"""This matches a log entry whose line continues in the next."""
+
+
+class WriteLongLines(Step):
+    """The pod writes lines of 20, 40 and 300 KB among short ones."""
+
+    name = "write-long-lines"
+    action_s = max(LONG_SIZES) / LINES_PER_S
+    seconds: Seconds = 4.0
+
+    def run(self, context: ScenarioContext) -> Running:
+        pieces = yield from _write(context, LONG_SIZES, "Last long line", self.seconds)
+        sizes = ", ".join(f"{size // 1000} KB" for size in LONG_SIZES.values())
+        evidence = f"Lines of {sizes} were written among short ones, and the runtime split them {pieces} times."
+        return Proof(happened=pieces >= len(LONG_SIZES), evidence=evidence)
+
+
+class WriteOversizedLine(Step):
+    """The pod writes one line of 2 MB among short ones. That line may be dropped or cut, but its neighbours must arrive."""
+
+    name = "write-oversized-line"
+    action_s = 5.0
+
+    def run(self, context: ScenarioContext) -> Running:
+        pieces = yield from _write(context, {OVERSIZED_NUMBER: OVERSIZED_BYTES}, "Oversized line", self.seconds)
+        evidence = f"A line of {OVERSIZED_BYTES / 1e6:g} MB was written among short ones, and the log has it in {pieces + 1} pieces."
+        return Proof(happened=pieces > 0, evidence=evidence)
+
+
+def _write(context: ScenarioContext, sizes: Mapping[int, int], label: str, after_s: float) -> Generator[None, None, int]:
+    """Write these lines, whose numbers count from now, and return how often the runtime has split a line."""
+    before = context.written()
+    context.write(Order(LINES_PER_S, sizes={before + number: size for number, size in sizes.items()}))
+    if not (yield from context.wait_for(lambda: context.written() >= before + max(sizes), WRITE_TIMEOUT_S)):
+        return 0
+    context.observer.mark(label)
+    yield from context.sleep(max(after_s, 1.0))
+    return context.testbed.count_in_log(context.node, context.pods[0], _PIECE)

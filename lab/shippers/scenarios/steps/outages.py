@@ -1,0 +1,77 @@
+"""Has the steps that begin and end an outage of the scenario's node. An outage lasts through the following steps."""
+
+from typing import ClassVar
+
+from pydantic import Field
+
+from lab.faults.cut_off_node import CutOffNode
+from lab.shippers.destinations.servers import PORTS
+from lab.shippers.results import Proof
+from lab.shippers.scenarios.context import Proofs, ScenarioContext
+from lab.shippers.scenarios.steps.step import Running, Seconds, Step
+from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
+
+UNTALLIED_HEARTBEATS = 5
+"""A writer raises its tally after each write, so a few heartbeats can be on their way before they are counted."""
+
+
+class OutageStep(Step):
+    """Begins an outage."""
+
+    seconds: Seconds = Field(5.0, ge=2)
+
+    def is_outage_after(self, *, before: bool) -> bool:  # noqa: ARG002
+        return True
+
+
+class _BlockPackets(OutageStep):
+    refuses: ClassVar[bool]
+    label: ClassVar[str]
+
+    def run(self, context: ScenarioContext) -> Running:
+        heartbeats, begun_s = context.pods[0] + HEARTBEAT_SUFFIX, context.clock.now_s()
+
+        def prove() -> Proofs:
+            cut = f"{self.label} for {context.clock.now_s() - begun_s:.0f} s, and no new line arrived in that time."
+            proofs = {}
+            for name, arrivals in context.testbed.arrivals.items():
+                is_cut = all(lines.highest_number(heartbeats) <= last_before for lines in arrivals.by_output.values())
+                proofs[name] = Proof(happened=is_cut, evidence=cut if is_cut else "New lines arrived although the node was cut off.")
+            return proofs
+
+        fault = CutOffNode(fault="cut-off-node", node=context.node, ports=list(PORTS), refuses=self.refuses)
+        context.begin_outage(self.label, [fault], prove)
+        last_before = context.written(heartbeats) + UNTALLIED_HEARTBEATS
+        context.keep_writing()
+        yield from context.sleep(self.seconds)
+        return None
+
+
+class CutOff(_BlockPackets):
+    """The node's packets to the destination are dropped, so connections hang."""
+
+    name = "cut-off"
+    refuses = False
+    label = "Cut off"
+
+
+class RefuseConnections(_BlockPackets):
+    """The node's connections to the destination are reset, and new ones are refused."""
+
+    name = "refuse-connections"
+    refuses = True
+    label = "Refused"
+
+
+class Reconnect(Step):
+    """The outage ends. It also ends with the scenario."""
+
+    name = "reconnect"
+
+    def is_outage_after(self, *, before: bool) -> bool:  # noqa: ARG002
+        return False
+
+    def run(self, context: ScenarioContext) -> Running:
+        context.end_outage()
+        yield from context.sleep(self.seconds)
+        return None

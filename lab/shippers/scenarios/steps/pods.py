@@ -1,0 +1,130 @@
+"""Has the steps in which pods come and go, and with them their log files."""
+
+from collections.abc import Generator, Sequence
+
+from lab.shippers.results import Proof
+from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
+from lab.shippers.scenarios.steps.step import Running, Seconds, Step
+from lab.shippers.testbed import Order
+
+DELETED_PODS, DELETED_POD_LINES, DELETED_POD_WRITING_S = 2, 2500, 20.0
+"""Together, the pods write more lines than Filebeat's queue holds."""
+SHORT_PODS, SHORT_POD_LINES, SHORT_POD_LIFETIME_S = 3, 100, 2.0
+"""The pods run one after another, so that a shipper's periodic search for new files cannot find all by luck."""
+START_TIMEOUT_S = 60.0
+"""The kubelet restarts a container at once the first time, and after 10 to 40 s the next times."""
+LOG_REMOVAL_S = 2.0
+"""The kubelet needs about this long to stop a deleted pod and to remove its container."""
+LOGS_REMOVED = "The lab removes a deleted pod's log after 2 s, while the kubelet can leave it for up to a minute."
+
+
+class DeletePods(Step):
+    """Two other pods write 2,500 lines each in 20 s, and are deleted."""
+
+    name = "delete-pods"
+    action_s = DELETED_POD_WRITING_S + 5
+    extra_pods = DELETED_PODS
+    worst_case = LOGS_REMOVED
+    seconds: Seconds = 10.0
+    """Shippers keep a deleted file open for about 5 s."""
+
+    def run(self, context: ScenarioContext) -> Running:
+        pods, lines = context.take_pods(DELETED_PODS), DELETED_POD_LINES
+        for pod in pods:
+            context.testbed.order(context.node, pod, Order(lines / DELETED_POD_WRITING_S, lines_max=lines))
+        finished = yield from context.wait_for(lambda: all(context.written(pod) >= lines for pod in pods), 2 * DELETED_POD_WRITING_S)
+        if not (finished and (yield from _delete_with_logs(context, pods))):
+            return Proof(happened=False, evidence="The pods did not write their lines, or their logs were not removed.")
+        yield from context.sleep(self.seconds)
+        return Proof(happened=True, evidence=f"{DELETED_PODS} pods each wrote {lines:,} lines, and were deleted with their logs.")
+
+
+class RunShortLivedPods(Step):
+    """Three new pods each write 100 lines in 2 s and are deleted at once, like a CI runner or a Job with a short time to live."""
+
+    name = "run-short-lived-pods"
+    action_s = 25.0
+    needs_speed = True
+    worst_case = LOGS_REMOVED
+    seconds: Seconds = 0.0
+
+    def run(self, context: ScenarioContext) -> Running:
+        for number in range(1, SHORT_PODS + 1):
+            if not (yield from _run_short_lived_pod(context)):
+                return Proof(happened=False, evidence=f"Pod {number} of {SHORT_PODS} did not write its lines, or its log was not removed.")
+        yield from context.sleep(self.seconds)
+        wrote = f"{SHORT_PODS} pods each wrote {SHORT_POD_LINES} lines in {SHORT_POD_LIFETIME_S:g} s"
+        return Proof(happened=True, evidence=f"{wrote}, and were deleted with their logs.")
+
+
+class CrashContainer(Step):
+    """The pod's container exits with an error, and the kubelet restarts it with a new log file."""
+
+    name = "crash-container"
+    action_s = 10.0
+    opens_log = True
+
+    def run(self, context: ScenarioContext) -> Running:
+        testbed, pod = context.testbed, context.pods[0]
+        restarts, last = testbed.writer_pod(pod).restarts, context.written() + 2 * int(LINES_PER_S)
+        context.write(Order(LINES_PER_S, crash_after=last))
+        yield from context.wait_for(lambda: context.written() >= last, START_TIMEOUT_S)
+        context.observer.mark("Container crashed")
+        restarted = yield from context.wait_for(lambda: testbed.writer_pod(pod).restarts > restarts, START_TIMEOUT_S)
+        if not (restarted and (yield from _await_next_line(context))):
+            return Proof(happened=False, evidence=f"The pod's container was not restarted within {START_TIMEOUT_S:g} s.")
+        yield from context.sleep(self.seconds)
+        return Proof(happened=True, evidence="The pod's container exited, and Kubernetes reports its restart.")
+
+
+class ReplacePod(Step):
+    """The pod is deleted and created again under the same name, as in a StatefulSet."""
+
+    name = "replace-pod"
+    action_s = 8.0
+    opens_log = True
+
+    def run(self, context: ScenarioContext) -> Running:
+        testbed, pod = context.testbed, context.pods[0]
+        context.keep_writing()
+        context.observer.mark("Pod replaced")
+        testbed.delete_writer(pod)
+        if not (yield from context.wait_for(lambda: not testbed.writer_pod(pod).uid, START_TIMEOUT_S)):
+            return Proof(happened=False, evidence=f"The pod was still there {START_TIMEOUT_S:g} s after its deletion.")
+        testbed.create_writer(context.node, pod)
+        if not (yield from _await_next_line(context)):
+            return Proof(happened=False, evidence=f"The new pod wrote no line within {START_TIMEOUT_S:g} s.")
+        yield from context.sleep(self.seconds)
+        return Proof(happened=True, evidence="The pod was gone, and a new one with its name went on writing.")
+
+
+def _await_next_line(context: ScenarioContext) -> Generator[None, None, bool]:
+    written = context.written()
+    return (yield from context.wait_for(lambda: context.written() > written, START_TIMEOUT_S))
+
+
+def _run_short_lived_pod(context: ScenarioContext) -> Generator[None, None, bool]:
+    pod = f"{context.pods[0]}-{len(context.pods)}"
+    context.pods.append(pod)
+    context.testbed.order(context.node, pod, Order(SHORT_POD_LINES / SHORT_POD_LIFETIME_S, lines_max=SHORT_POD_LINES))
+    context.testbed.create_writer(context.node, pod)
+    finished = yield from context.wait_for(lambda: context.written(pod) >= SHORT_POD_LINES, START_TIMEOUT_S)
+    return finished and (yield from _delete_with_logs(context, [pod]))
+
+
+def _delete_with_logs(context: ScenarioContext, pods: Sequence[str]) -> Generator[None, None, bool]:
+    """Delete pods that have stopped writing, and return whether their logs are gone.
+
+    The kubelet removes a log either at once or in its next garbage collection, up to a minute later. The lab removes what the kubelet has
+    left, so that every test sees the first case.
+    """
+
+    def are_gone() -> bool:
+        return not any(context.testbed.log_files(context.node, pod) for pod in pods)
+
+    context.observer.mark("Pods deleted" if len(pods) > 1 else "Pod deleted")
+    for pod in pods:
+        context.testbed.delete_writer(pod)
+    if not (yield from context.wait_for(are_gone, LOG_REMOVAL_S)):
+        context.testbed.remove_logs(context.node, pods)
+    return are_gone()

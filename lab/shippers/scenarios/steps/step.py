@@ -1,0 +1,63 @@
+"""Defines the base class of steps. The first line of a step's docstring describes it in `lab shipper scenarios --steps`."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Generator
+from typing import Annotated, ClassVar
+
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+
+from lab.core.durations import parse_duration_s
+from lab.shippers.destinations.servers import Feature
+from lab.shippers.scenarios.context import Proofs, ScenarioContext
+
+Running = Generator[None, None, Proofs | None]
+"""A step returns its proof, unless that comes at the end of an outage."""
+STEP_S_MAX = 1800.0
+
+
+def _with_units(value: object) -> object:
+    seconds = parse_duration_s(value) if isinstance(value, str) else None
+    return value if seconds is None else seconds
+
+
+Seconds = Annotated[float, BeforeValidator(_with_units), Field(ge=0, le=STEP_S_MAX)]
+
+
+class Step(BaseModel, ABC):
+    """Does one thing on a scenario's node, and then lets `seconds` pass."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True, allow_inf_nan=False)
+
+    name: ClassVar[str]
+    """Scenario files use this name."""
+    action_s: ClassVar[float] = 0.0
+    """Its action usually takes this long, before `seconds` begin."""
+    longer_in_outage_s: ClassVar[float] = 0.0
+    extra_pods: ClassVar[int] = 0
+    """It needs this many further pods that are running, and known to the shippers, when the scenario begins."""
+    opens_log: ClassVar[bool] = False
+    """The first pod gets a new log file, which a shipper may only find at its next scan."""
+    needs_speed: ClassVar[bool] = False
+    """The shipper must read a file before the kubelet removes it, so a machine without spare CPU can cause a loss."""
+    worst_case: ClassVar[str] = ""
+    """This sentence says how the lab makes the step harder than it usually is."""
+
+    seconds: Seconds = 5.0
+
+    @property
+    def needs(self) -> Feature | None:
+        """Return what a destination must have for this step."""
+        return None
+
+    @property
+    def duration_s(self) -> float:
+        """Return its usual length."""
+        return self.action_s + self.seconds
+
+    def is_outage_after(self, *, before: bool) -> bool:
+        """Return whether the node has an outage after this step."""
+        return before
+
+    @abstractmethod
+    def run(self, context: ScenarioContext) -> Running:
+        """Make it happen."""

@@ -1,0 +1,31 @@
+"""Lists the steps. To add one, write a subclass of `Step` and add it here."""
+
+from collections.abc import Mapping
+
+from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
+from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
+from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
+from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.step import Step
+from lab.shippers.scenarios.steps.topics import RecreateTopics
+from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
+
+_ALL: tuple[type[Step], ...] = (
+    Write,
+    WriteBacklog,
+    WriteLongLines,
+    WriteOversizedLine,
+    FillLog,
+    RotateLog,
+    UpdateShipper,
+    KillShipper,
+    DeletePods,
+    RunShortLivedPods,
+    CrashContainer,
+    ReplacePod,
+    CutOff,
+    RefuseConnections,
+    Reconnect,
+    RecreateTopics,
+)
+STEPS: Mapping[str, type[Step]] = {step.name: step for step in _ALL}
