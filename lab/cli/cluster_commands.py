@@ -44,7 +44,8 @@ def doctor_command(as_json: JsonOption = False) -> None:
 
     Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.
     """
-    findings = [*doctor.check_host(local_lab.inspect_host()), *_check_registry(), _command_log_finding()]
+    light = local_lab.is_light()
+    findings = [*doctor.check_host(local_lab.inspect_host(light=light), light=light), *_check_registry(light=light), _command_log_finding()]
     console = terminal()
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
@@ -150,9 +151,9 @@ def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> 
     console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 
 
-def _check_registry() -> list[doctor.Finding]:
+def _check_registry(*, light: bool) -> list[doctor.Finding]:
     """Check whether missing images can be pulled; return no finding if none is missing or no engine is running."""
-    if not missing_images() or engine.find_running_engine() is None:
+    if not missing_images(light=light) or engine.find_running_engine() is None:
         return []
     registry = os.environ.get(REGISTRY_VARIABLE, "")
     refusal = auto.registry_error(registry)

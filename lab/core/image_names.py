@@ -7,6 +7,8 @@ from lab.core.errors import Refused
 REGISTRY_PATTERN = re.compile(r"(?!-)(?:localhost|[\w-]+(?:[.][\w-]+)+|[\w-]+(?=:))(?::\d+)?(?:/[a-z0-9][a-z0-9._-]*)*")
 """Docker takes the first part for a host only if it has a dot or a port, or is localhost. Any other name would go to Docker Hub."""
 DOCKER_HUB_HOSTS = ("docker.io", "index.docker.io", "registry-1.docker.io")
+LIGHT_TAG_SUFFIX = "-light"
+"""The tags of a shipper test's node images end with this."""
 
 
 def with_default_tag(image: str) -> str:

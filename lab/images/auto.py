@@ -23,7 +23,7 @@ REGISTRY_LONG_TIMEOUT_S = 60.0
 """This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
 
 
-def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = "") -> ImageSource:
+def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = "", *, light: bool = False) -> ImageSource:
     """Get every missing image, and return how the official ones were obtained.
 
     Args:
@@ -31,6 +31,7 @@ def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = 
         mode: "pull" or "build" forces one way; "auto" reuses existing images and pulls missing ones if a registry answers, otherwise builds
             them.
         registry: HOST:PORT of a registry to use instead of the engine's default.
+        light: get only the images of a shipper test's cluster. The mode "build" always builds all images.
 
     Raises:
         Refused: there is not enough free disk space, or the registry wants a login.
@@ -41,28 +42,28 @@ def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = 
         require_disk_space("build", state.missing_image_share())
         build_all(progress)
         return "build"
-    golang.ensure_toolchain(progress)  # Consul is always compiled.
+    golang.ensure_toolchain(progress)  # Consul is always compiled, and so is kind where conda-forge does not provide it.
     wanted = PULLABLE_PARTS if mode == "pull" else pulled_parts()
-    missing = PULLABLE_PARTS & set(missing_parts(default_parts(wanted)))
+    missing = PULLABLE_PARTS & set(missing_parts(default_parts(wanted, light=light)))
     if missing:
         refusal = _check_registry(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else registry_timeout_s())
         if mode == "pull" and refusal:
             raise Unavailable("pull the images", refusal, "lab images build")
-        require_disk_space("build" if refusal else "pull", state.missing_image_share())
+        require_disk_space("build" if refusal else "pull", state.missing_image_share(light=light))
         wanted = wanted - missing if refusal else wanted | missing
-    _pull_or_build(progress, wanted, registry)
+    _pull_or_build(progress, wanted, registry, light=light)
     return "pull" if wanted else "build"
 
 
-def _pull_or_build(progress: Progress, wanted: Collection[str], registry: str) -> None:
+def _pull_or_build(progress: Progress, wanted: Collection[str], registry: str, *, light: bool) -> None:
     """Get every part, pulling these images. An image that cannot be pulled is built instead; the others are still pulled."""
     left = set(wanted)
     while True:
         try:
-            build_missing(progress, default_parts(left, registry))
+            build_missing(progress, default_parts(left, registry, light=light))
         except ImageNotPulled as refused:
             _require_login(refused.cause, registry)
-            require_disk_space("build", state.missing_image_share())
+            require_disk_space("build", state.missing_image_share(light=light))
             left.discard(refused.part)
             with progress.step(f"Cannot pull {refused.source}; building it instead") as step:
                 step.set_detail(refused.cause)

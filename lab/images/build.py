@@ -21,7 +21,7 @@ from lab.images.docker_node import build_dockerd_node
 from lab.images.jars import download_kafka_jars
 from lab.images.parts import BuildContext, BuildFunction, Part, are_files_present, last_build_result, read_json
 from lab.images.schedule import BuildResults, build_parts
-from lab.images.table import IMAGES, image_of_part
+from lab.images.table import image_of_part, start_images
 
 CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 """Debian and Red Hat keep the host's trusted certificates in these files."""
@@ -49,16 +49,18 @@ def build_all(progress: Progress, *, from_scratch: bool = False) -> BuildResults
     return build_missing(progress, default_parts())
 
 
-def default_parts(pulled: Collection[str] = (), registry: str = "") -> list[Part]:
-    """Return every part that `lab up` needs.
+def default_parts(pulled: Collection[str] = (), registry: str = "", *, light: bool = False) -> list[Part]:
+    """Return every part that a new cluster needs.
 
     Args:
         pulled: parts whose images are pulled; their build dependencies are skipped.
         registry: HOST:PORT of a registry to use instead of the engine's default.
+        light: whether the cluster is only for shipper tests.
     """
-    running = [image.part for image in IMAGES if image.on != "build"]
+    running = [image.part for image in start_images(light=light)]
     kubectl = [pull.kubectl_part()] if "kindest-node" in pulled else []
-    return [*with_dependencies(["go-kind", *running], pulled, registry), *kubectl]
+    base = ["debian"] if light else []  # Shippers' images are built on it, and building it later instead of pulling it would need root.
+    return [*with_dependencies(["go-kind", *running, *base], pulled, registry), *kubectl]
 
 
 def parts_on_request(
@@ -132,8 +134,8 @@ def _part_to_build(name: str) -> Part:
             _recipe_files("kube-proxy"),
             (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER),
         ),
-        _image_part("node-core", partial(nodes.build_node_image, "node-core"), 25, _recipe_files("node-core"), NODE_IMAGE_SETTINGS),
-        _image_part("node-app", partial(nodes.build_node_image, "node-app"), 20, settings=NODE_IMAGE_SETTINGS),
+        *(_node_part(part, 25, _recipe_files("node-core")) for part in ("node-core", "node-core-light")),
+        *(_node_part(part, 20) for part in ("node-app", "node-app-light")),
         *(_image_part(part, partial(_build_with_pip, part), 20, _recipe_files(part)) for part in ("workload", "locust")),
         _dockerfile_part("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
         _dockerfile_part("consul-template", 3, {"consul-template": golang.binary_path("consul-template")}, "Dockerfile"),
@@ -148,6 +150,10 @@ def _part_to_build(name: str) -> Part:
         ),
     )
     return next(part for part in table if part.name == name)
+
+
+def _node_part(part: str, expect_s: float, files: tuple[Path, ...] = ()) -> Part:
+    return _image_part(part, partial(nodes.build_node_image, part), expect_s, files, NODE_IMAGE_SETTINGS)
 
 
 def _dockerd_node_part() -> Part:

@@ -113,11 +113,11 @@ def adapt_published_node(source: str, tag: str) -> dict[str, Any]:
 
 
 def build_node_image(part: str, context: BuildContext) -> dict[str, Any]:
-    """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/PART."""
+    """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/NAME."""
     with containers.temporary_container(image_of_part("kindest-node").tag) as container:
         containers.exec_in_container(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
         containers.exec_in_container(container, ["sh", "-c", REMOVE_CONTAINER_HOOK])
-        for unit in sorted((project() / "images" / part).glob("*.service")):
+        for unit in sorted((project() / "images" / (image_of_part(part).name or part)).glob("*.service")):
             shell.run(["docker", "cp", str(unit), f"{container}:/etc/systemd/system/{unit.name}"], timeout_s=60)
             containers.exec_in_container(container, ["systemctl", "enable", unit.name])
         import_images(

@@ -5,7 +5,7 @@ from typing import Literal
 
 from lab.images import containers
 from lab.images.parts import last_build_result
-from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image
+from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image, start_images
 
 ImageOrigin = Literal["built", "pulled", "unknown", ""]
 
@@ -25,9 +25,9 @@ def image_states() -> list[ImageState]:
     return [ImageState(image, image.tag in here, _image_origin(image, here.get(image.tag))) for image in (*IMAGES, *ON_REQUEST_IMAGES)]
 
 
-def missing_image_share() -> float:
-    """Return the share (0 to 1) of the runtime images that have no stamp in the cache. This needs no engine."""
-    made = [bool(last_build_result(image.stamp)) for image in IMAGES if image.on != "build"]
+def missing_image_share(*, light: bool = False) -> float:
+    """Return the share (0 to 1) of a new cluster's images that have no stamp in the cache. This needs no engine."""
+    made = [bool(last_build_result(image.stamp)) for image in start_images(light=light)]
     return made.count(False) / len(made)
 
 

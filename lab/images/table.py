@@ -6,6 +6,7 @@ mean the publisher's image.
 
 from dataclasses import dataclass
 
+from lab.core.image_names import LIGHT_TAG_SUFFIX
 from lab.experiments.runtime import DOCKERD, DOCKERD_FLUENTD
 from lab.images import versions
 
@@ -103,7 +104,18 @@ IMAGES: tuple[Image, ...] = (
 )
 
 
+def _light_node_image(name: str, image: str) -> Image:
+    """Describe the variant of a node image that has only this one of the lab's images in its store."""
+    built_from = f"the node image with only {image} in its store, for a shipper test"
+    return Image(f"{name}-light", f"{NODE_IMAGE_VERSION}{LIGHT_TAG_SUFFIX}", ("kindest-node", image), "node", built_from, name=name)
+
+
+LIGHT_PARTS = ("kindest-node", "kafka", "workload", "node-agent", "node-core-light", "node-app-light")
+"""The cluster of a shipper test runs these images."""
+
 ON_REQUEST_IMAGES: tuple[Image, ...] = (
+    _light_node_image("node-core", "kafka"),
+    _light_node_image("node-app", "workload"),
     *(_other_version_image("consul", version, "core app") for version in versions.CONSUL_RECIPES if version != versions.CONSUL),
     _other_version_image("vault", versions.VAULT_RAFT, "core"),
     Image(
@@ -141,6 +153,11 @@ ON_REQUEST_IMAGES: tuple[Image, ...] = (
     Image("locust", "1", ("python",), "core", "Locust from PyPI, for an existing cluster"),
 )
 """Only some experiments need these images. They are built on first use, and loaded into the nodes of the running cluster."""
+
+
+def start_images(*, light: bool = False) -> list[Image]:
+    """Return the images that a new cluster runs: all of the default set, or with `light` those of a shipper test."""
+    return list(map(image_of_part, LIGHT_PARTS)) if light else [image for image in IMAGES if image.on != "build"]
 
 
 def image_of_part(part: str) -> Image:

@@ -124,7 +124,7 @@ def test_a_wrong_fixture_argument_is_shown_without_a_traceback(
 def test_the_first_test_on_containers_says_how_long_it_takes(
     started: list[str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("lab.images.state.missing_image_share", lambda: 1.0)
+    monkeypatch.setattr("lab.images.state.missing_image_share", lambda **_: 1.0)
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3])')
     shown = pytester.runpytest_inprocess("-p", "no:cacheprovider").stdout.str()
     assert "minutes to pull them" in shown

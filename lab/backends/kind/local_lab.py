@@ -6,6 +6,7 @@ import shutil
 
 from lab.adapters import packages
 from lab.adapters.clock import SystemClock
+from lab.adapters.docker import Docker
 from lab.backends.kind import prepare
 from lab.clusters.kind import bring_up, doctor, engine, firewall
 from lab.clusters.kind.cluster import open_all
@@ -14,7 +15,7 @@ from lab.clusters.kind.obstacles import find_engine_obstacle
 from lab.core import paths
 from lab.core.errors import Refused, Unavailable
 from lab.experiments.experiment import Experiment
-from lab.experiments.runtime import NodeRuntime
+from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
 from lab.images.auto import REGISTRY_VARIABLE
@@ -24,9 +25,14 @@ from lab.platform.overlays import Overlay
 from lab.runner.lock import run_lock
 
 
-def inspect_host() -> doctor.Host:
-    """Return the state of this machine for `lab doctor`."""
-    missing, running = images.missing_image_share(), engine.find_running_engine()
+def is_light() -> bool:
+    """Return whether the lab has a light cluster, which a shipper test has started and which can run no experiment."""
+    return bring_up.is_up() and bring_up.is_light(Docker())
+
+
+def inspect_host(*, light: bool = False) -> doctor.Host:
+    """Return the state of this machine for `lab doctor`. With `light`, only the images of a shipper test count."""
+    missing, running = images.missing_image_share(light=light), engine.find_running_engine()
     info = engine.read_engine_info(running)
     unusable = find_engine_obstacle(info, ours=running is not None and running.ours)
     usable = running is not None and not unusable
@@ -49,26 +55,30 @@ def bring_lab_up(
     registry: str = "",
     runtime: NodeRuntime | None = None,
     first: Overlay | None = None,
+    *,
+    light: bool = False,
 ) -> bool:
     """Start engine, images, cluster and platform, and return whether anything had to be created. Without `runtime`, the app nodes keep
-    their container runtime. A new cluster gets the overlay `first` and no pods, as in `bring_up.up`.
+    their container runtime. A new cluster gets the overlay `first` and no pods, and is `light` or not, as in `bring_up.up`.
 
     Raises:
         Refused: this machine does not meet the requirements.
         LabError: a part did not start.
     """
-    _ensure_engine_and_images(console, mode, registry)
+    if not light and is_light():
+        console.line(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({_startup_time()}).")
+    _ensure_engine_and_images(console, mode, registry, light=light)
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
         clusters[0].nodes.acquire_client_lock()
         prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
-        return bring_up.up(console, clusters[0], runtime, first)
+        return bring_up.up(console, clusters[0], runtime, first, light=light)
 
 
-def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registry: str) -> None:
-    missing = [finding for finding in doctor.check_host(inspect_host()) if finding.level == "missing"]
+def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registry: str, *, light: bool = False) -> None:
+    missing = [finding for finding in doctor.check_host(inspect_host(light=light), light=light) if finding.level == "missing"]
     if missing:
         raise Refused(
             "start the lab on this machine",
@@ -76,7 +86,8 @@ def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registr
             "\n        ".join(f.fix for f in missing),
         )
     engine.ensure_engine(console)
-    auto.ensure_images(console, mode, registry)
+    with run_lock(paths.LOCK, SystemClock()) if is_light() else contextlib.nullcontext():  # Compilers would disturb an active test.
+        auto.ensure_images(console, mode, registry, light=light)
 
 
 def ensure_up(console: LabConsole, experiment: Experiment) -> None:
@@ -95,29 +106,48 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
         return
     if not bring_up.is_up():
         console.line(f"{startup_notice()}. To remove it later: lab down")
-    elif not images.missing_image_share() and not bring_up.why_unusable(open_all()[0]):
+    elif not images.missing_image_share() and not is_light() and not bring_up.why_unusable(open_all()[0]):
         return
     first = Overlay.from_experiment(experiment).without_users_objects()
     bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=first)
 
 
+def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
+    """Start a light lab with this overlay, unless a light or a full lab is running, complete and has current images.
+
+    Raises:
+        LabError: this machine does not meet the requirements, or the lab does not start.
+    """
+    has_images = not images.missing_image_share(light=True) or not images.missing_image_share()
+    if not bring_up.is_up():
+        console.line(f"{startup_notice(light=True)}. To remove it later: lab down")
+    elif has_images and not bring_up.why_unusable(open_all()[0]):
+        return
+    bring_lab_up(console, registry=os.environ.get(REGISTRY_VARIABLE, ""), runtime=CONTAINERD, first=overlay, light=True)
+
+
 def ensure_can_build(console: LabConsole) -> None:
-    """Start the container engine and get the default images, unless the lab is running. The cluster is not started.
+    """Start the container engine and get the default images, unless a full lab is running. The cluster is not started.
 
     Raises:
         LabError: this machine does not meet the requirements, or an image cannot be had.
     """
-    if not bring_up.is_up():
+    if not bring_up.is_up() or is_light():
         _ensure_engine_and_images(console, "auto", os.environ.get(REGISTRY_VARIABLE, ""))
 
 
-def startup_notice() -> str:
+def startup_notice(*, light: bool = False) -> str:
     """Return a sentence that says that the lab is started first, and how long that takes."""
+    return f"The lab is not running, so it is started first ({_startup_time(light=light)})"
+
+
+def _startup_time(*, light: bool = False) -> str:
+    if not images.missing_image_share(light=light):
+        return "about a minute"
+    if light and not images.missing_image_share():
+        return "about two minutes, because two node images are built once"
     pulled, built = (BUILD_REQUIREMENTS[way].minutes for way in ("pull", "build"))
-    takes = (
-        f"images are missing: {pulled} minutes to pull them, {built} to build them" if images.missing_image_share() else "about a minute"
-    )
-    return f"The lab is not running, so it is started first ({takes})"
+    return f"images are missing: {pulled} minutes to pull them, {built} to build them"
 
 
 def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:

@@ -126,7 +126,8 @@ def _recreate_if_damaged(run: Preparation) -> None:
     with contextlib.closing(run.cluster.kube()) as kube:
         why = bring_up.runtime_mismatch(run.cluster, runtime) or needs_recreate(run.cluster, kube, run.progress, keep=False)
     if why:
-        bring_up.recreate(run.progress, run.cluster, why, runtime, run.overlay.without_users_objects())
+        light = bring_up.is_light(run.cluster.docker)  # Only a shipper test gets here with a light cluster, and may have no other images.
+        bring_up.recreate(run.progress, run.cluster, why, runtime, run.overlay.without_users_objects(), light=light)
 
 
 def _create_neighbours(run: Preparation) -> None:

@@ -78,7 +78,7 @@ def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: 
     """
     clock = SystemClock()
     choose_folder(FOLDER_NAME, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
-    local_lab.ensure_up(console, _kafka_only())
+    local_lab.ensure_up_for_shippers(console, overlays.Overlay.from_experiment(_kafka_only()))
     with contextlib.ExitStack() as resources:
         lab = _KindLab(console, test, resources, live_page=live_page)
         engine = lab.cluster.docker.info()

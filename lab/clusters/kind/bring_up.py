@@ -1,4 +1,7 @@
-"""Implements the steps of `lab up` and `lab down`. Each step is idempotent."""
+"""Implements the steps of `lab up` and `lab down`. Each step is idempotent.
+
+A light cluster is one that a shipper test has started. Its nodes have no images of Consul, Vault and the load balancer.
+"""
 
 import contextlib
 import hashlib
@@ -18,12 +21,14 @@ from lab.core import paths
 from lab.core.endpoints import HOST
 from lab.core.errors import Aborted, LabError
 from lab.core.files import write_atomically
+from lab.core.image_names import LIGHT_TAG_SUFFIX
 from lab.core.progress import Progress
 from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
 from lab.platform.recreate import needs_recreate
-from lab.platform.reset import reset_platform
+from lab.platform.reset import reset_platform, unready_nodes
+from lab.platform.wait import wait_until
 
 READY_TIMEOUT_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
@@ -44,7 +49,14 @@ ENDPOINTS = {
 }
 
 
-def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = None, first: overlays.Overlay | None = None) -> bool:
+def up(
+    progress: Progress,
+    cluster: KindCluster,
+    runtime: NodeRuntime | None = None,
+    first: overlays.Overlay | None = None,
+    *,
+    light: bool = False,
+) -> bool:
     """Start the lab, and return whether anything had to be created.
 
     The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new cluster gets the overlay `first`, and
@@ -53,25 +65,32 @@ def up(progress: Progress, cluster: KindCluster, runtime: NodeRuntime | None = N
     A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
     it.
 
+    With `light`, a new cluster is light, so `first` must run neither Consul nor Vault. Without it, a light cluster is recreated.
+
     Raises:
         Refused: another cluster, not the lab's, has its name.
         Aborted: something did not become ready; the message has the last state.
     """
     host.apply_host_settings(cluster.nodes.transport)
     if why := why_unusable(cluster) or runtime_mismatch(cluster, runtime):
-        return recreate(progress, cluster, why, runtime, first)
+        return recreate(progress, cluster, why, runtime, first, light=light)
+    if not light and is_light(cluster.docker):
+        return recreate(progress, cluster, "its nodes lack the images of Consul and Vault", runtime, first)
     if cluster.exists():
         with contextlib.closing(cluster.kube()) as kube:
             why = needs_recreate(cluster, kube, progress, keep=True)
             applied = "" if why else overlays.read_applied_annotation(kube)
         if why or applied == overlays.UNFINISHED_ANNOTATION_VALUE:  # There is no Vault to unseal.
-            return recreate(progress, cluster, why or "a change of its manifests was interrupted", None, first)
+            return recreate(progress, cluster, why or "a change of its manifests was interrupted", None, first, light=light)
         if json.loads(applied or "{}").get("consul_and_vault", True):
             cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
         return False
     cluster.delete_tallies()  # They belong to an earlier cluster.
     overlay = first or overlays.Overlay.from_experiment(load_experiment("cascade"))
-    create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay)
+    create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay, light=light)
+    if light:  # Kafka is not awaited, because the test restarts it with the shipper's listeners.
+        with contextlib.closing(cluster.kube()) as kube:
+            wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_TIMEOUT_S)
     if first is None:
         start_pods(progress, cluster, 1, overlay)
         cluster.mark_pristine(1)
@@ -93,6 +112,11 @@ def mark_collapsed() -> None:
 def is_up() -> bool:
     """Return whether the lab has a cluster."""
     return engine.find_running_engine() is not None and bool(Docker().nodes())
+
+
+def is_light(docker: Docker) -> bool:
+    """Return whether the lab has a light cluster."""
+    return any(docker.inspect(node.name)["Config"]["Image"].endswith(LIGHT_TAG_SUFFIX) for node in docker.nodes())
 
 
 def why_unusable(cluster: KindCluster) -> str | None:
@@ -124,14 +148,20 @@ def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | 
 
 
 def recreate(
-    progress: Progress, cluster: KindCluster, why: str, runtime: NodeRuntime | None = None, first: overlays.Overlay | None = None
+    progress: Progress,
+    cluster: KindCluster,
+    why: str,
+    runtime: NodeRuntime | None = None,
+    first: overlays.Overlay | None = None,
+    *,
+    light: bool = False,
 ) -> bool:
     """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""
     runtime = runtime or cluster.runtime
     with progress.step(f"Removing the old cluster ({why})"):
         cluster.remove()
     paths.CLUSTER_STAMP.unlink(missing_ok=True)
-    return up(progress, cluster, runtime, first)
+    return up(progress, cluster, runtime, first, light=light)
 
 
 def _cluster_stamp(cluster: KindCluster) -> str:
@@ -155,14 +185,16 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         main.docker.remove_agent()
 
 
-def create_with_manifests(progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: overlays.Overlay) -> None:
+def create_with_manifests(
+    progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: overlays.Overlay, *, light: bool = False
+) -> None:
     """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
 
     This way the services' pods are already scheduled when the nodes become ready. No workload pod is started.
     """
     connected = applied = False
     with ThreadPoolExecutor(1) as pool:
-        creating = pool.submit(cluster.create, progress, runtime)
+        creating = pool.submit(cluster.create, progress, runtime, light=light)
         try:
             while not applied and not creating.done():
                 cluster.clock.sleep(API_POLL_S)

@@ -71,8 +71,8 @@ class KindCluster(ManagedCluster):
         """Return the port on 127.0.0.1 that leads to the Consul agent of some pod."""
         return self.config.ports[AGENTS_NODE_PORT]
 
-    def create(self, progress: Progress, runtime: NodeRuntime = CONTAINERD) -> None:
-        """Create the cluster on the lab's network. If that fails, the incomplete cluster is removed.
+    def create(self, progress: Progress, runtime: NodeRuntime = CONTAINERD, *, light: bool = False) -> None:
+        """Create the cluster on the lab's network, with `light` from the light node images. If that fails, it is removed.
 
         Raises:
             Refused: another cluster, not the lab's, has this name.
@@ -87,7 +87,8 @@ class KindCluster(ManagedCluster):
         bridge = self.docker.ensure_network(network.SUBNET)
         log = paths.cache() / "logs" / f"kind-create{self.name.removeprefix(CLUSTER)}.log"
         log.unlink(missing_ok=True)
-        config = self.config.with_runtime(runtime).with_counters(self.docker.counters_folder()).write()
+        layout = self.config.with_runtime(runtime).with_counters(self.docker.counters_folder())
+        config = (layout.with_light_images() if light else layout).write()
         # With any such variable kind adds its own exceptions to the proxies that the docker command gives to every container.
         direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.LAB_ADDRESS_RANGE]))
         with progress.step(f"kind create cluster {self.name}", CREATE_TIMEOUT_S) as step:

@@ -12,6 +12,7 @@ from ruamel.yaml import YAML
 from lab.adapters.docker import CLUSTER
 from lab.core import paths
 from lab.core.errors import Refused
+from lab.core.image_names import LIGHT_TAG_SUFFIX
 from lab.experiments.clusters import Clusters
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform.cluster import Role
@@ -23,6 +24,7 @@ NEIGHBOURS_MAX = 3
 """The lab's address ranges have room for this many neighbour clusters."""
 APP_NODE_PORT = 30080
 """This is the NodePort of the app's service (manifests/workload)."""
+IMAGES_WITH_LIGHT_VARIANT = ("cascade-lab/node-core", CONTAINERD.image)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +73,10 @@ class KindConfig:
     def with_runtime(self, runtime: NodeRuntime) -> "KindConfig":
         """Return a copy in which the app nodes have this container runtime."""
         return KindConfig({**self.document, "nodes": [_node_with_runtime(runtime, node) for node in self.document["nodes"]]})
+
+    def with_light_images(self) -> "KindConfig":
+        """Return a copy in which the nodes' images hold neither Consul, Vault nor the load balancer."""
+        return KindConfig({**self.document, "nodes": [_node_with_light_image(node) for node in self.document["nodes"]]})
 
     def with_counters(self, folder: str) -> "KindConfig":
         """Return a copy in which the pods write their counters to this folder of the engine's machine."""
@@ -133,6 +139,11 @@ def group_configs(layout: Clusters) -> list[KindConfig]:
         nodes = [{**control, "extraPortMappings": mappings}, *[app] * app_nodes]
         configs.append(KindConfig({**main.document, "name": neighbour.name, "networking": neighbour.networking, "nodes": nodes}))
     return configs
+
+
+def _node_with_light_image(node: dict[str, Any]) -> dict[str, Any]:
+    has_variant = node["image"].rpartition(":")[0] in IMAGES_WITH_LIGHT_VARIANT
+    return {**node, "image": f"{node['image']}{LIGHT_TAG_SUFFIX}"} if has_variant else node
 
 
 def _node_with_runtime(runtime: NodeRuntime, node: dict[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ import resource
 import shutil
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -123,11 +123,14 @@ def read_host(
     )
 
 
-def check_host(host: Host) -> list[Finding]:
-    """Return the findings for a host. `missing` stops `lab up`, unless it can fix the problem itself; `warn` is only reported."""
+def check_host(host: Host, *, light: bool = False) -> list[Finding]:
+    """Return the findings for a host. `missing` stops `lab up`, unless it can fix the problem itself; `warn` is only reported.
+
+    With `light`, the host only has to run shipper tests.
+    """
     return [
         _check_cores(host),
-        _check_memory(host.memory, memory.needed_bytes(), engine_is_elsewhere=host.engine_is_elsewhere),
+        _check_start_memory(host, light=light),
         _check_disk(host),
         _check_engine(host),
         _check_tools(host),
@@ -183,6 +186,18 @@ def _check_cores(host: Host) -> Finding:
             "processor", "missing", f"{host.cores} core", f"{_resize_advice(host.engine_is_elsewhere)} at least {CORES_NEEDED} cores"
         )
     return Finding("processor", "ok", f"{host.cores} cores")
+
+
+def _check_start_memory(host: Host, *, light: bool) -> Finding:
+    """Check the memory for one kind of start, and say so if it is only enough for a shipper test."""
+    for_all, for_shippers = (
+        _check_memory(host.memory, needed, engine_is_elsewhere=host.engine_is_elsewhere)
+        for needed in (memory.needed_bytes(), memory.needed_bytes_for_shipper_test())
+    )
+    if for_all.level == for_shippers.level:
+        return for_shippers if light else for_all
+    fix = f"this is enough for lab shipper test; for lab up and experiments, {for_all.fix}"
+    return replace(for_shippers, level="warn", fix=fix) if light else replace(for_all, fix=fix)
 
 
 def _check_memory(total_bytes: int, needed_bytes: int, *, engine_is_elsewhere: bool) -> Finding:

@@ -32,6 +32,11 @@ def needed_bytes(
     return round((PLATFORM_GIB + workload_gib + neighbours_gib + HEADROOM_GIB) * GIB)
 
 
+def needed_bytes_for_shipper_test() -> int:
+    """Return the memory that a shipper test needs. The writer and the shipper of each app node are estimated as one workload pod."""
+    return needed_bytes(APP_NODES, queries=0)
+
+
 def needed_bytes_for(experiment: Experiment) -> int:
     """Return the memory that a run of this experiment needs."""
     workload, neighbour = experiment.workload, experiment.neighbour

@@ -30,7 +30,7 @@ FILTER = "[FILTER]\n    Name grep\n    Match *\n    Exclude log debug\n"
 
 @pytest.fixture(autouse=True)
 def _no_cluster(monkeypatch, tmp_path):
-    monkeypatch.setattr(local_lab, "ensure_up", lambda *_: pytest.fail("the lab was started"))
+    monkeypatch.setattr(local_lab, "ensure_up_for_shippers", lambda *_: pytest.fail("the lab was started"))
     monkeypatch.setattr(deployment_images, "ping", lambda *_: "nobody")
     monkeypatch.setattr(registry, "look_up", lambda *_, **__: registry.Answer("found"))
     for name in ("one.conf", "two.conf"):

@@ -139,6 +139,15 @@ def test_log_loss_fits_8_gb_but_not_6_because_of_its_compared_shippers() -> None
         doctor.require_memory(load_experiment("log-loss"), {"MemTotal": int(5.7 * GIB)})
 
 
+@pytest.mark.parametrize(
+    ("memory_gib", "light", "level", "names_shipper_test"),
+    [(3.0, True, "missing", False), (3.7, True, "warn", True), (3.7, False, "missing", True), (8.0, True, "ok", False)],
+)
+def test_a_machine_of_4_gb_is_only_enough_for_a_shipper_test(memory_gib, light, level, names_shipper_test) -> None:
+    findings = {finding.subject: finding for finding in check_host(replace(HEALTHY, memory=int(memory_gib * GIB)), light=light)}
+    assert (findings["memory"].level, "lab shipper test" in findings["memory"].fix) == (level, names_shipper_test)
+
+
 def test_lab_up_requires_the_memory_of_cascade() -> None:
     assert memory.needed_bytes() == memory.needed_bytes_for(cascade())
 

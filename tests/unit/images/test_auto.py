@@ -1,6 +1,8 @@
 """Existing images are kept, those that a registry has are pulled, and the rest are built."""
 
 import contextlib
+import re
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -24,7 +26,7 @@ class FakeImages:
         self.refuses = ""
         self.lacks = {}
 
-    def parts(self, pulled=(), registry=""):
+    def parts(self, pulled=(), registry="", *, light=False):
         return [self.part(name, name in pulled) for name in ("kafka", "vault")] + [self.part("node", False, "kafka", "vault")]
 
     def part(self, name, pulled, *needs):
@@ -89,6 +91,44 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
         monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(unencrypted_host=host))
         assert auto.ensure_images(FakeProgress()) == way
+
+
+@pytest.mark.parametrize("refusal", ["", "no such host"])
+def test_a_light_start_gets_no_consul_vault_or_balancer_and_a_full_start_adds_only_those(monkeypatch, refusal):
+    made, real_parts = {}, build.default_parts
+
+    def recorded(part):
+        def make(_):
+            assert part.name not in made
+            made[part.name] = {"pulled": part.name} if "pulled" in part.settings else {"image": part.name}
+            return made[part.name]
+
+        return replace(part, make=make, present=bool, tools=())
+
+    monkeypatch.setattr(auto, "default_parts", lambda *words, **named: list(map(recorded, real_parts(*words, **named))))
+    monkeypatch.setattr(auto, "registry_error", lambda *_: refusal)
+    monkeypatch.setattr(auto, "require_disk_space", lambda *_: None)
+    monkeypatch.setattr(auto.target, "is_native_platform", lambda: True)
+    monkeypatch.setattr(auto.target, "require_same_platform", lambda: None)
+    auto.ensure_images(FakeProgress(), light=True)
+    light = set(made)
+    assert (state.missing_image_share(light=True), state.missing_image_share() > 0) == (0, True)
+    assert pull.pulled_parts() == (set() if refusal else {"kindest-node", "kafka", "python", "debian"})
+    auto.ensure_images(FakeProgress())
+    assert set(made) - light == {name for name in made if re.search(r"consul|vault|haproxy|^node-(core|app)$", name)}
+    assert state.missing_image_share() == 0
+
+
+def test_the_light_core_node_holds_only_kafka_and_unpacks_it_while_it_boots(monkeypatch):
+    ran, imported = [], []
+    monkeypatch.setattr(containers, "temporary_container", lambda tag: contextlib.nullcontext("node"))
+    monkeypatch.setattr(containers, "exec_in_container", lambda _, argv: ran.append(argv))
+    monkeypatch.setattr(shell, "run", lambda argv, **_: "")
+    monkeypatch.setattr(nodes, "import_images", lambda _, __, tags, drop: imported.extend(tags))
+    monkeypatch.setattr(nodes, "commit_node_image", lambda _, tag: {"tag": tag})
+    nodes.build_node_image("node-core-light", parts.BuildContext(FakeStep(), "log", {}))
+    assert imported == [image_of_part("kafka").tag]
+    assert ["systemctl", "enable", "lab-unpack.service"] in ran
 
 
 def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(monkeypatch):

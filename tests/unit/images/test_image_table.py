@@ -2,12 +2,13 @@ import re
 
 import pytest
 
+from lab.clusters.kind.config import main_config
 from lab.core.errors import LabError, Refused
 from lab.core.paths import project
 from lab.experiments.runtime import DOCKERD, DOCKERD_FLUENTD
 from lab.images import build, containers, docker_node, lockfile, nodes, schedule, versions
 from lab.images.pull import PULLABLE_PARTS
-from lab.images.table import IMAGES, ON_REQUEST_IMAGES
+from lab.images.table import IMAGES, ON_REQUEST_IMAGES, start_images
 from tests.fakes import FakeProgress
 
 LISTING = """\
@@ -39,6 +40,11 @@ def test_every_part_has_its_recipe_and_what_is_pulled_is_not_compiled(pulled):
     assert {"node-core", "node-app", "go-kind", "go-consul"} <= names
     assert names & {"kubectl", "go-kubernetes"} == {"kubectl" if pulled else "go-kubernetes"}
     assert not names & {image.part for image in ON_REQUEST_IMAGES}
+
+
+def test_a_light_start_gets_the_images_of_its_nodes():
+    named = {node["image"] for node in main_config().with_light_images().document["nodes"]}
+    assert named == {image.tag for image in start_images(light=True) if image.on == "node"}
 
 
 @pytest.mark.parametrize(
