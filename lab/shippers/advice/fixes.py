@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict
 from ruamel.yaml import YAML
@@ -45,6 +45,7 @@ class Fix(BaseModel):
         without_batch_processor: whether the Collector's logs pipelines must lose their `batch` processors.
         state_folder: the folder that must be a volume on the node.
         note: the price or the limit of the fix, or what to do if no setting helps.
+        outputs: the shippers to which it applies: those with a Kafka output, those without one, or all.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True)
@@ -58,13 +59,20 @@ class Fix(BaseModel):
     without_batch_processor: bool = False
     state_folder: str = ""
     note: str = ""
+    outputs: Literal["kafka", "other", "all"] = "kafka"
 
 
 @cache
-def fixes_for(program: str) -> tuple[Fix, ...]:
-    """Return all fixes of a program. There are none for a program that the lab has not measured."""
+def fixes_for(program: str, *, kafka: bool = True) -> tuple[Fix, ...]:
+    """Return the fixes of a program with or without a Kafka output. There are none for a program that the lab has not measured."""
     file = next((file for file in _FOLDER.glob("*.yaml") if file.stem == program), None)
-    return () if file is None else tuple(map(Fix.model_validate, YAML(typ="safe").load(file.read_text(encoding="utf-8"))))
+    fixes = () if file is None else map(Fix.model_validate, YAML(typ="safe").load(file.read_text(encoding="utf-8")))
+    return tuple(fix for fix in fixes if fix.outputs in ("all", "kafka" if kafka else "other"))
+
+
+def fixes_of(shipper: PlannedShipper) -> tuple[Fix, ...]:
+    """Return the fixes that fit a shipper's program and outputs."""
+    return fixes_for(shipper.program, kafka=bool(shipper.topics))
 
 
 def describe_config(deployment: Deployment) -> dict[str, Any]:
@@ -75,7 +83,7 @@ def describe_config(deployment: Deployment) -> dict[str, Any]:
     charts = [str((one["metadata"].get("labels") or {}).get("helm.sh/chart")) for one in deployment.objects if one["kind"] == "DaemonSet"]
     return {
         "classic_syntax": is_classic,
-        "applied_fixes": applied_fixes(deployment.program, text),
+        "applied_fixes": applied_fixes(deployment.program, text, kafka=bool(deployment.topics)),
         "other_chart": deployment.kind == "chart" and not any(map(_OFFICIAL_CHART.fullmatch, charts)),
         "log_processors": _log_processors(files) if deployment.program == "otel-collector" else {},
     }
@@ -92,7 +100,7 @@ def _log_processors(files: Iterable[str]) -> dict[str, list[str]]:
     return found
 
 
-def applied_fixes(program: str, config: str) -> tuple[str, ...]:
+def applied_fixes(program: str, config: str, *, kafka: bool = True) -> tuple[str, ...]:
     """Return the names of the fixes whose settings are all in a config's text. A path or a value with a variable may differ."""
     text = re.sub(r"(?m)^\s*#.*$", "", config)
 
@@ -102,7 +110,7 @@ def applied_fixes(program: str, config: str) -> tuple[str, ...]:
 
     return tuple(
         fix.name
-        for fix in fixes_for(program)
+        for fix in fixes_for(program, kafka=kafka)
         if fix.config and all(has(key, value) for key, value in _SETTING.findall(fix.config) if key not in fix.optional)
     )
 

@@ -59,6 +59,7 @@
     limit that the node's disk has room for, because Kubernetes does not limit a hostPath volume.
 
 - name: frequent-scan
+  outputs: all
   scenarios: [short-lived-pods]
   cause: Fluent Bit looks for new files every 60 s, and a short-lived pod's log is gone before that.
   config: |
@@ -69,6 +70,7 @@
   note: A log that exists for less than a second can still be missed.
 
 - name: join-long-lines
+  outputs: all
   scenarios: [long-lines]
   cause: The runtime splits a line every 16 KB, and only the `cri` parser joins the pieces.
   config: |
@@ -94,3 +96,16 @@
   note: >-
     Stop the shipper before you delete a topic, or accept the loss. `rdkafka.topic.metadata.propagation.max.ms` only helps in the
     first hour of a process.
+
+- name: keep-offsets
+  outputs: other
+  scenarios: [rolling-update]
+  cause: A new process starts at the end of each file, and so skips the lines that the old one had not read.
+  config: |
+    pipeline:
+      inputs:
+        - name: tail
+          read_from_head: true
+          db: /var/lib/fluent-bit/tail.db
+  state_folder: /var/lib/fluent-bit
+  note: The offset in `db` is ahead of the destination, so a restart still loses the lines that wait in memory.

@@ -111,3 +111,29 @@
       kafka:
         protocol_version: 2.7.0
   note: Topic IDs came with version 2.8 of the protocol, so an older version identifies a topic by its name.
+
+- name: keep-offsets
+  outputs: other
+  scenarios: [rolling-update]
+  cause: The offsets are in memory, so a new process skips to the end of each file.
+  config: |
+    extensions:
+      file_storage:
+        directory: /var/lib/otelcol
+    receivers:
+      file_log:
+        start_at: beginning
+        storage: file_storage
+    service:
+      extensions:
+        - file_storage
+  values: |
+    presets:
+      logsCollection:
+        storeCheckpoints: true
+    config:
+      receivers:
+        filelog:
+          start_at: beginning
+  state_folder: /var/lib/otelcol
+  note: The offsets are ahead of the destination, so a restart still loses the lines that wait in memory.

@@ -30,6 +30,7 @@
   note: The log path also needs `flags(flow-control)`.
 
 - name: join-long-lines
+  outputs: all
   scenarios: [long-lines]
   cause: The runtime splits a line every 16 KB, and syslog-ng has no parser that joins the pieces.
   config: |
