@@ -34,8 +34,11 @@ def deployment_of(experiment: Experiment, progress: Progress | None = None) -> D
     source = experiment.workload.deployment
     if not source.path:
         return None
+    if source.destination:
+        cause = "an experiment needs a config with a Kafka output that the lab can read"
+        raise Refused("use workload.deployment.destination", cause, "leave it out, or use `lab shipper test` with --destination")
     shown = progress or terminal()
-    deployment = load_deployment(source, helm=lambda: ensure_helm(shown), kubectl=lambda: ensure_kubectl(shown))
+    deployment = load_deployment(source, helm=lambda: ensure_helm(shown), kubectl=lambda: ensure_kubectl(shown), kafka_only=True)
     for key, _, value in (setting.partition("=") for setting in source.set_values):
         if deployment.redact(value) != value:
             cause = "its value is a secret, and the run's folder stores every field of the experiment"

@@ -77,7 +77,12 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     ] = None,
     version: Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)] = "",
     namespace: Annotated[str, typer.Option("--namespace", "-n", help="namespace of the objects that name none", show_default=False)] = "",
-    program: Annotated[str, typer.Option(help="program that reads the config, if the lab does not recognise it", show_default=False)] = "",
+    program: Annotated[
+        str, typer.Option(help="program that reads the config, or `other` to leave the config unread", show_default=False)
+    ] = "",
+    destination: Annotated[
+        list[str] | None, typer.Option(metavar="KIND=URL", help="server of a program whose config is unread; can be repeated")
+    ] = None,
     image: Annotated[str, typer.Option(help="image to run instead of the input's own", show_default=False)] = "",
     release: Annotated[str, typer.Option(help="release to test if there are several, or a chart's release name", show_default=False)] = "",
     skip_init_containers: Annotated[
@@ -116,21 +121,21 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
 ) -> None:
     """Count the lines that a deployed log shipper loses.
 
-    The shipper must write to Kafka; other destinations are not supported.
-    Give it what your team has in git, unchanged: the lab supplies the brokers, secrets and certificates, and blocks all other addresses.
-    It starts its cluster if needed, runs pods that write numbered lines, and counts them in Kafka while things go wrong. The scorecard
+    The shipper may write to Kafka, Elasticsearch, OpenSearch, Loki, Splunk HEC, an OTLP endpoint, or any server that takes JSON over HTTP.
+    Give it what your team has in git, unchanged: the lab supplies the servers, secrets and certificates, and blocks all other addresses.
+    It starts its cluster if needed, runs pods that write numbered lines, and counts those that arrive while things go wrong. The scorecard
     says where lines were lost, whether the shipper's own metrics showed it, what the shipper costs, and what to change. The usual scenarios
     take about 10 minutes, `--quick` about 3 and `--thorough` about 18. The run's folder has report.html, junit.xml, summary.md and
     verdict.json. Ctrl-C removes everything, then stops.
 
-    Several inputs run side by side if they write to different topics. The options apply to each of them.
+    Several inputs run side by side if those that write to Kafka have different topics. The options apply to each of them.
     """
     from lab.backends.kind import shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
     from lab.backends.shipper_plan import plan_shipper_test  # noqa: PLC0415
 
     console = terminal()
     shared = {"values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}
-    shared |= {"release": release, "skip_init_containers": skip_init_containers or []}
+    shared |= {"release": release, "skip_init_containers": skip_init_containers or [], "destination": destination or []}
     sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
     labels, annotations = parse_pairs("--writer-label", writer_labels or ()), parse_pairs("--writer-annotation", writer_annotations or ())
     writers = WriterPods(writer_namespace, labels, annotations)

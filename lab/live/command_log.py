@@ -70,7 +70,16 @@ def open_log(arguments: Sequence[str]) -> Path | None:
 
 
 def without_set_values(arguments: Sequence[str]) -> list[str]:
-    """Hide the values of `--set`, because a shipper's values can be passwords. A password in a chart's URL is hidden too."""
+    """Hide the values of `--set`, because a shipper's values can be passwords. A password in a chart's URL is hidden too.
+
+    So are the login and the query of a `--destination`.
+    """
+    arguments = [
+        re.sub(r"(?s)\?.*", "?***", re.sub(r"(?s)^((?:--destination=)?(?:[\w-]+=)?(?:\w+://)?).*@", r"\1***@", word))
+        if before == "--destination" or word.startswith("--destination=")
+        else word
+        for before, word in zip(["", *arguments], arguments, strict=False)
+    ]
     arguments = [re.sub(r"(://[^/:@]*:)[^/]*@", r"\1***@", word) for word in arguments]
     return [
         re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", word) if before == "--set" or word.startswith("--set=") else word

@@ -16,6 +16,8 @@ OutputKind = Literal["kafka", "opensearch", "otlp-grpc", "otlp-http", "loki", "s
 OWNER_LABEL = "cascade-lab/shipper"
 """All objects and pods of a deployment have this label, with its name."""
 EVERY_LINE = "*"
+OTHER_PROGRAM = "other"
+"""This is the program of a shipper whose config the lab does not read."""
 
 
 class ShipperInput(Strict):
@@ -28,10 +30,15 @@ class ShipperInput(Strict):
     )
     version: str = Field("", description="version of a chart in a repository, as for helm --version")
     namespace: str = Field("", description="namespace of the objects that name none")
-    program: str = Field("", description="program that reads the config, if the lab does not recognise it")
+    program: str = Field(
+        "", description="program that reads the config, if the lab does not recognise it; `other` leaves the config unread"
+    )
     image: str = Field("", description="image to run instead of the input's own, or of the program's stock image")
     release: str = Field("", description="name of a chart's release, or of the release to test if a wrapper has several")
     skip_init_containers: list[str] = Field(default_factory=list, description="init containers to leave out, by name")
+    destination: list[str] = Field(
+        default_factory=list, repr=False, description="destinations as KIND=URL of a program whose config is unread; only in a shipper test"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +63,7 @@ class BrokerAddress:
 
 @dataclass(frozen=True, slots=True)
 class BrokerCertificate:
-    """Holds in PEM the lab's CA, and a certificate for all broker names with its PKCS #8 key."""
+    """Holds in PEM the lab's CA, and a certificate for all names of brokers and servers with its PKCS #8 key."""
 
     ca: str
     certificate: str
@@ -125,14 +132,14 @@ class Deployment:
     Args:
         name: its name in plans and reports.
         kind: the kind of input.
-        program: a key of `lab.shippers.formats.table.FORMATS`.
+        program: a key of `lab.shippers.formats.table.FORMATS`, or `OTHER_PROGRAM`.
         objects: the objects to apply, with namespaces and with the lab's stand-ins for secrets and certificates.
         workload: the shipper's pods.
         images: the images that the objects run.
         brokers: the addresses that must lead to the lab's Kafka.
         topics: a regular expression for each topic, or family of computed topics, that it writes to.
         digest: a hash of the input's files, which changes when one of them is edited.
-        certificate: the certificate that the brokers must present, if any uses TLS.
+        certificate: the certificate that the brokers and servers must present, if any uses TLS.
         state_paths: the folders, files and file patterns on the nodes in which it keeps offsets and buffers.
         metrics_port: the port of the shipper's own metrics, if its config turns them on.
         flush_s: the longest time for which its config holds a line back.
@@ -148,10 +155,11 @@ class Deployment:
         secrets: the values that must not appear in any output.
         topic_names: the topics whose whole name is known before the shipper runs.
         discovery_s: the longest time until its config notices a new log file.
-        warnings: a sentence for each thing that may not work in the lab, such as an output other than Kafka, with what to do.
+        warnings: a sentence for each thing that may not work in the lab, such as an output that it cannot serve, with what to do.
         config_files: the config files that were read, by their names in messages.
         components: the plugins that a config of the Collector or Filebeat needs, such as `receivers.filelog`.
         stand_in_images: the lab's image that runs in place of one of `images`, by the name of the replaced one.
+        program_title: the program's name in sentences, if it is `OTHER_PROGRAM`.
     """
 
     name: str
@@ -183,6 +191,7 @@ class Deployment:
     config_files: tuple[str, ...] = ()
     components: tuple[str, ...] = ()
     stand_in_images: Mapping[str, str] = field(default_factory=dict)
+    program_title: str = ""
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""

@@ -5,7 +5,7 @@ from lab.core.errors import Aborted
 from lab.shippers import writer_pods
 from lab.shippers.arrivals import LineArrivals
 from lab.shippers.containers import SHIPPER_POD_SELECTOR, indented, log_tail, read_log, shipper_containers
-from lab.shippers.deployment import Deployment
+from lab.shippers.deployment import OTHER_PROGRAM, Deployment
 from lab.shippers.table import Shipper
 
 FIRST_LINE_TIMEOUT_S = 100.0
@@ -33,13 +33,16 @@ def nothing_delivered_error(kube: Kube, deployment: Deployment, arrivals: LineAr
         shown = sample[: max(0, len(sample) - max(map(len, deployment.secrets), default=0))]
         return _unreadable_error(deployment.name, ascii(shown)[1:-1])
     filters = "".join(f"; {sentence}" for sentence in deployment.filters)
+    places = [*deployment.topics, *(output.title for output in deployment.outputs if output.addresses)]
+    checks = [f"that it reads and keeps the logs of the pods app-*, which a shipper test adapts with {writer_pods.OPTIONS}"]
+    if deployment.topics:
+        checks.append("that its client supports Kafka 4 (Filebeat before 9 needs `version: 2.1.0`; SCRAM needs librdkafka 2.6.1 or later)")
+    if deployment.program == OTHER_PROGRAM:
+        checks.append("that it sends to the address in the plan, which --destination changes")
     return Aborted(
         f"get log lines from the shipper {deployment.name}",
-        f"none arrived in {', '.join(deployment.topics)} within {waited_s:.0f} s{filters}; "
-        f"its log ends with:\n{log_tail(kube, deployment)}",
-        f"check that it reads and keeps the logs of the pods app-*, which a shipper test adapts with {writer_pods.OPTIONS}, "
-        "and that its client supports Kafka 4 "
-        "(Filebeat before 9 needs `version: 2.1.0`; SCRAM needs librdkafka 2.6.1 or later)",
+        f"none arrived in {', '.join(places)} within {waited_s:.0f} s{filters}; its log ends with:\n{log_tail(kube, deployment)}",
+        f"check {', and '.join(checks)}",
     )
 
 

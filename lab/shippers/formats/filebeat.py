@@ -2,21 +2,24 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import reduce
+from functools import partial, reduce
 from typing import Any
 
 from lab.shippers import writer_pods
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_pairs, hide, in_base64, refuse_logins, refuse_proxy
 from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
-from lab.shippers.formats.text import Text, TextFile, listed, merge, section, sections, where, yaml_config, yaml_tree
+from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config, yaml_tree
+from lab.shippers.formats.tls import tls_settings
 
 _HOME = "/usr/share/filebeat"
 _FILE_INPUTS = ("filestream", "log", "container")
 _DROPPING_PROCESSORS = ("drop_event", "rate_limit")
 _CONTAINER_LOGS = "/var/log/containers/*.log"
 _OLD_IMAGE = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")
+_FLUSH_S_BY_PRESET = {"balanced": 10.0, "throughput": 5.0, "scale": 20.0, "latency": 1.0}
+"""A preset of the Elasticsearch output overrides the queue's flush time-out."""
 _KEY_DOTS_MAX = 4
 """The lab reads no setting that is deeper than `queue.mem.flush.timeout` or `filebeat.config.inputs.path`."""
 
@@ -29,7 +32,11 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
         if name == "kafka" and _enabled(reader, section(settings)):
             _kafka(reader, name, section(settings))
         elif _enabled(reader, section(settings)):
-            reader.settings.other_outputs.append(other_output(Text(name, where(name)), section(settings)))
+            place = Text(name, where(name))
+            add_http_output(reader, place, section(settings), partial(_http, reader, place, section(settings), section(tree, "cloud")))
+    if "id" in section(tree, "cloud") and not section(tree, "output"):
+        place = Text("elasticsearch", where(tree["cloud"]))
+        add_http_output(reader, place, {}, partial(_http, reader, place, {}, section(tree, "cloud")))
     for settings in _inputs(reader, section(tree, "filebeat"), [*reader.options("--path.config", "-path.config"), _HOME][0]):
         if _enabled(reader, settings):
             _input(reader, settings)
@@ -134,6 +141,27 @@ def _processors(reader: Reader, processors: Any) -> None:
                 reader.open(_with_paths(file, _HOME), _HOME, parsed=False)
 
 
+def _http(reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str, Any]) -> HttpOutput | None:
+    if name != "elasticsearch":
+        return None
+    kerberos, tls = section(settings, "kerberos"), section(settings, "ssl")
+    refuse_logins(name, {"an Elastic Cloud ID": reader.value(cloud.get("id")), "Kerberos": kerberos and _enabled(reader, kerberos)})
+    refuse_proxy(reader, settings.get("proxy_url"))
+    if "ca_sha256" in tls:
+        raise mistake(name, "it pins its CA with ssl.ca_sha256, so it cannot trust the lab's", "for the test, leave that setting out")
+    output = HttpOutput("opensearch", settings.get("hosts"), port=9200, tls=reader.value(settings.get("protocol"), "tuning") == "https")
+    output.tls_files = tls_settings(tls, "certificate_authorities", "certificate", "key") if _enabled(reader, tls) else {}
+    output.user, output.password, output.headers = settings.get("username"), settings.get("password"), header_pairs(settings.get("headers"))
+    if key := reader.value(settings.get("api_key"), "password"):
+        hide(reader, key, key.partition(":")[2])
+        if ":" in key:  # Filebeat documents only ID:KEY, so the header for another value is unknown.
+            output.token = "ApiKey", in_base64(key)
+    preset = reader.value(settings.get("preset"), "tuning")
+    output.flush_s = _FLUSH_S_BY_PRESET.get(preset, reader.seconds(section(settings, "queue", "mem", "flush").get("timeout"), 0.0))
+    output.retry_pause_s = 300.0 if preset == "scale" else reader.seconds(section(settings, "backoff").get("max"), 60.0)
+    return output
+
+
 def _kafka(reader: Reader, name: str, settings: dict[str, Any]) -> None:
     if "kerberos" in settings and _enabled(reader, section(settings, "kerberos")):
         raise no_stand_in(settings["kerberos"], "Kerberos")
@@ -147,7 +175,7 @@ def _kafka(reader: Reader, name: str, settings: dict[str, Any]) -> None:
         output.mechanism = mechanism or "PLAIN"
     if (tls := section(settings, "ssl")) and _enabled(reader, tls):
         output.tls = True
-        output.tls_files = {"ca": tls.get("certificate_authorities"), "certificate": tls.get("certificate"), "key": tls.get("key")}
+        output.tls_files = tls_settings(tls, "certificate_authorities", "certificate", "key")
     add_output(reader, output)
     old_default = "1.0.0" if _OLD_IMAGE.search(reader.image) else ""
     version = reader.value(settings.get("version"), "tuning", old_default)
@@ -163,5 +191,5 @@ FILEBEAT = Format(
     config_options=("-c", "--c"),
     default_config=f"{_HOME}/filebeat.yml",
     read=_read,
-    kafka_example="`output.kafka` with `hosts` and `topic`",
+    output_example="`output.kafka` or `output.elasticsearch`",
 )

@@ -6,15 +6,27 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from lab.shippers.deployment import OutputKind
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
+from lab.shippers.formats.tls import tls_settings
 
 Section = tuple[str, dict[str, Any]]
 """This is a section's kind, such as `input`, and its settings by lower-case key. A repeated key has a list."""
 _LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")
+_HTTP_OUTPUTS: dict[str, tuple[OutputKind, int]] = {
+    "es": ("opensearch", 9200),
+    "opensearch": ("opensearch", 9200),
+    "loki": ("loki", 3100),
+    "splunk": ("splunk", 8088),
+    "http": ("json", 80),
+    "opentelemetry": ("otlp-http", 80),
+}
+"""This has the protocol and the default port of each output."""
+_TOKEN_SCHEMES = {"bearer_token": "Bearer", "splunk_token": "Splunk", "http_api_key": "ApiKey"}
 _DROPPING_FILTERS = ("grep", "throttle", "throttle_size", "sampling")
 _FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
 _LUA_DROP = re.compile(r"return\s+-1\b")
@@ -28,8 +40,10 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
         name = reader.value(settings.get("name"))
         if kind in ("input", "filter", "output") and not name:
             raise mistake(settings, f"this {kind} has no name", "add the plugin's name, such as `name tail`")
-        if step := {"output": _output, "input": _input}.get(kind):
-            step(reader, Text(name.lower(), name.where), settings)
+        if kind == "input":
+            _input(reader, Text(name.lower(), name.where), settings)
+        elif kind == "output":
+            _output(reader, Text(name.lower(), name.where), settings, service)
     for kind, settings in found:
         if kind == "filter":
             _filter(reader, settings, folder)
@@ -38,8 +52,6 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     for parsers in reader.options("-R", "--parser"):
         reader.open(parsers, parsed=False)
     reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
-    outputs = [settings for kind, settings in found if kind == "output" and reader.value(settings.get("name")).lower() == "kafka"]
-    reader.pauses_between_retries(max((_retry_pause_s(reader, service, output) for output in outputs), default=0.0))
     reader.keeps_state(folder=service.get("storage.path"))
     if reader.flag(service.get("http_server")):
         reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
@@ -76,7 +88,7 @@ def _classic_sections(reader: Reader, file: TextFile, folder: str) -> list[Secti
         else:
             settings, text = found[-1][1], Text(value, line.where)
             name = Text(key.lower(), line.where)
-            settings[name] = [*listed(settings.get(name)), text] if name in _FILE_KEYS else text
+            settings[name] = [*listed(settings.get(name)), text] if name in (*_FILE_KEYS, "header") else text
     return found
 
 
@@ -124,19 +136,51 @@ def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
         reader.limits_rate(reader.number(settings.get("rate"), 1.0) * intervals, reader.seconds(settings.get("interval"), 1.0) * intervals)
 
 
-def _output(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
-    if name != "kafka":
-        if name not in _LOCAL_OUTPUTS:
-            reader.settings.other_outputs.append(other_output(name, settings))
-        return
+def _output(reader: Reader, name: Text, settings: dict[str, Any], service: dict[str, Any]) -> None:
+    if name == "kafka":
+        _kafka(reader, name, settings)
+        reader.pauses_between_retries(_retry_pause_s(reader, service, settings))
+    elif name not in _LOCAL_OUTPUTS:
+        add_http_output(reader, name, settings, lambda: _http(reader, name, settings, service))
+
+
+def _route(reader: Reader, settings: dict[str, Any]) -> str:
+    """Return an output's route. It is unknown if the output has processors, which may drop lines that other outputs get."""
+    return "" if "processors" in settings else str(reader.value(settings.get("match")))
+
+
+def _http(reader: Reader, name: Text, settings: dict[str, Any], service: dict[str, Any]) -> HttpOutput | None:
+    if name not in _HTTP_OUTPUTS:
+        return None
+    logins = {"AWS SigV4": reader.flag(settings.get("aws_auth")), "OAuth": reader.flag(settings.get("oauth2.enable"))}
+    refuse_logins(name, logins | {"an Elastic Cloud ID": "cloud_id" in settings or "cloud_auth" in settings})
+    refuse_proxy(reader, settings.get("proxy"))
+    if "upstream" in settings:
+        raise mistake(name, "its servers are in an upstream file, which the lab does not read", "for the test, set `host` and `port`")
+    kind, port = _HTTP_OUTPUTS[name]
+    host = reader.value(settings.get("host"), "host", "127.0.0.1")
+    address = Text(f"{host}:{reader.value(settings.get('port'), 'port') or port}", host.where or name.where)
+    output = HttpOutput("otlp-grpc" if reader.flag(settings.get("grpc")) else kind, address, tls=reader.flag(settings.get("tls")))
+    output.tls_files, output.server_name = tls_settings(settings, "tls.ca_file", "tls.crt_file", "tls.key_file"), settings.get("tls.vhost")
+    if output.tls and "tls.ca_path" in settings and "tls.ca_file" not in settings and reader.flag(settings.get("tls.verify"), default=True):
+        raise mistake(name, "the lab cannot add its CA to the folder in tls.ca_path", "for the test, add tls.ca_file with any path")
+    output.user, output.password, output.headers = (
+        settings.get("http_user"),
+        settings.get("http_passwd"),
+        header_lines(settings.get("header")),
+    )
+    output.token = next(((scheme, settings[key]) for key, scheme in _TOKEN_SCHEMES.items() if key in settings), output.token)
+    output.route, output.retry_pause_s = _route(reader, settings), _retry_pause_s(reader, service, settings)
+    return output
+
+
+def _kafka(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
     if reader.flag(settings.get("aws_msk_iam")) or "aws_msk_iam_cluster_arn" in settings:
         raise no_stand_in(name, "MSK IAM")
     topics = reader.values(settings.get("topics"), "topic") or [Text("fluent-bit")]
     if "topic_key" in settings and reader.flag(settings.get("dynamic_topic")):
         topics.append(Text("*"))
-    output = KafkaOutput(name, settings.get("brokers"), topics)
-    if "processors" not in settings:  # These may drop lines that other outputs get.
-        output.route = str(reader.value(settings.get("match")))
+    output = KafkaOutput(name, settings.get("brokers"), topics, route=_route(reader, settings))
     options = {key.removeprefix("rdkafka."): value for key, value in settings.items() if key.startswith("rdkafka.")}
     apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
     add_output(reader, output)
@@ -151,6 +195,6 @@ FLUENT_BIT = Format(
     config_options=("-c", "--config"),
     default_config="/fluent-bit/etc/fluent-bit.conf",
     read=_read,
-    kafka_example="an output with `name kafka`, `brokers` and `topics`",
+    output_example="an output with `name kafka`, `es`, `loki` or `http`",
     image_files=("/fluent-bit/etc/parsers*.conf", "/fluent-bit/etc/plugins.conf"),
 )

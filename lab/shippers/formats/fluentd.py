@@ -9,10 +9,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_pairs, hide, in_base64, refuse_logins
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in, topic_with_wildcards
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
-from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake, section, where
+from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, listed, mistake, section, where
+from lab.shippers.formats.tls import tls_settings
 
 _KAFKA_OUTPUTS = ("kafka", "kafka2", "kafka_buffered", "rdkafka", "rdkafka2")
 _LOCAL_OUTPUTS = (
@@ -146,11 +147,58 @@ def _with_wildcards(reader: Reader, raw: Any) -> Text:
 
 def _output(reader: Reader, kind: Text, directive: _Directive, route: str) -> None:
     settings, buffer = directive.settings, directive.child("buffer")
+    server = directive.child("server").settings | settings
     reader.settings.outputs_share_lines |= kind == "roundrobin"
-    if kind not in _KAFKA_OUTPUTS:
-        if kind and kind not in _LOCAL_OUTPUTS:
-            reader.settings.other_outputs.append(other_output(kind, directive.child("server").settings | settings))
+    if kind in _KAFKA_OUTPUTS:
+        _kafka(reader, kind, directive, route)
+    elif kind in ("", *_LOCAL_OUTPUTS) or not add_http_output(reader, kind, server, lambda: _http(reader, kind, directive, route)):
         return
+    elif kind != "http" and reader.image == FLUENTD.image:
+        reader.settings.warnings.append(f"The image may lack the plugin {kind} ({kind.where}). If so, give your own with --image.")
+    if path := settings.get("buffer_path"):
+        _buffer_path(reader, path)
+    options = settings | buffer.settings  # Older configs have the buffer's options in the output itself.
+    reader.holds_lines(_flush_s(reader, options, by_time="time" in re.split(r"[\s,]+", buffer.argument)))
+    if options.get("retry_type") == "periodic":
+        reader.pauses_between_retries(reader.seconds(options.get("retry_wait"), 1.0))
+    else:
+        reader.pauses_between_retries(reader.seconds(options.get("retry_max_interval") or options.get("max_retry_wait"), math.inf))
+
+
+def _http(reader: Reader, kind: Text, directive: _Directive, route: str) -> HttpOutput | None:
+    settings, auth = directive.settings, directive.child("auth").settings
+    if kind.startswith(("elasticsearch", "opensearch")):
+        refuse_logins(kind, {"AWS SigV4": directive.child("endpoint").settings, "an Elastic Cloud ID": settings.get("cloud_id")})
+        output = HttpOutput("opensearch", settings.get("hosts") or settings.get("host", "localhost"), "host")
+        output.port = reader.port(reader.value(settings.get("port"), "port"), 9200)
+        output.tls = reader.value(settings.get("scheme"), "tuning") == "https"
+        output.tls_files = tls_settings(settings, "ca_file", "client_cert", "client_key")
+        if key := reader.value(settings.get("api_key"), "password"):
+            hide(reader, key)
+            output.token = "ApiKey", in_base64(key)
+        if any("://" in reader.value(text, "host") for text in listed(output.urls)):
+            output.port = None
+    elif kind == "loki":
+        output = HttpOutput("loki", settings.get("url"), tls_files=tls_settings(settings, "ca_cert", "cert", "key"))
+    elif kind == "splunk_hec":
+        output = HttpOutput("splunk", settings.get("hec_host"), "host", reader.port(reader.value(settings.get("hec_port"), "port"), 8088))
+        output.tls, output.token = reader.value(settings.get("protocol"), "tuning") != "http", ("Splunk", settings.get("hec_token"))
+        output.tls_files = tls_settings(settings, "ca_file", "client_cert", "client_key")
+    elif kind == "http":
+        refuse_logins(kind, {"AWS SigV4": auth.get("method") == "aws_sigv4"})
+        output = HttpOutput("json", settings.get("endpoint"))
+        output.tls_files = tls_settings(settings, "tls_ca_cert_path", "tls_client_cert_path", "tls_private_key_path")
+    else:
+        return None
+    login = settings | auth
+    output.user, output.password, output.route = login.get("user") or login.get("username"), login.get("password"), route
+    if headers := settings.get("headers") or settings.get("custom_headers"):
+        output.headers = header_pairs(_hash(reader.value(headers)))
+    return output
+
+
+def _kafka(reader: Reader, kind: Text, directive: _Directive, route: str) -> None:
+    settings, buffer = directive.settings, directive.child("buffer")
     named = settings.get("topic") or settings.get("default_topic")
     topics = [topic_with_wildcards(reader, named, r"[$#]\{[^}]*\}")] if named else []
     if not any(topics) or ("topic" not in settings and ("topic_key" in settings or "topic" in buffer.argument)):
@@ -161,14 +209,6 @@ def _output(reader: Reader, kind: Text, directive: _Directive, route: str) -> No
     if "rdkafka_options" in settings:
         apply_librdkafka_options(reader, output, _hash(settings["rdkafka_options"]))
     add_output(reader, output)
-    if path := settings.get("buffer_path"):
-        _buffer_path(reader, path)
-    options = settings | buffer.settings  # Older configs have the buffer's options in the output itself.
-    reader.holds_lines(_flush_s(reader, options, by_time="time" in re.split(r"[\s,]+", buffer.argument)))
-    if options.get("retry_type") == "periodic":
-        reader.pauses_between_retries(reader.seconds(options.get("retry_wait"), 1.0))
-    else:
-        reader.pauses_between_retries(reader.seconds(options.get("retry_max_interval") or options.get("max_retry_wait"), math.inf))
 
 
 def _flush_s(reader: Reader, options: dict[str, Any], *, by_time: bool) -> float:
@@ -217,7 +257,7 @@ FLUENTD = Format(
     config_options=("-c", "--config"),
     default_config="/fluentd/etc/fluent.conf",
     read=_read,
-    kafka_example="a <match> with `@type kafka2`, `brokers` and `default_topic`",
+    output_example="a <match> with `@type kafka2`, `elasticsearch` or `http`",
     image="fluent/fluentd-kubernetes-daemonset:v1.19.3-debian-kafka2-1.1",
     config_variable="FLUENTD_CONF",
     image_files=tuple(f"/fluentd/etc/{name}.conf" for name in ("kubernetes", "systemd", "prometheus", "disable", "tail_container_parse")),

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from lab.shippers.formats.reader import Files, Reader, Variables
+from lab.shippers.formats.reader import Reader
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +20,7 @@ class Format:
         config_options: the options that name a config file.
         default_config: the path of the config file if no option names one.
         read: reads the config files at the given paths into the reader's settings.
-        kafka_example: the shortest description of its Kafka output, for messages.
+        output_example: the shortest description of an output, for messages.
         image: the image for a config file that comes alone, if the program has no stock shipper.
         arguments: the arguments for that image.
         image_files: the files that its official image brings along.
@@ -36,18 +36,14 @@ class Format:
     config_options: tuple[str, ...]
     default_config: str
     read: Callable[[Reader, Sequence[str]], None]
-    kafka_example: str
+    output_example: str
     image: str = ""
     arguments: tuple[str, ...] = ()
     image_files: tuple[str, ...] = ()
     folder_options: tuple[str, ...] = ()
     config_variable: str = ""
 
-    def read_config(
-        self, paths: Sequence[str], files: Files, variables: Variables, arguments: Sequence[str], folder: str, image: str
-    ) -> Reader:
-        """Read a config as a container with these arguments, working folder and image would. The reader has the results."""
-        reader = Reader(self.variable_pattern, self.image_files, files, variables, arguments, folder, image)
+    def read_config(self, paths: Sequence[str], reader: Reader) -> None:
+        """Read a config as the reader's container would. The reader then has the results."""
         self.read(reader, paths)
         reader.look_up_other_variables()
-        return reader

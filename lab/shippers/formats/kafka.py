@@ -7,9 +7,10 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.shippers.deployment import BrokerAddress, Login, Output, SecurityProtocol
-from lab.shippers.formats.reader import Reader, Role
-from lab.shippers.formats.settings import TlsFile, TlsRole
+from lab.shippers.formats.reader import Reader
+from lab.shippers.formats.settings import TlsRole
 from lab.shippers.formats.text import Text, mistake, where
+from lab.shippers.formats.tls import tls_files
 from lab.shippers.topics import shared_topic_sentences
 
 DEFAULT_PORT = 9092
@@ -23,7 +24,6 @@ _PROTOCOLS: Mapping[tuple[bool, bool], SecurityProtocol] = {
 """This maps the use of SASL and of TLS to Kafka's name for the combination."""
 _NO_STAND_IN = {"AWS": "MSK IAM", "GSSAPI": "Kerberos", "OAUTH": "OAuth"}
 _ADDRESS = re.compile(r"(?:\w+://)?(?P<host>[a-z0-9_](?:[a-z0-9_.-]{0,252}))(?::(?P<port>[0-9]{1,5}))?", re.IGNORECASE)
-_TRUST_STORES = ("probe", "/etc/ssl/certs", "/etc/ssl/certs/", "/etc/pki/tls/certs", "/etc/pki/tls/certs/")
 _LIBRDKAFKA_TLS: Mapping[str, TlsRole] = {"ssl.ca": "ca", "ssl.certificate": "certificate", "ssl.key": "key"}
 
 
@@ -84,7 +84,7 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
     """Check an output, and add its brokers, topics and certificates to the reader's settings."""
     settings = reader.settings
     login = None if output.mechanism is None else _login(reader, output)
-    files = _tls_files(reader, output) if output.tls else []
+    files = tls_files(reader, output.tls_files, output.tls_texts) if output.tls else []
     roles = {file.role for file in files}
     addresses = reader.values(output.brokers, "brokers")
     if not addresses:
@@ -145,18 +145,3 @@ def _login(reader: Reader, output: KafkaOutput) -> Login:
     if not user or not password:
         raise mistake(place, f"the Kafka output uses SASL {mechanism} without a user or a password", "set both, also through variables")
     return Login(mechanism, str(user), str(password))
-
-
-def _tls_files(reader: Reader, output: KafkaOutput) -> list[TlsFile]:
-    files = []
-    kinds: tuple[tuple[Role, dict[TlsRole, Any]], ...] = (("file", output.tls_files), ("pem", output.tls_texts))
-    for kind, settings in kinds:
-        for role, raw in settings.items():
-            for value in (reader.value(item, kind) for item in (raw if isinstance(raw, list) else [raw])):
-                if "-----BEGIN" in value:
-                    files.append(TlsFile(role, str(value)))
-                elif value and kind == "pem":
-                    raise mistake(raw, f"the inline {role} of the Kafka output is not PEM text", "give PEM text, a variable or a file")
-                elif value and value not in _TRUST_STORES:
-                    files.append(TlsFile(role, str(reader.path(value))))
-    return files

@@ -2,18 +2,33 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import reduce
+from functools import partial, reduce
 from typing import Any
 
+from lab.shippers.deployment import OutputKind
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.shippers.formats.kafka import KafkaOutput, add_output, no_stand_in, warn_of_old_protocol
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config
+from lab.shippers.formats.tls import tls_settings
 
 _LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")
+_HTTP_EXPORTERS: dict[str, OutputKind] = {
+    "otlp": "otlp-grpc",
+    "otlp_grpc": "otlp-grpc",
+    "otlphttp": "otlp-http",
+    "otlp_http": "otlp-http",
+    "elasticsearch": "opensearch",
+    "opensearch": "opensearch",
+    "splunk_hec": "splunk",
+    "loki": "loki",
+}
+_CLOUD_LOGINS = {"sigv4": "AWS SigV4", "oauth2": "OAuth", "google": "a Google account", "azure": "an Azure identity"}
+"""This names the logins by the start of their extension's type."""
 _DROPPING_PROCESSORS = ("filter", "probabilistic_sampler", "logdedup", "log_dedup")
 _SHARING_CONNECTORS = ("failover", "roundrobin", "round_robin")
+_TLS_FILES, _TLS_TEXTS = ("ca_file", "cert_file", "key_file"), ("ca_pem", "cert_pem", "key_pem")
 _WHOLE_FILE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
 _Component = tuple[Text, Text, dict[str, Any]]
 """This is a component's type, its full name and its settings."""
@@ -37,15 +52,17 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
 def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, Any]]) -> None:
     pipelines = section(tree, "service", "pipelines")
     exporters = list(_components(tree, "exporters", logs))
-    if not any(kind == "kafka" for kind, _, _ in exporters):
-        for name in (name for name in section(tree, "exporters") if name.partition("/")[0] == "kafka"):
-            raise mistake(name, f"no logs pipeline uses the exporter {name}", "add it to service.pipelines.logs.exporters")
     for kind, name, settings in exporters:
+        route = ",".join(str(place) for place, pipeline in enumerate(logs) if name in listed(pipeline.get("exporters")))
         if kind == "kafka":
-            users = [str(place) for place, pipeline in enumerate(logs) if name in listed(pipeline.get("exporters"))]
-            _kafka(reader, name, settings, route=",".join(users))
+            _kafka(reader, name, settings, route=route)
         elif kind not in _LOCAL_EXPORTERS:
-            reader.settings.other_outputs.append(other_output(name, settings))
+            client = settings | section(settings, "http")  # The exporter for OpenSearch has its client's settings there.
+            add_http_output(reader, name, client, partial(_http, reader, (kind, name, client), route, section(tree, "extensions")))
+    if not reader.settings.topics:
+        for unused in (key for key in section(tree, "exporters") if key.partition("/")[0] == "kafka" and not reader.settings.http_outputs):
+            raise mistake(unused, f"no logs pipeline uses the exporter {unused}", "add it to service.pipelines.logs.exporters")
+        return
     for kind, name, settings in _components(tree, "exporters", sections(list(pipelines.values()))):
         if kind == "kafka" and (kind, name, settings) not in exporters:
             _kafka(reader, name, settings, route="")
@@ -104,6 +121,54 @@ def _service(reader: Reader, tree: dict[str, Any]) -> None:
         reader.settings.metrics_port = reader.port(next(filter(None, [*ports, metrics.get("address")]), None))
 
 
+def _retry_pause_s(reader: Reader, settings: dict[str, Any]) -> float:
+    retry = section(settings, "retry_on_failure")
+    if not reader.flag(retry.get("enabled"), default=True):
+        return 0.0
+    return reader.seconds(retry.get("max_interval"), 30.0) * (1 + reader.number(retry.get("randomization_factor"), 0.5))
+
+
+def _http(reader: Reader, component: _Component, route: str, extensions: dict[str, Any]) -> HttpOutput | None:
+    kind, name, settings = component
+    if kind not in _HTTP_EXPORTERS:
+        return None
+    refuse_logins(name, {"an Elastic Cloud ID": settings.get("cloudid")})
+    refuse_proxy(reader, settings.get("proxy_url"))
+    tls, logs_url = section(settings, "tls"), settings.get("logs_endpoint")
+    output = HttpOutput(_HTTP_EXPORTERS[kind], logs_url or settings.get("endpoints") or settings.get("endpoint"), route=route)
+    output.url_role = "otlp_url" if logs_url else "loki_url" if kind == "loki" else "url"
+    output.tls = output.kind == "otlp-grpc" and (not reader.flag(tls.get("insecure")) or "ca_file" in tls or "ca_pem" in tls)
+    output.tls_files, output.tls_texts = tls_settings(tls, *_TLS_FILES), tls_settings(tls, *_TLS_TEXTS)
+    output.server_name, output.headers = tls.get("server_name_override"), header_pairs(settings.get("headers"))
+    output.user, output.password = settings.get("user"), settings.get("password")
+    output.token = ("Splunk", settings.get("token")) if kind == "splunk_hec" else ("ApiKey", settings.get("api_key"))
+    _authenticator(reader, output, reader.value(section(settings, "auth").get("authenticator")), extensions)
+    batch = section(settings, "sending_queue", "batch") or section(settings, "batcher")
+    output.flush_s, output.retry_pause_s = reader.seconds(batch.get("flush_timeout"), 0.0), _retry_pause_s(reader, settings)
+    if kind == "elasticsearch":  # It has its own buffer, which older versions flush after 30 s, and its own retries.
+        retry = section(settings, "retry")
+        output.flush_s = output.flush_s or reader.seconds(section(settings, "flush").get("interval"), 30.0)
+        growth = 2 ** min(reader.number(retry.get("max_retries") or retry.get("max_requests"), 2.0), 32)
+        output.retry_pause_s = min(
+            reader.seconds(retry.get("initial_interval"), 0.1) * growth, reader.seconds(retry.get("max_interval"), 60.0)
+        )
+    return output
+
+
+def _authenticator(reader: Reader, output: HttpOutput, name: Text, extensions: dict[str, Any]) -> None:
+    refuse_logins(name, {title: name.startswith(start) for start, title in _CLOUD_LOGINS.items()})
+    settings = section(extensions, name)
+    if login := section(settings, "client_auth"):
+        output.user, output.password = login.get("username"), login.get("password")
+    elif name.startswith("bearertoken"):
+        token = next(iter([*listed(settings.get("tokens")), settings.get("token")]))
+        if "filename" in settings:
+            path = reader.path(settings["filename"], role="file")
+            token = "*" if "/secrets/kubernetes.io/" in path else reader.variables.file_content(path, "password")
+        value = f"{reader.value(settings.get('scheme'), default='Bearer')} {reader.value(token, 'password')}"
+        output.headers.append((reader.value(settings.get("header"), default="Authorization"), value))
+
+
 def _kafka(reader: Reader, name: Text, settings: dict[str, Any], *, route: str) -> None:
     """Read an exporter. `route` names the logs pipelines that use it, and is empty if it exports only other signals."""
     auth, signal = section(settings, "auth"), section(settings, "logs")
@@ -115,17 +180,14 @@ def _kafka(reader: Reader, name: Text, settings: dict[str, Any], *, route: str) 
     output = KafkaOutput(name, settings.get("brokers") or Text("localhost:9092", name.where), topics if route else ())
     output.route, output.acks_key = route, "producer.required_acks"
     output.acks = section(settings, "producer").get("required_acks", "1")
-    retry = section(settings, "retry_on_failure")
-    if route and reader.flag(retry.get("enabled"), default=True):
-        jitter = reader.number(retry.get("randomization_factor"), 0.5)
-        reader.pauses_between_retries(reader.seconds(retry.get("max_interval"), 30.0) * (1 + jitter))
+    if route:
+        reader.pauses_between_retries(_retry_pause_s(reader, settings))
     if login := section(auth, "sasl") or section(auth, "plain_text"):
         output.mechanism, output.user, output.password = login.get("mechanism") or "PLAIN", login.get("username"), login.get("password")
     tls = settings.get("tls", auth.get("tls"))
     if isinstance(tls, dict) and (not reader.flag(tls.get("insecure")) or "ca_file" in tls or "ca_pem" in tls):
         output.tls = True
-        output.tls_files = {"ca": tls.get("ca_file"), "certificate": tls.get("cert_file"), "key": tls.get("key_file")}
-        output.tls_texts = {"ca": tls.get("ca_pem"), "certificate": tls.get("cert_pem"), "key": tls.get("key_pem")}
+        output.tls_files, output.tls_texts = tls_settings(tls, *_TLS_FILES), tls_settings(tls, *_TLS_TEXTS)
         reader.settings.server_names += reader.values(tls.get("server_name_override"))
     add_output(reader, output)
     warn_of_old_protocol(reader, reader.value(settings.get("protocol_version"), "tuning"), "protocol_version")
@@ -141,5 +203,5 @@ OTEL_COLLECTOR = Format(
     config_options=("--config",),
     default_config="/etc/otelcol-contrib/config.yaml",
     read=_read,
-    kafka_example="the exporter `kafka`, also in service.pipelines.logs.exporters",
+    output_example="the exporter `kafka` or `otlp`, also in service.pipelines.logs.exporters",
 )

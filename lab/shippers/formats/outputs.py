@@ -1,4 +1,4 @@
-"""Names an output that does not write to Kafka, for messages."""
+"""Names an output by its type and its host, for messages."""
 
 import re
 from collections.abc import Mapping
@@ -6,13 +6,18 @@ from typing import Any
 
 from lab.shippers.formats.text import Text, strings, where
 
-_ADDRESS_KEYS = ("host", "hosts", "logs_endpoint", "endpoint", "endpoints", "url", "uri", "address", "target", "server")
+_ADDRESS_KEYS = ("host", "hosts", "logs_endpoint", "endpoint", "endpoints", "url", "uri", "address", "target", "server", "hec_host")
 
 
-def other_output(kind: Text, settings: Mapping[str, Any]) -> Text:
-    """Return an output's kind with its first host, as the config writes it. Variables stay, because their values may be secrets."""
-    address = next((text for key in _ADDRESS_KEYS for text in strings(settings.get(key)) if host_of(text)), "")
-    return Text(f"{kind} to {host_of(address)}" if address else kind, where(kind))
+def output_title(kind: Text, settings: Mapping[str, Any]) -> Text:
+    """Return an output's type with its first host, as the config writes it. Variables stay, because their values may be secrets."""
+    host = first_host(settings)
+    return Text(f"{kind} to {host}" if host else kind, where(kind))
+
+
+def first_host(settings: Mapping[str, Any]) -> str:
+    """Return the first host and port in an output's settings, or an empty text."""
+    return next((host for key in _ADDRESS_KEYS for text in strings(settings.get(key)) if (host := host_of(text))), "")
 
 
 def host_of(address: str) -> str:

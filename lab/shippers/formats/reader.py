@@ -2,23 +2,27 @@
 
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from typing import Any, Literal, Protocol
+from typing import Any, Literal, Protocol, get_args
 
 from lab.core.durations import parse_duration_s
 from lab.shippers.deployment import RateLimit
 from lab.shippers.formats.settings import LogPath, Settings
 from lab.shippers.formats.text import Text, TextFile, listed, mistake, where
 
-Role = Literal[
-    "", "brokers", "topic", "name_part", "user", "password", "mechanism", "protocol", "logs", "log_folder", "state", "tuning", "file", "pem"
-]
-"""This says what a config uses a variable for, which decides the value that the lab gives it. A `name_part` is in a broker or a topic."""
+AddressRole = Literal["url", "loki_url", "otlp_url", "host"]
+Role = (
+    Literal["", "brokers", "topic", "name_part", "port", "user", "password", "mechanism", "protocol"]
+    | Literal["logs", "log_folder", "state", "tuning", "file", "pem"]
+    | AddressRole
+)
+"""This says what a config uses a variable for, which decides the value that the lab gives it. A `name_part` is in an address or a topic."""
+ADDRESS_ROLES: tuple[Role, ...] = get_args(AddressRole)
 FILES_MAX = 200
 """A config with more included files than this most likely includes itself."""
-_TLS_PATH = re.compile(r"(?<![\w/}*.:-])/[\w./-]{1,200}\.(?:pem|crt|cer|key)\b(?![./])")
+TLS_PATH = re.compile(r"(?<![\w/}*.:-])/[\w./-]{1,200}\.(?:pem|crt|cer|key)\b(?![./])")
 _NUMBER = re.compile(r"[0-9]{1,12}(\.[0-9]+)?")
 _TRUE_WORDS = ("true", "on", "yes", "1")
 
@@ -43,6 +47,19 @@ class Variables(Protocol):
         """Return the content of a file that a config uses like a variable."""
 
 
+@dataclass(frozen=True, slots=True)
+class Surroundings:
+    """Says what the outputs of a config can reach.
+
+    Args:
+        kafka_only: whether the lab runs no other server, as in an experiment.
+        shipper_at: returns the description of another shipper of the input that answers at a host, or an empty text.
+    """
+
+    kafka_only: bool = False
+    shipper_at: Callable[[str], str] = lambda _: ""
+
+
 @dataclass(slots=True)
 class Reader:
     """Holds the state of reading one config. `defined` has the variables that the config sets itself."""
@@ -54,6 +71,7 @@ class Reader:
     arguments: Sequence[str] = ()
     working_folder: str = "/"
     image: str = ""
+    surroundings: Surroundings = field(default_factory=Surroundings)
     settings: Settings = field(default_factory=Settings)
     defined: dict[str, Any] = field(default_factory=dict, repr=False)
     opened: list[TextFile] = field(default_factory=list)
@@ -61,7 +79,7 @@ class Reader:
     def look_up_other_variables(self) -> None:
         """Look up every variable in the opened files, so that the missing ones get values, and note the paths of certificates."""
         for line in (line for file in self.opened for line in file.lines()):
-            self.settings.other_tls_paths += _TLS_PATH.findall(self.value(Text(line.partition(" # ")[0], line.where)))
+            self.settings.other_tls_paths += TLS_PATH.findall(self.value(Text(line.partition(" # ")[0], line.where)))
 
     def open(self, name: Any, folder: str = "", *, parsed: bool = True) -> list[TextFile]:
         """Return the files that a config refers to. Only a pattern, or a file of the image, may match nothing.
@@ -141,7 +159,7 @@ class Reader:
         self.settings.flush_s = max(self.settings.flush_s, seconds)
 
     def pauses_between_retries(self, seconds: float) -> None:
-        """Record the longest pause between the retries of a Kafka output."""
+        """Record the longest pause between the retries of an output."""
         self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
 
     def drops_lines(self, what: str, place: Any, rule: Any = "", *, samples: bool = False) -> None:
@@ -162,7 +180,7 @@ class Reader:
 
     def _variable(self, match: re.Match[str], raw: str, role: Role) -> str:
         groups = {group.rstrip("0123456789"): text for group, text in match.groupdict().items() if text is not None}
-        role = _role_at(match, role)
+        role = role_at(match, role)
         if "file" in groups:
             return self.variables.file_content(self.path(Text(groups["file"], where(raw))), role)
         if "name" not in groups:  # It is an escaped dollar sign.
@@ -176,10 +194,17 @@ class Reader:
         return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
 
 
-def _role_at(match: re.Match[str], role: Role) -> Role:
+def role_at(match: re.Match[str], role: Role) -> Role:
     """Return the role of a variable that may be only a part of a setting."""
     first = match.string[max(match.start() - 1, 0) : match.start()] in ("", ",", " ", '"', "'", "[")
     last = match.string[match.end() : match.end() + 1] in ("", ",", " ", '"', "'", "]")
+    if role in ADDRESS_ROLES and not (first and last):
+        rest = match.string[match.end() :]
+        if rest.startswith("@"):
+            return "password"
+        if match.string[: match.start()].endswith(":") and (last or rest.startswith("/")):
+            return "port"
+        return "url" if first and rest.startswith("/") else "name_part"
     if role in ("brokers", "topic") and not (first and last):
         return "name_part"
     if role in ("logs", "log_folder", "state", "file") and not first:

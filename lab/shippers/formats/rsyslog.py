@@ -3,12 +3,15 @@
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_lines
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile
+from lab.shippers.formats.tls import tls_settings
+from lab.shippers.formats.urls import Url
 
 _STRING = r"\"(?:\\.|[^\"\\])*+\"|`[^`]*`"
 _STATEMENT = re.compile(rf"#.*|{_STRING}|\b(?P<kind>input|action|global|include)\((?P<body>(?:{_STRING}|#.*|[^()\"`#])*+)\)")
@@ -27,7 +30,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
             elif module and kind == "input":
                 reader.settings.other_inputs.append(module)
             elif module and module != "omfile":
-                reader.settings.other_outputs.append(other_output(module, first))
+                add_http_output(reader, module, first, partial(_http, reader, first, parameters))
             reader.keeps_state(folder=first.get("workdirectory"))
 
 
@@ -47,6 +50,20 @@ def _statements(reader: Reader, file: TextFile) -> Iterator[tuple[str, dict[str,
         yield match["kind"], parameters
 
 
+def _http(reader: Reader, first: dict[str, Text], parameters: dict[str, list[Text]]) -> HttpOutput | None:
+    if first["type"] not in ("omelasticsearch", "omhttp"):
+        return None
+    is_http = first["type"] == "omhttp"
+    kind = (Url("", path=f"/{reader.value(first.get('restpath'))}").kind_by_path or "json") if is_http else "opensearch"
+    port = reader.port(reader.value(first.get("serverport"), "port"), 443 if is_http else 9200)
+    output = HttpOutput(kind, parameters.get("server", "localhost"), "host", port, reader.flag(first.get("usehttps"), default=is_http))
+    output.tls_files = tls_settings(first, "tls.cacert", "tls.mycert", "tls.myprivkey")
+    output.user, output.password = first.get("uid"), first.get("pwd")
+    output.headers = [*header_lines(parameters.get("httpheaders")), (first.get("httpheaderkey", ""), first.get("httpheadervalue"))]
+    output.retry_pause_s = reader.seconds(first.get("action.resumeintervalmax"), 1800.0)
+    return output
+
+
 def _kafka(reader: Reader, first: dict[str, Text], parameters: dict[str, list[Text]]) -> None:
     topic = Text("*") if reader.flag(first.get("dynatopic")) else reader.value(first.get("topic"), "topic")
     output = KafkaOutput(first["type"], parameters.get("broker"), [topic])
@@ -64,6 +81,6 @@ RSYSLOG = Format(
     config_options=("-f",),
     default_config="/etc/rsyslog.conf",
     read=_read,
-    kafka_example='action(type="omkafka" broker=[...] topic="...")',
+    output_example='an action with type="omkafka" or "omelasticsearch"',
     config_variable="CONFIG_FILE",
 )

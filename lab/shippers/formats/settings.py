@@ -11,7 +11,7 @@ TlsRole = Literal["ca", "certificate", "key"]
 
 @dataclass(frozen=True, slots=True)
 class TlsFile:
-    """Holds the absolute path of a file that a Kafka output needs for TLS, or its PEM text if the config has it inline."""
+    """Holds the absolute path of a file that an output needs for TLS, or its PEM text if the config has it inline."""
 
     role: TlsRole
     value: str = field(repr=False)
@@ -30,6 +30,15 @@ class LogPath:
     excluded: tuple[Text, ...] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class OtherOutput:
+    """Holds the type and host of an output that the lab cannot serve, the reason as a clause, and what to try."""
+
+    title: Text
+    reason: str
+    advice: str
+
+
 @dataclass(slots=True)
 class Settings:
     """Collects what a config says. Paths are absolute paths in the container.
@@ -37,17 +46,19 @@ class Settings:
     Args:
         brokers: the addresses of all Kafka outputs.
         topics: the topics for log lines; `*` stands for a part that is computed at run time.
-        tls_files: the certificates and keys of the Kafka outputs.
+        tls_files: the certificates and keys of the outputs that the lab serves.
         other_tls_paths: the paths of certificates and keys anywhere in the config.
-        public_ca: whether an output checks its broker against the image's trust store.
-        server_names: further names that the broker's certificate must have.
+        public_ca: whether an output checks its server against the image's trust store.
+        server_names: further names that the servers' certificate must have.
         outputs: the Kafka outputs for log lines.
+        http_outputs: the HTTP and gRPC outputs for log lines that the lab serves.
+        secrets: the passwords, tokens and headers with which these log in.
         outputs_share_lines: whether it gives each line to only one of several outputs, in turn or after a failure.
         log_paths: the files that it reads.
         needed_annotation: the annotation that a pod must have set to true for its log to be read.
         follows_links: whether it reads files that are symbolic links.
         other_inputs: the kinds of its inputs that read no files.
-        other_outputs: the kinds and hosts of its outputs that send log lines to something other than Kafka.
+        other_outputs: the outputs for log lines that the lab cannot serve.
         state_folders: the folders for offsets and buffers.
         state_files: the single files for offsets.
         flush_s: the longest time for which it holds a line back.
@@ -70,12 +81,14 @@ class Settings:
     public_ca: bool = False
     server_names: list[str] = field(default_factory=list)
     outputs: list[Output] = field(default_factory=list)
+    http_outputs: list[Output] = field(default_factory=list)
+    secrets: set[str] = field(default_factory=set, repr=False)
     outputs_share_lines: bool = False
     log_paths: list[LogPath] = field(default_factory=list)
     needed_annotation: Text | None = None
     follows_links: bool = True
     other_inputs: list[Text] = field(default_factory=list)
-    other_outputs: list[Text] = field(default_factory=list)
+    other_outputs: list[OtherOutput] = field(default_factory=list)
     state_folders: list[str] = field(default_factory=list)
     state_files: list[str] = field(default_factory=list)
     flush_s: float = 0.0

@@ -5,17 +5,29 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from lab.shippers.deployment import OutputKind
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import NESTING_MAX, Text, TextFile, mistake
+from lab.shippers.formats.tls import tls_settings
 
 _TOKEN = re.compile(
     r"(?P<skip>\s+|#.*|=>|,)|@(?P<pragma>.*)|\"(?P<double>(?:\\.|[^\"\\])*+)\"|'(?P<single>[^']*)'|(?P<sign>[(){};])"
     r"|(?P<word>(?:(?!=>)[^\s(){};,\"'#])+)|(?P<stray>.)"
 )
 _LOCAL_DESTINATIONS = ("file", "pipe", "stdout", "usertty", "channel", "log")
+_HTTP_DESTINATIONS: dict[str, OutputKind | None] = {
+    "http": None,
+    "elasticsearch-http": "opensearch",
+    "elasticsearch-datastream": "opensearch",
+    "opensearch": "opensearch",
+    "splunk-hec-event": "splunk",
+    "splunk-hec-raw": "splunk",
+    "opentelemetry": "otlp-grpc",
+}
+"""The driver loki() is missing because it speaks Loki's own gRPC protocol."""
 _OPENING = {")": "(", "}": "{"}
 
 
@@ -51,8 +63,9 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
                 reader.drops_lines("filter", driver.name)
         if block.name == "disk-buffer":
             reader.keeps_state(folder=block.option("dir"))
-    for call in (call for call in root.descendants() if call.name == "time-reopen" and call.values):
-        reader.pauses_between_retries(reader.seconds(call.values[0], 0.0))
+    pauses = [call.values[0] for call in root.descendants() if call.name == "time-reopen" and call.values]
+    for pause in pauses or [Text("60")] * bool(reader.settings.http_outputs):  # librdkafka retries by itself, without this default.
+        reader.pauses_between_retries(reader.seconds(pause, 0.0))
     persist = reader.options("-R", "--persist-file")
     reader.keeps_state(folder=posixpath.dirname(persist[-1]) if persist else "/var/lib/syslog-ng")
 
@@ -113,10 +126,24 @@ def _source(reader: Reader, driver: _Call) -> None:
         reader.settings.other_inputs.append(driver.name)
 
 
+def _http(reader: Reader, driver: _Call) -> HttpOutput | None:
+    if driver.name not in _HTTP_DESTINATIONS:
+        return None
+    options: dict[str, list[Text]] = {call.name: call.values for call in driver.descendants()}
+    refuse_logins(driver.name, {"a cloud account": options.keys() & {"cloud-auth", "adc", "alts", "service-account"}})
+    refuse_proxy(reader, driver.option("proxy"))
+    output = HttpOutput(_HTTP_DESTINATIONS[driver.name], options.get("url"), tls=driver.name == "opentelemetry" and "tls" in options)
+    output.tls_files = tls_settings(options, "ca-file", "cert-file", "key-file")
+    output.user, output.password = driver.option("user"), driver.option("password")
+    output.headers, output.token = header_lines(options.get("headers")), ("Splunk", driver.option("token"))
+    output.flush_s = reader.seconds(driver.option("batch-timeout"), 0.0, 0.001)
+    return output
+
+
 def _destination(reader: Reader, driver: _Call) -> None:
     if driver.name not in ("kafka", "kafka-c"):
         if driver.name not in _LOCAL_DESTINATIONS:
-            reader.settings.other_outputs.append(other_output(driver.name, {"host": driver.option("url") or driver.values[:1]}))
+            add_http_output(reader, driver.name, {"host": driver.option("url") or driver.values[:1]}, lambda: _http(reader, driver))
         return
     options: dict[str, Text] = {}
     for call in (call for call in driver.calls if call.name in ("config", "option")):
@@ -139,5 +166,5 @@ SYSLOG_NG = Format(
     config_options=("-f", "--cfgfile"),
     default_config="/etc/syslog-ng/syslog-ng.conf",
     read=_read,
-    kafka_example="a destination with kafka-c(bootstrap-servers(...) topic(...))",
+    output_example="a destination with kafka-c() or http()",
 )

@@ -21,7 +21,7 @@ def format_named(program: str) -> Format:
     for each in FORMATS.values():
         if name == each.name or each.program_pattern.search(name):
             return each
-    raise Refused(f"use the program {program}", "the lab does not know its config format", f"use one of {', '.join(FORMATS)}")
+    raise Refused(f"use the program {program}", "the lab does not know its config format", f"use one of {', '.join(FORMATS)}, or other")
 
 
 def formats_of_config(text: str) -> list[Format]:

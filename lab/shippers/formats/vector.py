@@ -7,13 +7,22 @@ from functools import reduce
 from typing import Any
 
 from lab.core.errors import Refused
+from lab.shippers.deployment import OutputKind
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.shippers.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
-from lab.shippers.formats.outputs import other_output
 from lab.shippers.formats.reader import Reader
 from lab.shippers.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
+from lab.shippers.formats.tls import tls_settings
 
 _LOCAL_SINKS = ("console", "blackhole", "file", "prometheus_exporter")
+_HTTP_SINKS: dict[str, OutputKind | None] = {
+    "loki": "loki",
+    "elasticsearch": "opensearch",
+    "splunk_hec_logs": "splunk",
+    "opentelemetry": "otlp-http",
+    "http": None,
+}
 _DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
 _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
 """Vector expands variables before it parses a file, so a TOML value may be a variable without quotes."""
@@ -88,14 +97,45 @@ def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
 def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if kind == "prometheus_exporter":
         reader.settings.metrics_port = reader.port(settings.get("address"), 9598)
-    if kind != "kafka":
-        if kind not in _LOCAL_SINKS:
-            reader.settings.other_outputs.append(other_output(kind, settings))
-        return
+    if kind == "kafka":
+        _kafka(reader, kind, settings)
+    elif kind not in _LOCAL_SINKS:
+        client = settings | section(settings, "protocol")  # The sink for OTLP has its client's settings there.
+        add_http_output(reader, kind, client, lambda: _http(reader, kind, client))
+
+
+def _refuse_secret_backends(settings: dict[str, Any]) -> None:
     for text in (text for text in strings(settings) if "SECRET[" in text):
-        raise mistake(
-            text, "the lab has no stand-in for Vector's secret backends", "for the test, use a variable such as ${KAFKA_PASSWORD}"
+        raise mistake(text, "the lab has no stand-in for Vector's secret backends", "for the test, use a variable such as ${PASSWORD}")
+
+
+def _http(reader: Reader, kind: Text, settings: dict[str, Any]) -> HttpOutput | None:
+    if kind not in _HTTP_SINKS:
+        return None
+    auth, tls, request = section(settings, "auth"), section(settings, "tls"), section(settings, "request")
+    _refuse_secret_backends(settings)
+    refuse_logins(kind, {"AWS SigV4": reader.value(auth.get("strategy")) == "aws"})
+    if reader.flag(section(settings, "proxy").get("enabled"), default=True):
+        refuse_proxy(reader, section(settings, "proxy").get("https") or section(settings, "proxy").get("http"))
+    output = HttpOutput(_HTTP_SINKS[kind], settings.get("endpoints") or settings.get("endpoint") or settings.get("uri"))
+    if kind == "opentelemetry":
+        output.kind, output.url_role = (
+            ("otlp-grpc", "url") if "grpc" in (settings.get("protocol"), settings["type"]) else ("otlp-http", "otlp_url")
         )
+    output.tls_files, output.server_name = tls_settings(tls, "ca_file", "crt_file", "key_file"), tls.get("server_name")
+    output.user, output.password = auth.get("user"), auth.get("password")
+    output.headers = [*header_pairs(request.get("headers") or settings.get("headers")), ("Authorization", auth.get("value"))]
+    output.token = (
+        ("Splunk", settings.get("default_token") or settings.get("token")) if output.kind == "splunk" else ("Bearer", auth.get("token"))
+    )
+    output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
+    output.flush_s = reader.seconds(section(settings, "batch").get("timeout_secs"), 1.0)
+    output.retry_pause_s = reader.seconds(request.get("retry_max_duration_secs"), 30.0)
+    return output
+
+
+def _kafka(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    _refuse_secret_backends(settings)
     output = KafkaOutput(kind, settings.get("bootstrap_servers"), [topic_with_wildcards(reader, settings.get("topic"), r"\{\{.*?\}\}|%\w")])
     output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
     sasl, tls = section(settings, "sasl"), section(settings, "tls")
@@ -103,7 +143,7 @@ def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if reader.flag(sasl.get("enabled")):
         output.mechanism = sasl.get("mechanism") or "GSSAPI"
     output.tls = reader.flag(tls.get("enabled"))
-    output.tls_files = {"ca": tls.get("ca_file"), "certificate": tls.get("crt_file"), "key": tls.get("key_file")}
+    output.tls_files = tls_settings(tls, "ca_file", "crt_file", "key_file")
     apply_librdkafka_options(reader, output, section(settings, "librdkafka_options"))
     add_output(reader, output)
     reader.holds_lines(reader.seconds(section(settings, "batch").get("timeout_secs"), 0.0))
@@ -118,7 +158,7 @@ VECTOR = Format(
     config_options=("-c", "--config", "--config-toml", "--config-yaml", "--config-json"),
     default_config="/etc/vector/vector.yaml",
     read=_read,
-    kafka_example="a sink with `type: kafka`, `bootstrap_servers` and `topic`",
+    output_example="a sink with `type: kafka`, `loki`, `elasticsearch` or `http`",
     image="timberio/vector:0.56.0-distroless-libc",
     arguments=("--config", "$(CONFIG_FILE)"),
     folder_options=("-C", "--config-dir"),

@@ -31,14 +31,15 @@ _DESCRIPTIONS = {
 
 
 def supply_certificates(container: Container, settings: Settings) -> BrokerCertificate | None:
-    """Give the container the lab's certificates, and return the one for the brokers if any of them uses TLS."""
+    """Give the container the lab's certificates, and return the one for the brokers and servers if any of them uses TLS."""
     draft = container.draft
     files = list(dict.fromkeys([*settings.tls_files, *_files_of_other_plugins(container, settings)]))
     roles: dict[str, list[TlsRole]] = {}
+    owner = "an output" if settings.http_outputs else "the Kafka output"
     for file in files:
         if file.inline:
             _replace_inline(draft.objects, file)
-            draft.substitutions.append(f"The inline PEM text of the Kafka output is replaced by {_DESCRIPTIONS[file.role]}.")
+            draft.substitutions.append(f"The inline PEM text of {owner} is replaced by {_DESCRIPTIONS[file.role]}.")
         else:
             roles.setdefault(file.value, []).append(file.role)
     for path, wanted in roles.items():
@@ -49,9 +50,10 @@ def supply_certificates(container: Container, settings: Settings) -> BrokerCerti
         others = [entry for entry in container.spec.get("env", ()) if entry["name"] != "SSL_CERT_FILE"]
         container.spec["env"] = [*others, {"name": "SSL_CERT_FILE", "value": TRUST_STORE}]
         draft.substitutions.append(f"The lab's CA certificate replaces the image's trust store, as {TRUST_STORE} and SSL_CERT_FILE.")
-    if not any(broker.protocol.endswith("SSL") for broker in settings.brokers):
+    hosts = [address.host for output in settings.http_outputs for address in output.addresses if address.tls]
+    if not hosts and not any(broker.protocol.endswith("SSL") for broker in settings.brokers):
         return None
-    names = tuple(dict.fromkeys([*(broker.host for broker in settings.brokers), *settings.server_names, *_LAB_BROKER_NAMES]))
+    names = tuple(dict.fromkeys([*(broker.host for broker in settings.brokers), *hosts, *settings.server_names, *_LAB_BROKER_NAMES]))
     return BrokerCertificate(_client_pem("ca"), _issue("broker", names), _private_key_pem("broker"))
 
 

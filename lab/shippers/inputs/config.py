@@ -10,6 +10,7 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.shippers.deployment import Object, ShipperInput
 from lab.shippers.formats.format import Format
+from lab.shippers.formats.reader import Reader, Surroundings
 from lab.shippers.formats.settings import Settings
 from lab.shippers.formats.table import FORMATS, format_named, formats_of_config
 from lab.shippers.formats.text import TextFile, mistake
@@ -18,8 +19,8 @@ from lab.shippers.inputs.draft import NODE_STATE_FOLDER, Draft, dns_label, new_o
 from lab.shippers.inputs.globs import fixed_folder, is_within
 from lab.shippers.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.shippers.inputs.manifests import read_text_file
+from lab.shippers.inputs.programs import is_other_program, other_program_title
 from lab.shippers.inputs.shipper import check_inputs_and_outputs
-from lab.shippers.inputs.unsupported import unsupported_config
 from lab.shippers.inputs.variables import LAB_BROKER, POD_LOG_LINKS, POD_LOGS, STATE_FOLDER, ContainerVariables
 from lab.shippers.table import SHIPPERS
 
@@ -92,11 +93,12 @@ class InspectedConfig:
 
 def recognise(file: TextFile, program: str) -> Format:
     """Return the format that the user names, or else the one that the text has."""
-    if program:
+    if program and not is_other_program(program):
         return format_named(program)
-    found = formats_of_config(file.text)
-    if not found and (error := unsupported_config(file.label, file.text)):
-        raise error
+    found, other = formats_of_config(file.text), other_program_title("", [file.text])
+    if program or (other and not found):
+        cause = f"it is only a config, and the lab does not know how to start {other or 'another program'}"
+        raise Refused(f"use {file.label}", cause, "give the chart or the manifests with its DaemonSet")
     if len(found) == 1:
         return found[0]
     if found:
@@ -116,7 +118,7 @@ def inspect_config(path: Path, program: str, variables: Mapping[str, str]) -> In
         Refused: the config is invalid, refers to a missing file, reads no files, or has no Kafka output.
     """
     file = read_text_file(path, str(path), CONFIG_BYTES_MAX)
-    return _inspect(file, path.parent, recognise(file, program), variables)
+    return _inspect(file, path.parent, recognise(file, program), variables, kafka_only=True)
 
 
 def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -> Draft:
@@ -126,7 +128,7 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
     variables = {"KAFKA": LAB_BROKER, "KAFKA_TOPIC": f"logs-{name}", "STATE_DIR": STATE_FOLDER}
     variables |= {"LOG_FILE": POD_LOGS, "LOG_DIR": LINKS_FOLDER, "LOG_PATTERN": POD_LOG_LINKS}
     given = dict(entry.partition("=")[::2] for entry in source.set_values)
-    inspected = _inspect(file, folder, config_format, {"POD_NAME": "*", "NODE_NAME": "*"} | variables | given)
+    inspected = _inspect(file, folder, config_format, {"POD_NAME": "*", "NODE_NAME": "*"} | variables | given, kafka_only=False)
     draft = Draft(file.label, name, "config", [], [each.text.encode() for each in inspected.files], config_format.name)
     draft.file_labels = {each.path: each.label for each in inspected.files}
     own = {"CONFIG_FILE": main_path} | ({"FLUENTD_CONF": posixpath.basename(main_path)} if config_format.name == "fluentd" else {})
@@ -182,14 +184,16 @@ def _daemon_set(namespace: str, name: str, container: Object) -> Object:
     return new_object("DaemonSet", namespace, name, "apps/v1") | {"spec": spec}
 
 
-def _inspect(file: TextFile, folder: Path, config_format: Format, variables: Mapping[str, str]) -> InspectedConfig:
+def _inspect(file: TextFile, folder: Path, config_format: Format, variables: Mapping[str, str], *, kafka_only: bool) -> InspectedConfig:
     main = TextFile(_main_path(file, config_format), file.label, file.text)
     spec = _container_spec(config_format, {"CONFIG_FILE": main.path, **variables})
     lookup = ContainerVariables(Container(Draft(file.label, "config", "config", [], []), _daemon_set("config", "config", spec), spec))
     files = _LocalFiles(folder, main)
     arguments = [lookup.expand(word) for word in spec.get("command", ())]
     lookup.used.clear()
-    settings = config_format.read_config([main.path], files, lookup, arguments, posixpath.dirname(main.path), spec["image"]).settings
+    reader = Reader(config_format.variable_pattern, config_format.image_files, files, lookup, arguments, posixpath.dirname(main.path))
+    reader.image, reader.surroundings, settings = spec["image"], Surroundings(kafka_only), reader.settings
+    config_format.read_config([main.path], reader)
     check_inputs_and_outputs(settings, config_format, file.label)
     for name, choice in lookup.chosen.items():
         if choice.role in ("brokers", "topic", "logs") and lookup.used & _LAB_ONLY_VARIABLES:

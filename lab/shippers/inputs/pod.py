@@ -52,7 +52,7 @@ def replace_foreign_volumes(container: Container) -> None:
             draft.substitutions.append(f"The volume {name} ({kind}) is replaced by {text}.")
 
 
-def skip_init_containers(container: Container, skipped: Collection[str]) -> list[str]:
+def skip_init_containers(container: Container, skipped: Collection[str], servers: str) -> list[str]:
     """Leave out these init containers, and return a warning for each other one that must end before the shipper starts."""
     draft, pod = container.draft, container.pod
     names = [spec["name"] for spec in pod.get("initContainers", ())]
@@ -64,7 +64,7 @@ def skip_init_containers(container: Container, skipped: Collection[str]) -> list
     if skipped:
         pod["initContainers"] = [spec for spec in pod["initContainers"] if spec["name"] not in skipped]
     return [
-        f"The init container {spec['name']} runs before the shipper, and reaches no service but the lab's Kafka and Kubernetes API. "
+        f"The init container {spec['name']} runs before the shipper, and reaches no service but the lab's {servers} and Kubernetes API. "
         f"If it waits for another one, the shipper never starts; leave it out with --skip-init-container {spec['name']}."
         for spec in pod.get("initContainers", ())
         if spec.get("restartPolicy") != "Always" or "startupProbe" in spec

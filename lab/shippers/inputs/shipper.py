@@ -4,47 +4,49 @@ import itertools
 import posixpath
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import PurePosixPath
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
+from lab.shippers.deployment import OTHER_PROGRAM, ShipperInput
 from lab.shippers.formats.format import Format
-from lab.shippers.formats.reader import option_values
+from lab.shippers.formats.reader import Reader, Surroundings, option_values
 from lab.shippers.formats.settings import Settings
 from lab.shippers.formats.table import FORMATS, format_named, formats_of_config
 from lab.shippers.formats.text import Text, TextFile, mistake
 from lab.shippers.inputs.container import Container, projections
 from lab.shippers.inputs.draft import Draft, pod_spec, title
+from lab.shippers.inputs.other_program import OPTION_EXAMPLE, mounts_pod_logs, read_destinations
+from lab.shippers.inputs.programs import is_other_program, other_program_title, shipper_title
+from lab.shippers.inputs.services import shipper_at
 from lab.shippers.inputs.shapes import WORKLOAD_KINDS
-from lab.shippers.inputs.unsupported import no_shipper, unsupported_shipper
+from lab.shippers.inputs.unsupported import needs_operator, no_shipper
 from lab.shippers.inputs.variables import ContainerVariables
 
 
-class NoKafkaOutput(Refused):
-    """The config sends its lines elsewhere. For a chart, a misspelt key in the values is the usual cause."""
+class NoOutput(Refused):
+    """The config has no output that the lab can serve. For a chart, a misspelt key in the values is the usual cause."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class FoundShipper:
-    """Holds the shipper's container, its program, and what its config says."""
+    """Holds the shipper's container, its program, and what its config says. `title` is the name of an `OTHER_PROGRAM`."""
 
     container: Container
-    format: Format
+    program: str
     variables: ContainerVariables
     settings: Settings
     files: tuple[TextFile, ...]
+    title: str = ""
 
 
 def check_inputs_and_outputs(settings: Settings, config_format: Format, label: str) -> None:
-    """Refuse a config that writes no log lines to Kafka, or reads no files."""
-    if not settings.topics and settings.other_outputs:
-        others = join_with_and([f"{name} ({name.where})" for name in settings.other_outputs[:3]])
-        cause = f"the config of {config_format.title} has no Kafka output, only {others}, and other destinations are not supported"
-        advice = "test a shipper that writes to Kafka in production; another kind of output has other retries and buffers than yours"
-        raise NoKafkaOutput(f"use {label}", cause, advice)
-    if not settings.topics:
-        cause = f"the config of {config_format.title} has no Kafka output, and sends its lines to no other server"
-        raise NoKafkaOutput(f"use {label}", cause, f"give the config with production's output, such as {config_format.kafka_example}")
+    """Refuse a config that has no output that the lab can serve, or reads no files."""
+    _refuse_other_outputs(settings, config_format.title, label)
+    if not settings.topics and not settings.http_outputs:
+        cause = f"the config of {config_format.title} sends its lines to no server"
+        raise NoOutput(f"use {label}", cause, f"give the config with production's output, such as {config_format.output_example}")
     if not settings.log_patterns:
         inputs = list(dict.fromkeys(settings.other_inputs))
         cause = "the config reads no files" + (f"; its only input is {join_with_and(inputs)}" if inputs else "")
@@ -52,29 +54,73 @@ def check_inputs_and_outputs(settings: Settings, config_format: Format, label: s
         raise mistake(inputs[0] if inputs else label, cause, "test the shipper that reads the pods' log files, or add such an input")
 
 
-def find_shipper(draft: Draft, program: str, image: str) -> FoundShipper:
-    """Return the one container that reads log files and writes to Kafka. `program` and `image` are the user's options.
+def find_shipper(draft: Draft, source: ShipperInput, *, kafka_only: bool) -> FoundShipper:
+    """Return the one container that reads log files and sends their lines to a server.
 
     Raises:
         Refused: there is none or more than one, or it is not in a DaemonSet.
     """
     found = []
     errors: dict[bool, Refused] = {}  # This has the first error of a DaemonSet, and the first one of another workload.
-    for container, config_format in _candidates(draft, program or draft.program):
+    for container, config_format in () if is_other_program(source.program) else _candidates(draft, source.program or draft.program):
+        is_on_each_node = container.workload["kind"] == "DaemonSet"
+        if source.destination and is_on_each_node:
+            cause = f"the lab takes the destinations of {config_format.title} from its config"
+            raise Refused("use --destination", cause, "leave the option out, or add --program other")
         try:
-            found.append(_read_config(container, config_format, image or container.spec["image"]))
+            found.append(_read_config(container, config_format, source.image or container.spec["image"], kafka_only=kafka_only))
         except Refused as error:
-            errors.setdefault(container.workload["kind"] == "DaemonSet", error)
+            errors.setdefault(is_on_each_node, error)
     on_each_node = [shipper for shipper in found if shipper.container.workload["kind"] == "DaemonSet"]
-    if len(on_each_node) == 1:
-        return on_each_node[0]
     if on_each_node:
-        names = [f"{each.container.spec['name']} in the {title(each.container.workload)}" for each in on_each_node]
-        raise Refused(f"use {draft.label}", f"it has several shippers: {join_with_and(names)}", "test one at a time; --program selects one")
-    if found:
+        return _only_one(draft, [shipper for shipper in on_each_node if shipper.settings.topics] or on_each_node)
+    if found and not isinstance(errors.get(True), NoOutput):
         cause = f"the shipper runs as the {title(found[0].container.workload)}, so it cannot read the logs on every node"
         raise Refused(f"use {draft.label}", cause, "deploy it as a DaemonSet, or give its config file alone, which the lab runs as one")
-    raise errors.get(True) or unsupported_shipper(draft) or errors.get(False) or no_shipper(draft)
+    if True not in errors and any(item["kind"] == "DaemonSet" for item in draft.objects):
+        return _find_other_program(draft, source, kafka_only=kafka_only)
+    raise errors.get(True) or needs_operator(draft) or errors.get(False) or no_shipper(draft)
+
+
+def _only_one(draft: Draft, shippers: list[FoundShipper]) -> FoundShipper:
+    if len(shippers) > 1:
+        names = [f"{each.container.spec['name']} in the {title(each.container.workload)}" for each in shippers]
+        raise Refused(f"use {draft.label}", f"it has several shippers: {join_with_and(names)}", "test one at a time; --program selects one")
+    return shippers[0]
+
+
+def _refuse_other_outputs(settings: Settings, program: str, label: str) -> None:
+    if settings.other_outputs and not settings.topics and not settings.http_outputs:
+        others = "; ".join(f"{other.title} ({other.title.where}): {other.reason}" for other in settings.other_outputs[:3])
+        raise NoOutput(f"use {label}", f"{program} has no output that the lab can serve, only {others}", settings.other_outputs[0].advice)
+
+
+def _find_other_program(draft: Draft, source: ShipperInput, *, kafka_only: bool) -> FoundShipper:
+    """Return the container of a DaemonSet that is most like a shipper. A sidecar may share its config, but not its other traits."""
+    ranked = []
+    for workload in (item for item in draft.objects if item["kind"] == "DaemonSet"):
+        for container in (Container(draft, workload, spec) for spec in pod_spec(workload)["containers"]):
+            variables, files, image = ContainerVariables(container), container.find("/**"), container.spec["image"]
+            settings = read_destinations(container, variables, source.destination, Surroundings(shipper_at=partial(shipper_at, container)))
+            name = shipper_title(image) or other_program_title("", (file.text for file in files)) or f"the program in {image}"
+            has_output = bool(settings.topics or settings.http_outputs or settings.other_outputs)
+            is_named = bool(source.program) and other_program_title(source.program.lower()) == name
+            rank = has_output, is_named, mounts_pod_logs(container), bool(shipper_title(image)), bool(files)
+            ranked.append((rank, FoundShipper(container, OTHER_PROGRAM, variables, settings, tuple(files), name)))
+    best = max(rank for rank, _ in ranked)
+    shippers = [shipper for rank, shipper in ranked if rank == best]
+    first, known = shippers[0], f"if it is one of {', '.join(FORMATS)}, name it with --program"
+    if not best[0] and (error := needs_operator(draft)):
+        raise error
+    if kafka_only:
+        cause = f"the lab does not read the config of {first.title}, and an experiment needs a config with a Kafka output"
+        raise Refused(f"use {draft.label}", cause, f"{known}; otherwise test it with `lab shipper test`")
+    if not best[0]:
+        cause = f"the lab does not read the config of {first.title}, and finds no well-known URL in its files, arguments and variables"
+        advice = f"name the server as the config has it, such as {OPTION_EXAMPLE}" + ("" if source.program else f"; or, {known}")
+        raise NoOutput(f"use {draft.label}", cause, advice)
+    _refuse_other_outputs(first.settings, first.title, draft.label)
+    return _only_one(draft, shippers)
 
 
 def _candidates(draft: Draft, program: str) -> Iterator[tuple[Container, Format]]:
@@ -86,14 +132,14 @@ def _candidates(draft: Draft, program: str) -> Iterator[tuple[Container, Format]
         words = " ".join([container.spec["image"].rpartition("/")[2], *container.spec.get("command", ())[:1]])
         by_name = [each for each in FORMATS.values() if each.program_pattern.search(words)]
         by_config = [each for file in container.find("/**") for each in formats_of_config(file.text)]
-        formats = [wanted] if wanted else by_name[:1] or by_config[:1]
+        formats = [wanted] if wanted else by_name[:1] or ([] if other_program_title(container.spec["image"]) else by_config[:1])
         # The first candidate's error is shown, so a sidecar that only shares the config's volume comes last.
         has_config = any(formats_of_config(file.text) and file.path in str(container.spec) for file in container.find("/**"))
         ranked += [((container.workload["kind"] != "DaemonSet", each not in by_name, not has_config), container, each) for each in formats]
     yield from ((container, each) for _, container, each in sorted(ranked, key=lambda entry: entry[0]))
 
 
-def _read_config(container: Container, config_format: Format, image: str) -> FoundShipper:
+def _read_config(container: Container, config_format: Format, image: str, *, kafka_only: bool) -> FoundShipper:
     variables = ContainerVariables(container)
     arguments = _program_arguments(
         [variables.expand(word) for word in [*container.spec.get("command", ()), *container.spec.get("args", ())]]
@@ -108,12 +154,17 @@ def _read_config(container: Container, config_format: Format, image: str) -> Fou
     for path in paths:
         if not container.find(path):
             raise _config_not_found(container, config_format, path)
-    reader = config_format.read_config(paths, container, variables, arguments, container.spec.get("workingDir", "/"), image)
+    reader = Reader(config_format.variable_pattern, config_format.image_files, container, variables, arguments, image=image)
+    reader.working_folder, reader.surroundings = (
+        container.spec.get("workingDir", "/"),
+        Surroundings(kafka_only, partial(shipper_at, container)),
+    )
+    config_format.read_config(paths, reader)
     settings = reader.settings
     if assumed:
         settings.warnings.append(f"No argument names the config, so the lab assumes that the image starts with {assumed}.")
     check_inputs_and_outputs(settings, config_format, container.draft.label)
-    return FoundShipper(container, config_format, variables, settings, tuple(dict.fromkeys(reader.opened)))
+    return FoundShipper(container, config_format.name, variables, settings, tuple(dict.fromkeys(reader.opened)))
 
 
 def _mounted_main_config(container: Container, config_format: Format) -> str | None:

@@ -7,10 +7,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from lab.shippers.deployment import Object
-from lab.shippers.formats.reader import Role
+from lab.shippers.formats.reader import ADDRESS_ROLES, Role, role_at
 from lab.shippers.formats.text import Text, mistake
 from lab.shippers.inputs.container import Container, Key
 from lab.shippers.inputs.credentials import CREDENTIAL_NAME
+from lab.shippers.inputs.draft import dns_label
 
 LAB_BROKER_HOST = "kafka.lab.svc.cluster.local"
 LAB_BROKER = f"{LAB_BROKER_HOST}:9092"
@@ -23,6 +24,7 @@ _STAND_IN_BROKER = "kafka.stand-in.test:9092"
 """A broker from a variable may need TLS or SASL, so it gets a name of its own, apart from the lab's plain listener."""
 _VALUE_BY_ROLE: Mapping[Role, str] = {
     "brokers": _STAND_IN_BROKER,
+    "port": "8080",
     "user": "lab-shipper",
     "mechanism": "PLAIN",  # With Kafka 4, SCRAM needs librdkafka 2.6.1 or later.
     "protocol": "SASL_SSL",
@@ -45,8 +47,8 @@ _FIELD_BY_NAME = {
 }
 _TUNING_NAME = re.compile(r"(?i)(?:^|_)(?:FLUSH|LIMIT|SIZE|TIMEOUT|INTERVAL|RETRY|RETRIES|ACKS|COMPRESSION|BYTES|MAX|MIB)(?:_|$)")
 _SET_BY_RUNTIME = re.compile(r"HOSTNAME|HOME|PATH|KUBERNETES_(?:SERVICE_|PORT).*")
-_REPLACED_IN_SECRETS: tuple[Role, ...] = ("brokers", "topic", "name_part", "user", "password", "pem")
-"""The plan shows brokers and topics, so those from a Secret are replaced like credentials."""
+_REPLACED_IN_SECRETS: tuple[Role, ...] = ("brokers", "topic", "name_part", "user", "password", "pem", *ADDRESS_ROLES)
+"""The plan shows addresses and topics, so those from a Secret are replaced like credentials."""
 _REFERENCES = {"secretKeyRef": "Secret", "configMapKeyRef": "ConfigMap", "secretRef": "Secret", "configMapRef": "ConfigMap"}
 
 
@@ -105,7 +107,18 @@ class ContainerVariables:
         """Expand `$(NAME)` as Kubernetes does: in arguments for all variables, and in a variable for those before it."""
         names = list(self._defined())
         known = names[: names.index(within)] if within else names
-        return re.sub(r"\$\((\w+)\)", lambda match: self.get(Text(match[1]), role, None) if match[1] in known else match[0], text)
+
+        def value(match: re.Match[str]) -> str:
+            return (
+                self.get(Text(match[1]), role_at(match, role) if role in ADDRESS_ROLES else role, None) if match[1] in known else match[0]
+            )
+
+        return re.sub(r"\$\((\w+)\)", value, text)
+
+    def values(self, *, from_secrets: bool) -> dict[str, str]:
+        """Return the variables that have a value in the input, either from Secrets or from elsewhere."""
+        defined = self._defined().items()
+        return {name: value for name, (value, key) in defined if value is not None and bool(key and key.kind == "Secret") == from_secrets}
 
     def file_content(self, path: Text, role: Role) -> str:
         """Return the content of a file that a config uses like a variable, and choose one as for a variable."""
@@ -153,8 +166,13 @@ class ContainerVariables:
         if role == "tuning" or (not role and _TUNING_NAME.search(name)):
             cause = f"the variable {name} is not set, and its value may decide whether lines are lost"
             raise mistake(name, cause, f"give it the value that it has in production: {self._how_to_set(name)}")
+        host = f"{dns_label(name)}.stand-in.test"  # Each variable gets its own host, so that its output is counted by itself.
         by_role = {
             **_VALUE_BY_ROLE,
+            "host": host,
+            "url": f"https://{host}:443",
+            "loki_url": f"https://{host}:443/loki/api/v1/push",
+            "otlp_url": f"https://{host}:443/v1/logs",
             "topic": f"logs-{self.container.draft.name}",
             "state": f"{STATE_FOLDER}/{name.lower()}",
             "file": f"/etc/lab-shipper-tls/{name.lower()}",

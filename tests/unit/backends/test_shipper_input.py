@@ -7,6 +7,7 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.shippers.containers import shipper_containers
 from lab.shippers.pod_specs import pod_specs
+from tests.shipper_inputs import fluent_bit, manifests, write
 
 CONFIG = """pipeline:
   inputs:
@@ -33,6 +34,21 @@ def test_the_probes_find_a_deployments_container_as_the_own_shipper(config):
     status = {"containerStatuses": [{"name": container["name"], "state": {}} for container in spec["containers"]]}
     found = shipper_containers([{"metadata": {"name": "pod"}, "spec": spec, "status": status}])
     assert [container.shipper for container in found] == [shipper.name for shipper in experiment.workload.shippers]
+
+
+def test_an_experiment_serves_only_kafka(config):
+    def deployment():
+        return shipper_input.deployment_of(load_experiment("cascade", [f"workload.deployment={config}"]))
+
+    config.write_text(fluent_bit() + "    - {name: loki, host: store.example}\n")
+    assert [output.kind for output in deployment().outputs] == ["kafka"]
+    assert "loki to store.example" in deployment().warnings[0]
+    config.write_text(fluent_bit("host: store.example").replace("name: kafka", "name: loki"))
+    with pytest.raises(Refused, match=r"loki to store\.example.*no destination but Kafka"):
+        deployment()
+    write(config.parent, {config.name: manifests("url: http://store.example/loki/api/v1/push", container={"image": "alloy:1"})})
+    with pytest.raises(Refused, match="an experiment needs a config with a Kafka output"):
+        deployment()
 
 
 def test_no_password_is_stored_with_a_run(config):

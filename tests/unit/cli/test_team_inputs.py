@@ -48,14 +48,23 @@ def test_plan_names_the_init_container_and_an_option_that_skips_it(dry_run):
 @pytest.mark.parametrize(
     ("name", "program", "host"),
     [
-        ("alloy-loki", "Alloy", "loki.example.com"),
-        ("collector-otlp", "OpenTelemetry Collector", "otlphttp to loki.example.com"),
-        ("filebeat-logstash", "Filebeat", "logstash to intake.example.com"),
-        ("fluent-bit-http", "Fluent Bit", "http to store.example.com"),
-        ("fluent-bit-opensearch", "Fluent Bit", "opensearch to search.example.com"),
-        ("vector-loki", "Vector", "loki to loki.example.com"),
+        ("alloy-loki", "Alloy", "loki.example.com:3100 (Loki's push API, no TLS"),
+        ("collector-otlp", "OpenTelemetry Collector", "loki.example.com:80 (OTLP over HTTP"),
+        ("fluent-bit-http", "Fluent Bit", "store.example.com:9428 (JSON"),
+        ("fluent-bit-opensearch", "Fluent Bit", "search.example.com:9200 (bulk API of Elasticsearch and OpenSearch, TLS, password)"),
+        ("vector-loki", "Vector", "loki.example.com:3100 (Loki's push API"),
     ],
 )
-def test_other_destination_is_refused_with_its_program_and_host(dry_run, name, program, host):
+def test_plan_names_the_program_and_the_destination(dry_run, name, program, host):
     answer = dry_run("destinations", f"{name}.yaml")
-    assert (answer.code, [text for text in (program, host, "not supported") if text not in answer.text]) == (2, []), answer.text
+    assert (answer.code, [text for text in (program, host) if text not in answer.text]) == (0, []), answer.text
+
+
+def test_destination_without_a_server_is_refused_with_its_program_and_host(dry_run):
+    answer = dry_run("destinations", "filebeat-logstash.yaml")
+    assert (answer.code, [text for text in ("Filebeat", "logstash to intake.example.com") if text not in answer.text]) == (2, [])
+
+
+def test_options_run_a_known_program_without_reading_its_config(dry_run):
+    answer = dry_run("destinations", "fluent-bit-http.yaml", "--program", "other", "--destination", "json=http://store.example.com:9428")
+    assert (answer.code, [text for text in ("store.example.com:9428 (JSON", "(not read)") if text not in answer.text]) == (0, [])

@@ -190,7 +190,7 @@ def test_program_is_recognised_and_its_settings_are_found(tmp_path, program):
     assert deployment.flush_s == 7
     assert deployment.metrics_port == (None if "syslog" in program else 2020)
     assert len(deployment.filters) == (program != "rsyslog")
-    assert ["is not Kafka" in warning for warning in deployment.warnings] == [True]
+    assert ["reaches nothing in the lab" in warning for warning in deployment.warnings] == [True]
     assert files_of(deployment)["/tls/root.pem"] == deployment.certificate.ca
     assert host_mounts_of(deployment)["/buffers"] in deployment.state_paths
     assert PASSWORD in deployment.secrets
@@ -229,7 +229,7 @@ def test_computed_topics_become_patterns(tmp_path, program, old, new, topics):
         ("fluent-bit", "    Flush         7", "Flush 7", "line 4\n  cause: this line is neither"),
         ("fluent-bit", f"password      {PASSWORD}", f"password={PASSWORD}", "line 22\n  cause: this setting has no value"),
         ("fluent-bit", "Name  tail", "Name  forward", "reads no files; its only input is forward"),
-        ("fluent-bit", "Kafka", "loki", "no Kafka output, only es (main.conf, line 14) and loki"),
+        ("fluent-bit", "Kafka", "s3", "no output that the lab can serve, only es (main.conf, line 14): its server 127.0.0.1"),
         ("fluent-bit", "one.example:9094,", "one.example:port,", "line 17\n  cause: a broker's address"),
         ("fluent-bit", "one.example", "localhost", "in the shipper's own pod"),
         ("fluent-bit", "@SET team=shop", "@INCLUDE more.conf", "line 2\n  cause: it refers to more.conf, which does not exist"),
@@ -276,7 +276,7 @@ def test_ambiguous_config_needs_the_program(tmp_path):
     files = {"main.yaml": fluent_bit() + "sinks: {}\n"}
     assert "Fluent Bit or Vector" in refusal(tmp_path, files)
     assert load(tmp_path, files, program="Fluent Bit").program == "fluent-bit"
-    assert "use one of fluent-bit, " in refusal(tmp_path, files, program="logstash")
+    assert "use one of fluent-bit, " in refusal(tmp_path, files, program="nxlog")
 
 
 def test_login_is_ignored_without_a_sasl_protocol(tmp_path):

@@ -14,6 +14,7 @@ from lab.shippers.inputs import chart as charts
 from lab.shippers.inputs.chart import Release
 from lab.shippers.inputs.draft import Draft, dns_label
 from lab.shippers.inputs.manifests import draft_of_files, shown_path
+from lab.shippers.inputs.programs import is_other_program, other_program_title
 from lab.shippers.inputs.wrappers.repository import Repository
 
 FindProgram = Callable[[], str | Path]
@@ -79,8 +80,11 @@ class Renderer:
             if not found:
                 raise Refused(f"find the release {wanted}", f"{self.wrapper} has only {listed}", f"--release {names[0]}")
             candidates = found
-        formats = [format_named(self.source.program)] if self.source.program else FORMATS.values()
+        program = self.source.program
+        formats = [format_named(program)] if program and not is_other_program(program) else FORMATS.values()
         shippers = [each for each in candidates if any(one.program_pattern.search(f"{each.name} {_base(each.chart)}") for one in formats)]
+        others = [each for each in candidates if other_program_title(f"{each.name} {_base(each.chart)}")]
+        shippers = (others or shippers) if is_other_program(program) else (shippers or others)
         of_chart = [each for each in candidates if self.chart and _base(each.chart) == charts.chart_name(self.chart)]
         for found in (list(candidates), of_chart, shippers):
             if len(found) == 1:
