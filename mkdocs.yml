@@ -80,6 +80,7 @@ nav:
       - reference/scorecard.md
       - reference/shipper-inputs.md
       - reference/shipper-options.md
+      - reference/destinations.md
       - reference/parts.md
       - reference/gossip.md
       - Log burst: reference/log-burst.md

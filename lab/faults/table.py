@@ -15,8 +15,10 @@ from lab.faults.operator_action import OperatorAction
 from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_agents import PauseAgents
 from lab.faults.pause_broker import PauseBroker
+from lab.faults.pause_proxy import PauseProxy
 from lab.faults.pause_shippers import PauseShippers
 from lab.faults.redeploy_agents import RedeployAgents
+from lab.faults.reject_requests import RejectRequests
 from lab.faults.rolling_update import RollingUpdate
 from lab.faults.scale_app import ScaleApp
 from lab.faults.shed_queries import ShedQueries
@@ -47,6 +49,6 @@ def _classes_by_name(union: Any, field: str) -> dict[str, Any]:
 FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
 ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
-SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(LineWriters | CutOffNode, "fault")
+SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(LineWriters | CutOffNode | PauseProxy | RejectRequests, "fault")
 """Only a shipper test injects these. They are in the ledger like the others, but an experiment cannot name them."""
 OPERATOR_ACTIONS: dict[str, type[OperatorAction]] = _classes_by_name(AnyOperatorAction, "action")

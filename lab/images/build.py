@@ -18,7 +18,7 @@ from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import containers, golang, linked, nodes, programs, pull, versions
 from lab.images.debian import build_debian_image
 from lab.images.docker_node import build_dockerd_node
-from lab.images.jars import download_kafka_jars
+from lab.images.jars import download_kafka_jars, download_opensearch
 from lab.images.parts import BuildContext, BuildFunction, Part, are_files_present, last_build_result, read_json
 from lab.images.schedule import BuildResults, build_parts
 from lab.images.table import image_of_part, start_images
@@ -125,6 +125,7 @@ def _part_to_build(name: str) -> Part:
             expect_s=30,
             tools=("mvn",),
         ),
+        Part("opensearch-zip", download_opensearch, are_files_present, files=_recipe_files("opensearch", "zip.lock"), tools=("mvn",)),
         replace(_image_part("debian", build_debian_image, 60), tools=("debootstrap",)),
         _image_part("node-base", nodes.build_node_base, 60, _recipe_files("node-base")),
         _image_part(
@@ -136,8 +137,9 @@ def _part_to_build(name: str) -> Part:
         ),
         *(_node_part(part, 25, _recipe_files("node-core")) for part in ("node-core", "node-core-light")),
         *(_node_part(part, 20) for part in ("node-app", "node-app-light")),
-        *(_image_part(part, partial(_build_with_pip, part), 20, _recipe_files(part)) for part in ("workload", "locust")),
+        *(_image_part(part, partial(_build_with_pip, part), 20, _recipe_files(part)) for part in ("workload", "locust", "receiver")),
         _dockerfile_part("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
+        _dockerfile_part("opensearch", 5, {"opensearch": cache() / "opensearch" / f"opensearch-{versions.OPENSEARCH}"}, "Dockerfile"),
         _dockerfile_part("consul-template", 3, {"consul-template": golang.binary_path("consul-template")}, "Dockerfile"),
         _dockerfile_part("otel-collector", 3, {"otelcol-contrib": golang.binary_path("otelcol-contrib")}, "Dockerfile"),
         _dockerfile_part("filebeat", 3, {"filebeat": golang.binary_path("filebeat")}, "Dockerfile"),
@@ -211,7 +213,7 @@ def remove_built_images(progress: Progress) -> None:
                 step.set_detail(made["tag"])
                 shell.run_unchecked(["docker", "image", "rm", "--force", made["tag"]], timeout_s=120)
         shell.run_unchecked(["docker", "image", "prune", "--force", "--filter", f"label={containers.BUILD_STAGE_LABEL}"], timeout_s=600)
-        for name in ("stamps", "bin", "jars", "maven", "go"):
+        for name in ("stamps", "bin", "jars", "opensearch", "maven", "go"):
             step.set_detail(name)
             _empty_folder(cache() / name)
 

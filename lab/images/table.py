@@ -150,6 +150,15 @@ ON_REQUEST_IMAGES: tuple[Image, ...] = (
         "Go modules from before the release, without the plugins for clouds",
         "docker.elastic.co/beats/filebeat:9.5.0",
     ),
+    Image(
+        "opensearch",
+        versions.OPENSEARCH,
+        ("kafka", "opensearch-zip"),
+        "core",
+        "Maven's archive without plugins, on the Java of Kafka's image",
+        f"opensearchproject/opensearch:{versions.OPENSEARCH}",
+    ),
+    Image("receiver", "1", ("python",), "core", "Python and cramjam, for the receiver of a shipper test"),
     Image("locust", "1", ("python",), "core", "Locust from PyPI, for an existing cluster"),
 )
 """Only some experiments need these images. They are built on first use, and loaded into the nodes of the running cluster."""

@@ -48,6 +48,10 @@ CONSUL_TEMPLATE = "0.41.1"
 """A current version will do: the incident depends only on when and how often it renders (manifests/core/balancer-config.yaml)."""
 
 KAFKA = "4.3.1"
+
+OPENSEARCH = "2.19.6"
+"""OpenSearch 2 runs on Java 17, like Kafka. The hash of its archive is in images/opensearch/zip.lock."""
+
 HAPROXY = "2.6"
 """Debian bookworm ships this long-term release."""
 

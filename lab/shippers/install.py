@@ -7,56 +7,35 @@ import copy
 import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from pathlib import Path
-from typing import Protocol
 
-from pydantic import SecretStr
-
-from lab.adapters.kafka import Broker
-from lab.adapters.kube import NAMESPACE, Kube, Object, label_selector
+from lab.adapters.kube import NAMESPACE, Kube, Object
 from lab.adapters.kube_objects import KubeObjects, ObjectName
-from lab.core.cluster import Cluster
-from lab.core.endpoints import Endpoints
 from lab.core.errors import LabError, NotHealed, Refused, TimedOut, Unavailable
 from lab.core.files import write_atomically
-from lab.core.polling import poll
 from lab.core.progress import Progress
-from lab.shippers import containers, egress, host_paths, listeners
+from lab.shippers import containers, egress, host_paths
 from lab.shippers.deployment import OWNER_LABEL, Deployment
-from lab.shippers.listeners import BrokerPlan
+from lab.shippers.destinations.http_servers.installer import HttpInstaller
+from lab.shippers.destinations.installer import Installer, Target, is_ready, poll_cluster
+from lab.shippers.destinations.kafka.installer import KafkaInstaller, restart_if_changed, uses_kafka
+from lab.shippers.destinations.routes import require_distinct, service_of
 from lab.shippers.pod_specs import pod_specs, pod_template
 
 RECORD_FILE = "installed-shippers.json"
 """This file in the cluster's state folder exists from the start of an installation until its removal is confirmed."""
-KAFKA_TIMEOUT_S = 120.0
-"""Kafka restarts within 10 s, or within 30 s on a busy machine."""
 PODS_TIMEOUT_S = 180.0
 """This chosen limit leaves room for a readiness probe with an initial delay of two minutes."""
 REMOVAL_TIMEOUT_S = 120.0
 """Kubernetes needs at least 5 s to delete a namespace, and several times as long on a busy machine."""
-REQUEST_TIMEOUT_S = 15.0
-POLL_S = 0.5
 
-_LISTENERS_SECRET = ObjectName("v1", "Secret", NAMESPACE, listeners.SECRET_NAME)
 _BUILT_IN_NAMESPACES = (NAMESPACE, "default", "kube-system", "kube-public", "kube-node-lease")
-_KAFKA_PODS = label_selector("kafka")
-
-
-class Target(Cluster, Protocol):
-    """Represents the cluster of an installation. `state` is its folder on this machine."""
-
-    state: Path
-    endpoints: Endpoints
-
-    def kube(self) -> Kube:
-        """Open a client of the Kubernetes API. The caller closes it."""
 
 
 def require_compatible(deployments: Sequence[Deployment]) -> None:
     """Check, without a cluster, that these deployments can be installed together.
 
     Raises:
-        Refused: a broker address cannot lead to Kafka, or two deployments have the same name, object or state folder.
+        Refused: an address cannot lead to the lab's servers, or two deployments have the same name, object or state folder.
     """
     owners: dict[str, int] = {}
     for number, deployment in enumerate(deployments):
@@ -65,32 +44,34 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
             if (owner := owners.setdefault(part, number)) != number:
                 tried = f"run {deployments[owner].name} next to {deployment.name}"
                 raise Refused(tried, f"both have the {part}", "change it in one, or compare two tests with lab diff")
-    listeners.plan_brokers(deployments)
+    require_distinct(route for server in _installers(deployments) for route in server.routes)
 
 
 def install(progress: Progress, cluster: Target, deployments: Sequence[Deployment], meanwhile: Callable[[], None]) -> None:
-    """Install the deployments with an empty Kafka, and wait until their pods are ready. After an error, the caller must `uninstall`.
+    """Install the deployments with empty servers, and wait until their pods are ready. After an error, the caller must `uninstall`.
 
     Args:
         progress: shows the steps.
-        cluster: a cluster without an installation.
+        cluster: a cluster without an installation, whose core node has the servers' images.
         deployments: the shippers. Without any, only the egress is blocked.
-        meanwhile: runs while Kafka restarts, and must load the images. It may restart Kafka again.
+        meanwhile: runs while the servers start, and must load the shippers' images. It may restart Kafka again.
 
     Raises:
         Refused: an object exists already or is invalid, or a shipper crashes.
-        TimedOut: Kafka or a shipper did not become ready.
+        Aborted: a server crashes.
+        TimedOut: a server or a shipper did not become ready.
     """
     require_compatible(deployments)
-    plan = listeners.plan_brokers(deployments)
-    services = [listeners.service_of(route, number) for number, route in enumerate(plan.routes)]
+    servers = _installers(deployments)
+    routes = [route for server in servers for route in server.routes]
+    services = [service_of(route, number) for number, route in enumerate(routes)]
     with closing(cluster.kube()) as kube:
         api = KubeObjects(kube)
         namespaces = [item for item in _namespaces(deployments) if not api.exists(ObjectName.of(item))]
         own = [ObjectName.of(item) for deployment in deployments for item in deployment.objects if item["kind"] != "Namespace"]
         if existing := [str(name) for name in own if api.exists(name)]:
             raise Refused("install the shipper", f"the lab's cluster already has {', '.join(existing)}", "rename it, or leave it out")
-        names = [*([_LISTENERS_SECRET] if deployments else []), *map(ObjectName.of, [*services, *namespaces]), *own]
+        names = [*(name for server in servers for name in server.object_names), *map(ObjectName.of, [*services, *namespaces]), *own]
         write_atomically(cluster.state / RECORD_FILE, json.dumps(names))
         with progress.step("Blocking connections that leave the lab"):
             egress.block_egress(cluster.nodes, _all_nodes(cluster))
@@ -98,18 +79,17 @@ def install(progress: Progress, cluster: Target, deployments: Sequence[Deploymen
             meanwhile()
             return
         host_paths.record_host_paths(cluster.nodes, cluster.app_nodes, deployments)
-        kube.apply_secret(listeners.SECRET_NAME, {name: SecretStr(text) for name, text in listeners.secret_files(plan).items()})
+        for server in servers:
+            server.start(cluster, kube)
         addresses = [api.create(service)["spec"]["clusterIP"] for service in services]
         for namespace in namespaces:
             api.create(namespace)
-        outdated = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
-        kube.delete_pods(_KAFKA_PODS)
         meanwhile()
-        _await_kafka(progress, cluster, kube, outdated)
-        _add_users_and_topics(cluster, plan, deployments)
+        for server in servers:
+            server.wait_until_ready(progress, cluster, kube)
         for deployment in deployments:
-            routes = zip(plan.routes, addresses, strict=True)
-            aliases = {route.host: address for route, address in routes if route.deployment == deployment.name and not route.is_ip_address}
+            pairs = zip(routes, addresses, strict=True)
+            aliases = {route.host: address for route, address in pairs if route.deployment == deployment.name and not route.is_ip_address}
             _create_objects(api, deployment, aliases)
         for deployment in deployments:
             _await_pods(progress, cluster, kube, deployment)
@@ -121,7 +101,7 @@ def is_installed(cluster: Target) -> bool:
 
 
 def uninstall(progress: Progress, cluster: Target) -> None:
-    """Remove the installation, and confirm it. Kafka gets a new pod, which has none of the listeners, users and topics.
+    """Remove the installation, and confirm it. If it has used Kafka, that gets a new pod without its listeners, users and topics.
 
     Raises:
         NotHealed: something remains. The egress stays blocked, and the call can be repeated.
@@ -143,6 +123,13 @@ def forget(cluster: Target) -> None:
     (cluster.state / RECORD_FILE).unlink(missing_ok=True)
 
 
+def _installers(deployments: Sequence[Deployment]) -> list[Installer]:
+    """Return an installer for each server that the deployments need."""
+    installers: list[Installer] = [KafkaInstaller(deployments)] if uses_kafka(deployments) else []
+    http = HttpInstaller(deployments)
+    return [*installers, http] if http.programs else installers
+
+
 def _all_nodes(cluster: Target) -> list[str]:
     """Return all nodes: CoreDNS forwards queries from the control plane, and a shipper may be allowed to start pods anywhere."""
     return [cluster.control, cluster.core, *cluster.app_nodes]
@@ -157,30 +144,6 @@ def _namespaces(deployments: Sequence[Deployment]) -> list[Object]:
     return [item for name, item in namespaces.items() if name not in _BUILT_IN_NAMESPACES]
 
 
-def _await_kafka(progress: Progress, cluster: Target, kube: Kube, outdated: set[str]) -> None:
-    """Wait until a pod of Kafka answers whose uid is not outdated."""
-    broker = kube.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/kafka")["spec"]
-    secrets = [volume.get("secret", {}).get("secretName") for volume in broker["template"]["spec"]["volumes"]]
-    if not broker["replicas"] or listeners.SECRET_NAME not in secrets:
-        raise Refused("add listeners to Kafka", "the cluster runs no Kafka, or that of an earlier version", "lab down && lab up")
-
-    def check() -> str | None:
-        if not any(_is_ready(pod) and pod["metadata"]["uid"] not in outdated for pod in kube.pods(_KAFKA_PODS)):
-            return "its pod is not ready"
-        return None if cluster.broker_answers(2.0) else "no answer yet"
-
-    with progress.step("Starting Kafka with the shipper's listeners", KAFKA_TIMEOUT_S):
-        if problem := _poll(cluster, check, KAFKA_TIMEOUT_S):
-            raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, "lab status; to start over: lab down && lab up")
-
-
-def _add_users_and_topics(cluster: Target, plan: BrokerPlan, deployments: Sequence[Deployment]) -> None:
-    with closing(Broker(cluster.clock, port=cluster.endpoints.kafka)) as broker:
-        for login in plan.scram_logins:
-            broker.add_scram_user(login.mechanism, login.user, login.password, REQUEST_TIMEOUT_S)
-        broker.create_topics(sorted({topic for deployment in deployments for topic in deployment.topic_names}), REQUEST_TIMEOUT_S)
-
-
 def _create_objects(api: KubeObjects, deployment: Deployment, aliases: Mapping[str, str]) -> None:
     """Create the deployment's objects, with those that run pods last. Each pod resolves the names in `aliases` to their addresses."""
     objects = copy.deepcopy([item for item in deployment.objects if item["kind"] != "Namespace"])
@@ -189,8 +152,8 @@ def _create_objects(api: KubeObjects, deployment: Deployment, aliases: Mapping[s
             {**alias, "hostnames": [name for name in alias.get("hostnames") or () if name not in aliases]}
             for alias in pod.get("hostAliases") or ()
         )
-        brokers = ({"ip": address, "hostnames": [host]} for host, address in aliases.items())
-        pod["hostAliases"] = [*brokers, *(alias for alias in own if alias["hostnames"])]
+        servers = ({"ip": address, "hostnames": [host]} for host, address in aliases.items())
+        pod["hostAliases"] = [*servers, *(alias for alias in own if alias["hostnames"])]
     for item in sorted(objects, key=lambda item: pod_template(item) is not None):
         try:
             api.create(item)
@@ -209,14 +172,14 @@ def _await_pods(progress: Progress, cluster: Target, kube: Kube, deployment: Dep
     with progress.step(f"Starting the shipper {deployment.name}", PODS_TIMEOUT_S) as step:
 
         def check() -> str | None:
-            ready = sum(map(_is_ready, containers.pods_of(kube, deployment)))
+            ready = sum(map(is_ready, containers.pods_of(kube, deployment)))
             step.set_detail(state := f"{ready} of {wanted} pods are ready")
             if ready >= wanted:
                 return None
             containers.refuse_crashing_deployment(kube, deployment)
             return state
 
-        if problem := _poll(cluster, check, PODS_TIMEOUT_S):
+        if problem := poll_cluster(cluster, check, PODS_TIMEOUT_S):
             cause = f"{problem}{_last_warning(kube, deployment)}; its log ends with:\n{containers.log_tail(kube, deployment)}"
             tried = f"after {PODS_TIMEOUT_S:.0f} s waiting for the shipper {deployment.name}"
             raise TimedOut(tried, cause, "check its readiness probe, its volumes and its resource requests")
@@ -247,27 +210,6 @@ def _delete_objects(cluster: Target, kube: Kube, names: Sequence[ObjectName]) ->
             api.delete(name)
         return ", ".join(map(str, remaining)) or None
 
-    def restart_kafka() -> None:
-        if _LISTENERS_SECRET in names:
-            kube.delete_pods(_KAFKA_PODS)
-
-    for check in (lambda: delete(namespaces=False), delete_pods, lambda: delete(namespaces=True), restart_kafka):
-        if problem := _poll(cluster, check, REMOVAL_TIMEOUT_S):
+    for check in (lambda: delete(namespaces=False), delete_pods, lambda: delete(namespaces=True), lambda: restart_if_changed(kube, names)):
+        if problem := poll_cluster(cluster, check, REMOVAL_TIMEOUT_S):
             raise TimedOut(f"after {REMOVAL_TIMEOUT_S:.0f} s", problem)
-
-
-def _poll(cluster: Target, check: Callable[[], str | None], timeout_s: float) -> str | None:
-    """Repeat a check like `poll`, also while the API server is too busy to answer."""
-
-    def tolerant_check() -> str | None:
-        try:
-            return check()
-        except Unavailable as error:
-            return f"{error.failure}: {error.cause}"
-
-    return poll(cluster.clock, tolerant_check, timeout_s, POLL_S)
-
-
-def _is_ready(pod: Object) -> bool:
-    conditions = {(entry["type"], entry["status"]) for entry in pod.get("status", {}).get("conditions", ())}
-    return ("Ready", "True") in conditions and "deletionTimestamp" not in pod["metadata"]

@@ -8,29 +8,33 @@ from lab.clusters.kind.node_images import EngineImage
 from lab.core.progress import Progress
 from lab.images.containers import image_id
 from lab.images.deployment_images import ensure_deployment_images
+from lab.images.shippers import ensure_image
+from lab.images.table import image_of_part
 from lab.platform import overlay_objects
 from lab.platform.recreate import why_unrecoverable
 from lab.shippers import install as installation
 from lab.shippers.deployment import Deployment
+from lab.shippers.destinations.http_servers.plan import plan_servers
 
 
 def install(
     progress: Progress, cluster: KindCluster, deployments: Sequence[Deployment], meanwhile: Callable[[], None] | None = None
 ) -> None:
-    """Install the deployments side by side with an empty Kafka, and wait until their pods are ready. Call `uninstall` also after an error.
+    """Install the deployments side by side with empty servers, and wait until their pods are ready. Call `uninstall` also after an error.
 
     Args:
         progress: shows the steps.
         cluster: the lab's cluster. What an earlier process has left there is removed first.
         deployments: the shippers. Without any, only the egress is blocked.
-        meanwhile: runs while Kafka restarts, before their pods are created. It may restart Kafka again.
+        meanwhile: runs while the servers start, before their pods are created. It may restart Kafka again.
 
     Raises:
         Refused: an image cannot be had, an object is invalid, or a shipper crashes.
-        TimedOut: Kafka or a shipper did not become ready.
+        TimedOut: a server or a shipper did not become ready.
     """
     uninstall(progress, cluster)
     images = _engine_images(progress, deployments)
+    _load_server_images(progress, cluster, deployments)
 
     def before_pods() -> None:
         if meanwhile:
@@ -76,6 +80,14 @@ def uninstall_after_run(progress: Progress, cluster: KindCluster) -> bool:
                 step.set_detail(why)
                 cluster.remove()
     return uninstall(progress, cluster)
+
+
+def _load_server_images(progress: Progress, cluster: KindCluster, deployments: Sequence[Deployment]) -> None:
+    """Pull or build the images of the HTTP and gRPC servers that the outputs need, and load them into the core node."""
+    if images := [image_of_part(program) for program in plan_servers(deployments).programs]:
+        for image in images:
+            ensure_image(progress, image)
+        cluster.load_images(progress, [EngineImage(image.tag, image_id(image.tag) or "") for image in images], ["core"])
 
 
 def _engine_images(progress: Progress, deployments: Sequence[Deployment]) -> list[EngineImage]:

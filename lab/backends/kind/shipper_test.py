@@ -22,7 +22,10 @@ from lab.platform import overlays, reset
 from lab.runner.folder import choose_folder
 from lab.runner.shipper_test import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
 from lab.runner.watchdog_client import Watchdog
+from lab.shippers.destinations.destination import Destination
+from lab.shippers.destinations.http_servers.destination import HttpDestination
 from lab.shippers.destinations.kafka.destination import KafkaDestination
+from lab.shippers.destinations.kafka.installer import uses_kafka
 from lab.shippers.testbed import Testbed
 
 
@@ -47,8 +50,13 @@ class _KindLab:
             prepare.reset_cluster(self._console, cluster, experiment, overlay)
         cluster.mark_dirty()
         kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
-        reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
-        return Testbed(cluster, kube, [KafkaDestination(cluster, reader, self._shippers)], self._shippers, self._writers)
+        destinations: list[Destination] = []
+        if uses_kafka(self._shippers):
+            reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
+            destinations.append(KafkaDestination(cluster, reader, self._shippers))
+        if (http := HttpDestination(kube, cluster.clock, self._shippers)).arrivals:
+            destinations.append(http)
+        return Testbed(cluster, kube, destinations, self._shippers, self._writers)
 
     def opened(self, folder: Path) -> None:
         if self._live_page:

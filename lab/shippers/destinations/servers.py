@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from lab.shippers.deployment import Deployment, OutputKind
+from lab.shippers.destinations.receiver import loki
 
 Feature = Literal["topics", "statuses", "bulk requests", "typed fields", "batch limit"]
 """A step that needs one of these applies only to the servers that have it."""
@@ -12,6 +13,8 @@ PORTS = ("9092", "9100:9299")
 """The pods of all servers listen on these ports, which are written as iptables takes them."""
 LINE_BYTES_MAX = 2**20
 """This is Kafka's limit. No shipper is expected to deliver a longer line, whatever its server takes."""
+OPENSEARCH_VERSION, COLLECTOR_VERSION = "2.19.6", "0.165.0"
+"""`lab.images.table` has images of these versions."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +34,28 @@ class Server:
     line_bytes_max: int = LINE_BYTES_MAX
 
 
+_COLLECTOR = f"the OpenTelemetry Collector {COLLECTOR_VERSION}"
 SERVERS: Mapping[OutputKind, Server] = {
     "kafka": Server("Kafka", "Apache Kafka with one broker", frozenset({"topics"})),
+    "opensearch": Server(
+        "OpenSearch",
+        f"OpenSearch {OPENSEARCH_VERSION} with one node, which is a stand-in if you run Elasticsearch",
+        frozenset({"statuses", "bulk requests", "typed fields"}),
+    ),
+    "otlp-grpc": Server("the Collector", f"{_COLLECTOR}, for OTLP over gRPC", frozenset({"statuses", "batch limit"})),
+    "otlp-http": Server("the Collector", f"{_COLLECTOR}, for OTLP over HTTP", frozenset({"statuses"})),
+    "loki": Server(
+        "the Loki stand-in",
+        "the lab's own receiver, a stand-in for Loki with its documented default limits",
+        frozenset({"statuses", "batch limit"}),
+        loki.LINE_BYTES_MAX,
+    ),
+    "splunk": Server(
+        "the Splunk stand-in", "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector", frozenset({"statuses"})
+    ),
+    "json": Server(
+        "the HTTP stand-in", "the lab's own receiver, a stand-in for a server that takes JSON over HTTP", frozenset({"statuses"})
+    ),
 }
 
 

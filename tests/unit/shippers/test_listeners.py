@@ -7,8 +7,9 @@ from ruamel.yaml import YAML
 from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.faults.partition_broker import BROKER_PORTS
-from lab.shippers import listeners
 from lab.shippers.deployment import BrokerAddress, BrokerCertificate, Deployment, Login, ShipperWorkload
+from lab.shippers.destinations.kafka import listeners
+from lab.shippers.destinations.routes import service_of
 from lab.shippers.install import require_compatible
 
 SCRAM = Login("SCRAM-SHA-512", "agent", "first")
@@ -24,7 +25,7 @@ def test_the_names_of_one_cluster_share_a_listener_that_advertises_the_first():
     brokers = [BrokerAddress(host, 9093, "SASL_SSL", SCRAM) for host in ("A.events.svc.", "b.events.svc", "10.0.0.7")]
     plan = listeners.plan_brokers([deployment("one", *brokers)])
     assert [listener.advertised for listener in plan.listeners.values()] == ["a.events.svc:9093"]
-    services = [listeners.service_of(route, 0)["spec"] for route in plan.routes]
+    services = [service_of(route, 0)["spec"] for route in plan.routes]
     assert [spec.get("externalIPs") for spec in services] == [None, None, ["10.0.0.7"]]
     assert {(port["port"], port["targetPort"]) for spec in services for port in spec["ports"]} == {(9093, *plan.listeners)}
 

@@ -1,27 +1,22 @@
 """Plans how the broker addresses of deployments lead to the lab's Kafka.
 
-    name in the config --hostAliases--> Service of that name --port--> listener --> the one broker
-    IP address in the config --externalIPs--^
-
 There is one listener for each way to connect. It advertises the first address that uses it, so that clients stay with names that their
 certificate check accepts. Kafka reads the listeners from a Secret when it starts (manifests/core/kafka.yaml).
 """
 
-import ipaddress
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import BrokerAddress, BrokerCertificate, Deployment, Login, Object, SecurityProtocol
+from lab.shippers.deployment import BrokerAddress, BrokerCertificate, Deployment, Login, SecurityProtocol
+from lab.shippers.destinations.routes import Route, parse_ip_address, routable_host
 
 LISTENER_PORTS = range(9100, 9200)
 """The listeners get these ports in Kafka's pod. The fault partition-broker cuts the same range."""
 SECRET_NAME = "kafka-listeners"  # noqa: S105  # This is the name of an object.
 
-_HOST_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
-"""Kubernetes accepts these names in hostAliases (RFC 1123)."""
 _SECURITY_PACKAGE = "org.apache.kafka.common.security"
 
 
@@ -34,20 +29,6 @@ class Listener:
     certificate: BrokerCertificate | None
     client_certificate: bool
     logins: tuple[Login, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class Route:
-    """Leads one broker host of one deployment to listeners. `ports` maps each port that the shipper dials to a port of Kafka's pod."""
-
-    deployment: str
-    host: str
-    ports: dict[int, int]
-
-    @property
-    def is_ip_address(self) -> bool:
-        """Return whether the host is an IP address and not a name."""
-        return _parse_ip_address(self.host) is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,14 +59,14 @@ def plan_brokers(deployments: Sequence[Deployment]) -> BrokerPlan:
             port = ports.setdefault(listener, LISTENER_PORTS.start + len(ports))
             for address in addresses:
                 host = _routable_host(deployment, address)
-                scope = "" if _parse_ip_address(host) else deployment.name  # A name is resolved per pod, but an IP address is not.
+                scope = "" if parse_ip_address(host) else deployment.name  # A name is resolved per pod, but an IP address is not.
                 if taken.setdefault((scope, host, address.port), port) != port:
                     cause = "two outputs use it with different security settings"
                     raise Refused(f"lead {host}:{address.port} to the lab's Kafka", cause, "test one of them at a time")
                 routes[deployment.name, host][address.port] = port
     if len(ports) > len(LISTENER_PORTS):
         raise Refused("add listeners to Kafka", f"{len(ports)} are needed, but at most {len(LISTENER_PORTS)} fit", "test fewer shippers")
-    plan = BrokerPlan({port: listener for listener, port in ports.items()}, tuple(Route(*key, to) for key, to in routes.items()))
+    plan = BrokerPlan({port: listener for listener, port in ports.items()}, tuple(Route(*key, to, "kafka") for key, to in routes.items()))
     if len({(login.mechanism, login.user) for login in plan.scram_logins}) < len(plan.scram_logins):
         raise Refused("add the SCRAM users to Kafka", "one user has two different passwords", "test one of the outputs at a time")
     return plan
@@ -110,18 +91,6 @@ def secret_files(plan: BrokerPlan) -> dict[str, str]:
     }
 
 
-def service_of(route: Route, number: int) -> Object:
-    """Return the Service of a route. Like the lab's own, it keeps the address of a broker that is frozen."""
-    spec: Object = {
-        "selector": {"app.kubernetes.io/name": "kafka"},
-        "publishNotReadyAddresses": True,
-        "ports": [{"name": f"port-{port}", "port": port, "targetPort": target} for port, target in route.ports.items()],
-        **({"externalIPs": [route.host]} if route.is_ip_address else {}),
-    }
-    metadata = {"name": f"shipper-broker-{number}", "namespace": "lab", "labels": {"app.kubernetes.io/part-of": "cascade-lab"}}
-    return {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}
-
-
 def _listeners_of(deployment: Deployment) -> Iterator[tuple[Listener, list[BrokerAddress]]]:
     by_security: dict[tuple[SecurityProtocol, bool], list[BrokerAddress]] = defaultdict(list)
     for address in deployment.brokers:
@@ -134,25 +103,7 @@ def _listeners_of(deployment: Deployment) -> Iterator[tuple[Listener, list[Broke
 
 
 def _routable_host(deployment: Deployment, address: BrokerAddress) -> str:
-    host = address.host.lower().removesuffix(".")
-    ip = _parse_ip_address(host)
-    if ip is None and not _HOST_NAME.fullmatch(host):
-        cause = "Kubernetes allows only letters, digits, hyphens and dots in the name of a host"
-    elif ip is not None and ip.version != 4:
-        cause = "the lab's network has only IPv4"
-    elif ip is not None and (ip.is_loopback or ip.is_link_local or ip.is_unspecified or ip.is_multicast):
-        cause = "connections to this address do not leave the pod or its node"
-    else:
-        return host
-    tried = deployment.redact(f"lead the broker {address.host}:{address.port} of {deployment.name} to the lab's Kafka")
-    raise Refused(tried, cause, "give the broker any host name, such as kafka.example")
-
-
-def _parse_ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    try:
-        return ipaddress.ip_address(host.strip("[]"))
-    except ValueError:
-        return None
+    return routable_host(deployment, address.host, address.port, is_broker=True)
 
 
 def _security_properties(listener: Listener) -> Iterator[tuple[str, str]]:
