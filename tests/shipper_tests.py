@@ -8,7 +8,7 @@ from tests.fakes import FakeClock
 
 WRITTEN = 1000
 FLUENT_BIT = PlannedShipper(
-    name="fluent-bit", program="fluent-bit", kind="chart", has_metrics=True, left_out=("ServiceMonitor fluent-bit",)
+    name="fluent-bit", program="fluent-bit", kind="chart", topics=("logs",), has_metrics=True, left_out=("ServiceMonitor fluent-bit",)
 )
 
 

@@ -46,7 +46,11 @@ def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -
     outages_s = [until_s - from_s for from_s, until_s in outages]
     if len(outages_s) != 1:
         return f"{logs} in {len(outages_s)} outages of {sum(outages_s):.0f} s in all" if outages_s else ""
-    if scenario in ("outage", "refused") and are_oldest and (age_s := outages[0][1] - began_s - before_gap_s - gap_s) >= 10:
+    if (
+        (scenario in ("outage", "refused") or planned.steps == ("reject-requests",))
+        and are_oldest
+        and (age_s := outages[0][1] - began_s - before_gap_s - gap_s) >= 10
+    ):
         return f"what is older than about {round(age_s, -1):.0f} s"
     return f"{logs} in an outage of {outages_s[0]:.0f} s"
 

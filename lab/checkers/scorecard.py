@@ -11,7 +11,7 @@ from lab.checkers.loss_extent import describe_extent
 from lab.checkers.own_metrics import MetricsAnswer, check_own_metrics
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import pluralize
-from lab.shippers.advice.fixes import fixes_for, instruction, lines_to_add
+from lab.shippers.advice.fixes import fixes_of, instruction, lines_to_add
 from lab.shippers.results import Count, Exploration, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
 
 Outcome = Literal["failed", "unknown", "accepted", "passed", "skipped"]
@@ -204,11 +204,11 @@ def _advise(shipper: PlannedShipper, verdicts: Sequence[ScenarioVerdict]) -> lis
     losses = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss))
     explainable = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss and verdict.happened))
     advice = []
-    for fix in fixes_for(shipper.program):
+    for fix in fixes_of(shipper):
         if fix.name not in shipper.applied_fixes and (scenarios := [name for name in explainable if name in fix.scenarios]):
             lines = lines_to_add(fix, shipper)
             advice.append(Advice(scenarios=scenarios, cause=fix.cause, instruction=instruction(fix, shipper), lines=lines, note=fix.note))
-    for fix in fixes_for(shipper.program):
+    for fix in fixes_of(shipper):
         unexplained = [name for name in explainable if not any(name in each.scenarios for each in advice)]
         if fix.name in shipper.applied_fixes and (scenarios := [name for name in unexplained if name in fix.scenarios]):
             volume = f"Check that its state, such as {fix.state_folder}, is on a hostPath volume. " if fix.state_folder else ""
@@ -216,7 +216,11 @@ def _advise(shipper: PlannedShipper, verdicts: Sequence[ScenarioVerdict]) -> lis
             advice.append(Advice(scenarios=scenarios, cause=cause, instruction=f"{volume}The report has the shipper's log.", note=fix.note))
     if rest := [name for name in losses if not any(name in each.scenarios for each in advice)]:
         cause = "The lab knows no cause of this loss, and has measured no setting that prevents it."
-        hardened = f"Compare yours with the hardened config in manifests/shippers/{shipper.program}. " if fixes_for(shipper.program) else ""
+        hardened = (
+            f"Compare yours with the hardened config in manifests/shippers/{shipper.program}. "
+            if shipper.topics and fixes_of(shipper)
+            else ""
+        )
         advice.append(Advice(scenarios=rest, cause=cause, instruction=f"{hardened}The report has the shipper's log."))
     return advice
 

@@ -7,7 +7,7 @@ from typing import Literal
 from lab.shippers.deployment import Deployment, OutputKind
 from lab.shippers.destinations.receiver import loki
 
-Feature = Literal["topics", "statuses", "bulk requests", "typed fields", "batch limit"]
+Feature = Literal["topics", "HTTP statuses", "bulk requests", "typed fields", "a limit on batches"]
 """A step that needs one of these applies only to the servers that have it."""
 PORTS = ("9092", "9100:9299")
 """The pods of all servers listen on these ports, which are written as iptables takes them."""
@@ -40,21 +40,21 @@ SERVERS: Mapping[OutputKind, Server] = {
     "opensearch": Server(
         "OpenSearch",
         f"OpenSearch {OPENSEARCH_VERSION} with one node, which is a stand-in if you run Elasticsearch",
-        frozenset({"statuses", "bulk requests", "typed fields"}),
+        frozenset({"HTTP statuses", "bulk requests", "typed fields"}),
     ),
-    "otlp-grpc": Server("the Collector", f"{_COLLECTOR}, for OTLP over gRPC", frozenset({"statuses", "batch limit"})),
-    "otlp-http": Server("the Collector", f"{_COLLECTOR}, for OTLP over HTTP", frozenset({"statuses"})),
+    "otlp-grpc": Server("the Collector", f"{_COLLECTOR}, for OTLP over gRPC", frozenset({"HTTP statuses", "a limit on batches"})),
+    "otlp-http": Server("the Collector", f"{_COLLECTOR}, for OTLP over HTTP", frozenset({"HTTP statuses"})),
     "loki": Server(
         "the Loki stand-in",
         "the lab's own receiver, a stand-in for Loki with its documented default limits",
-        frozenset({"statuses", "batch limit"}),
+        frozenset({"HTTP statuses", "a limit on batches"}),
         loki.LINE_BYTES_MAX,
     ),
     "splunk": Server(
-        "the Splunk stand-in", "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector", frozenset({"statuses"})
+        "the Splunk stand-in", "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector", frozenset({"HTTP statuses"})
     ),
     "json": Server(
-        "the HTTP stand-in", "the lab's own receiver, a stand-in for a server that takes JSON over HTTP", frozenset({"statuses"})
+        "the HTTP stand-in", "the lab's own receiver, a stand-in for a server that takes JSON over HTTP", frozenset({"HTTP statuses"})
     ),
 }
 

@@ -58,7 +58,7 @@ class Scenario:
         """Return a clause that says why it does not apply to this shipper, or an empty text."""
         servers = servers_of(deployment)
         lacking = (step.needs for step in self.steps if step.needs and not any(step.needs in server.features for server in servers))
-        return next((f"{servers[0].title} has no {feature}" for feature in lacking), "")
+        return next((f"it needs a server with {feature}" for feature in lacking), "")
 
     def copies(self, nodes: int) -> list["Scenario"]:
         """Return a copy for each node."""

@@ -9,6 +9,7 @@ from lab.shippers.scenarios.scenario import Scenario, Selection
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
 from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
+from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
@@ -49,6 +50,13 @@ SCENARIOS = [
     Scenario("update-full-log", "The shipper is updated while a log file is nearly full", [FillLog(), UpdateShipper()]),
     Scenario("container-crash", "A container crashes and is restarted, twice", [Write(seconds=3), CrashContainer(), CrashContainer()]),
     Scenario("pod-replaced", "A pod is replaced under the same name", [Write(seconds=5), ReplacePod(seconds=10)]),
+    Scenario("status-429", "The server answers 429 for 30 s", [RejectRequests(reason="429", seconds=30)]),
+    Scenario("status-500", "The server answers 500 for 30 s", [RejectRequests(reason="500", seconds=30)]),
+    Scenario("status-503", "The server answers 503 for 30 s", [RejectRequests(reason="503", seconds=30)]),
+    Scenario("login-refused", "The server refuses the login for 30 s", [RejectRequests(reason="login", seconds=30)]),
+    Scenario("bulk-fails-in-part", "Half of each bulk request fails for 30 s", [RejectRequests(reason="bulk-items", seconds=30)]),
+    Scenario("field-changes-type", "A field is a number at first, and later a text", [ChangeFieldType()]),
+    Scenario("large-batch", "A burst of lines exceeds the server's limit for a request", [WriteBurst()]),
 ]
 
 

@@ -232,7 +232,7 @@ def test_writers_are_created_found_and_removed_in_their_namespace(load):
     kube, scripts = RecordingKube(), []
     nodes = SimpleNamespace(delete_counters=lambda: None, shell=lambda _, script, **__: scripts.append(script) or "")
     cluster = SimpleNamespace(clock=FakeClock(), nodes=nodes, control="control", app_nodes=())
-    testbed = Testbed(cluster, kube, None, [load(tail() + kafka())], SHOP)
+    testbed = Testbed(cluster, kube, [], [load(tail() + kafka())], SHOP)
     testbed.install_writer_script()
     testbed.create_writer("one", "app-x")
     testbed.log_files("one", "app-x")

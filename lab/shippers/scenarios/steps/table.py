@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
 from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
+from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
 from lab.shippers.scenarios.steps.step import Step
 from lab.shippers.scenarios.steps.topics import RecreateTopics
@@ -25,7 +26,10 @@ _ALL: tuple[type[Step], ...] = (
     ReplacePod,
     CutOff,
     RefuseConnections,
+    RejectRequests,
     Reconnect,
     RecreateTopics,
+    ChangeFieldType,
+    WriteBurst,
 )
 STEPS: Mapping[str, type[Step]] = {step.name: step for step in _ALL}
