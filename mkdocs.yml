@@ -77,6 +77,7 @@ nav:
       - reference/files.md
       - reference/exports.md
       - reference/scenarios.md
+      - reference/steps.md
       - reference/scorecard.md
       - reference/shipper-inputs.md
       - reference/shipper-options.md
