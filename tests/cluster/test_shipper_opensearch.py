@@ -1,6 +1,5 @@
 """Tests `lab shipper test` with a shipper that writes to OpenSearch over TLS."""
 
-import json
 import subprocess
 from pathlib import Path
 
@@ -21,7 +20,7 @@ QUERY = f"""
 from urllib.request import urlopen
 server = "http://127.0.0.1:{Layout().ports["opensearch"]}"
 urlopen(server + "/_refresh")
-print(urlopen(server + "/logs*/_count?q=message:%22line:app-control%22").read().decode())
+print(urlopen(server + "/logs*/_search?size=10000").read().count(b"line:app-control:"))
 """
 """This asks OpenSearch itself for the number of documents with a line of the control's pod."""
 
@@ -45,7 +44,7 @@ def test_the_count_equals_that_of_a_direct_query(image, tmp_path):
     def query_until_exit():
         asked = kubectl("exec", "--namespace=lab", POD_NAME, "--container=receiver", "--", "python3", "-c", QUERY)
         if asked.returncode == 0:
-            counts.append(json.loads(asked.stdout)["count"])
+            counts.append(int(asked.stdout))
         return process.poll() is not None
 
     with output.open("w") as file, subprocess.Popen(command, stdout=file, stderr=subprocess.STDOUT) as process:

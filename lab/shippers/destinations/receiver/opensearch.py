@@ -21,6 +21,9 @@ PAGE_ITEMS, PAGE_BYTES = 5000, 4 * 2**20
 TIMEOUT_S = 300.0
 """OpenSearch answers within a second, unless the machine is saturated."""
 _SETTINGS = {"number_of_shards": 1, "number_of_replicas": 0, "refresh_interval": -1, "translog.durability": "async"}
+_KEYWORD = {"type": "keyword", "ignore_above": 256, "index": False, "doc_values": False}
+_STRINGS = {"match_mapping_type": "string", "mapping": {"type": "text", "index": False, "fields": {"keyword": _KEYWORD}}}
+"""A string gets the default types, so the same documents are rejected. Indexing the words of a long line would stall all nodes' writes."""
 _RESULT_FIELDS = ("_index", "_id", "_version", "result", "_seq_no", "status", "error")
 
 
@@ -60,7 +63,8 @@ class OpenSearch:
 
     def prepare(self) -> None:
         """Give all future indices one shard, whose sequence numbers then order their documents."""
-        self._request("PUT", "/_index_template/lab", to_json({"index_patterns": ["*"], "template": {"settings": _SETTINGS}}))
+        template = {"settings": _SETTINGS, "mappings": {"dynamic_templates": [{"strings": _STRINGS}]}}
+        self._request("PUT", "/_index_template/lab", to_json({"index_patterns": ["*"], "template": template}))
 
     def write(self, output: int, items: list[Item]) -> list[dict[str, Any]]:
         """Return OpenSearch's result for each item.
