@@ -174,9 +174,10 @@ def test_the_collector_takes_grpc_up_to_its_limit(tmp_path, address):
         assert "grpc-status: 0" in call_grpc(servers, 0, export(lines(1, 2)))
         too_large = gzip.compress(export(lines(3, 5, 1_500_000)), 1)
         assert "grpc-status: 8" in call_grpc(servers, 0, too_large, "-H", "grpc-encoding: gzip")
+        assert "grpc-status: 8" in call_grpc(servers, 0, gzip.decompress(too_large))
         with rejecting(servers, "one", "503"):
             assert "HTTP/2 503" in call_grpc(servers, 0, export(lines(6, 6)))
-        eventually(lambda: servers.destination.rejections("one", "batch-size") == {"a": 1})
+        eventually(lambda: servers.destination.rejections("one", "batch-size") == {"a": 2})
         assert (servers.lines(0).seen, servers.destination.rejections("one", "503")) == ({"app": b"\1\1\1"}, {"a": 1})
 
 
@@ -184,5 +185,5 @@ def test_the_collector_takes_http_at_any_path(tmp_path):
     with running_servers(tmp_path, [shipper("a", ("otlp-http", PLAIN))]) as servers:
         assert servers.send(0, "/otlp/v1/logs", export(lines(1, 2)), {"Content-Type": "application/x-protobuf"})[0] == 200
         assert servers.send(0, "/otlp/v1/metrics", b"{}")[0] == 200
-        assert servers.send(0, "/v1/logs", lines(3, 4)[:-9])[0] == 400
+        assert servers.send(0, "/v1/logs", export(lines(3, 4))[:-9], {"Content-Type": "application/x-protobuf"})[0] == 400
         assert servers.lines(0).seen == {"app": b"\1\1\1"}

@@ -4,10 +4,19 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 
 from lab.shippers.destinations.http_servers.plan import Frontend, ServerPlan
-from lab.shippers.destinations.receiver.server import FAULT_HEADER, LOOPBACK, NO_FAULT, NODE_HEADER, OUTPUT_HEADER, STATUSES, WRONG_LOGIN
+from lab.shippers.destinations.receiver.apis import GRPC_MESSAGE_BYTES_MAX, GRPC_RESOURCE_EXHAUSTED
+from lab.shippers.destinations.receiver.server import (
+    FAULT_HEADER,
+    LOOPBACK,
+    NO_FAULT,
+    NODE_HEADER,
+    OUTPUT_HEADER,
+    STATUSES,
+    TOO_LARGE,
+    WRONG_LOGIN,
+)
 
 CONFIG_FILE, FAULTS_MAP = "haproxy.cfg", "faults.map"
-_GRPC_RESOURCE_EXHAUSTED = 8
 
 # The proxy never repeats a request and outwaits every scenario, so that all retries and time-outs are the shipper's own.
 _COMMON = """\
@@ -63,6 +72,13 @@ def _frontend(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
         name, digest = address.login[0], hashlib.sha256(address.login[1].strip().encode()).hexdigest().upper()
         exempt = " || METH_GET" if kind == "splunk" else ""
         yield f"http-request set-var(txn.fault) str({WRONG_LOGIN}) unless {{ req.fhdr({name}),sha2(256),hex -m str {digest} }}{exempt}"
+    is_rejected = f"{{ var(txn.fault) -m str {' '.join([*STATUSES, TOO_LARGE])} }}"
+    if otlp == "grpc":
+        # The Collector resets the stream of a message whose stated length is too large, and HAProxy then often loses its answer.
+        # The receiver gives the same answer after the upload. The Collector still rejects what is too large after decompression.
+        yield "http-request wait-for-body time 1h at-least 5"
+        is_too_large = f"{{ req.body,bytes(1,4),hex,hex2i gt {GRPC_MESSAGE_BYTES_MAX} }}"
+        yield f"http-request set-var(txn.fault) str({TOO_LARGE}) if {is_too_large} !{is_rejected}"
     yield f"http-request set-header {OUTPUT_HEADER} {number}"
     yield f"http-request set-header {NODE_HEADER} %[var(txn.node)]"
     yield f"http-request set-header {FAULT_HEADER} %[var(txn.fault)]"
@@ -73,7 +89,7 @@ def _frontend(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
     if otlp == "grpc":
         yield f"log {LOOPBACK}:{layout.ports['log']} format raw local0 notice"
         yield f'log-format "{number} %[var(txn.node)]"'
-        yield f"http-response set-log-level notice if {{ res.hdr(grpc-status) -m str {_GRPC_RESOURCE_EXHAUSTED} }}"
+        yield f"http-response set-log-level notice if {{ res.hdr(grpc-status) -m str {GRPC_RESOURCE_EXHAUSTED} }} !{is_rejected}"
     if otlp:
-        yield f"use_backend collector{number} unless {{ var(txn.fault) -m str {' '.join(STATUSES)} }}"
+        yield f"use_backend collector{number} unless {is_rejected}"
     yield "default_backend receiver"

@@ -2,6 +2,10 @@
 
 from lab.shippers.destinations.receiver.messages import Answer, BadRequest, Request, json_values, protobuf_children, to_json
 
+GRPC_MESSAGE_BYTES_MAX = 4 * 2**20
+"""This is the default of gRPC, and so of the Collector."""
+GRPC_RESOURCE_EXHAUSTED = 8
+
 
 def take_json(request: Request) -> Answer:
     """Take JSON values, or else lines of text, at any path. The team's server is unknown, so no format is rejected."""
@@ -42,6 +46,13 @@ def _take_events(body: bytes) -> Answer:
 def _splunk_answer(status: int, text: str, code: int, records: list[bytes]) -> Answer:
     position = {"invalid-event-number": len(records)} if code in (6, 12, 13) else {}
     return Answer(status, to_json({"text": text, "code": code, **position}), records)
+
+
+def reject_grpc_message(request: Request) -> Answer:
+    """Answer as the Collector does to a message that is too large as it was sent."""
+    message = f"grpc: received message larger than max ({int.from_bytes(request.body[1:5])} vs. {GRPC_MESSAGE_BYTES_MAX})"
+    headers = {"grpc-status": str(GRPC_RESOURCE_EXHAUSTED), "grpc-message": message}
+    return Answer(200, rejected={"batch-size": 1}, content_type="application/grpc", headers=headers)
 
 
 def take_otlp(request: Request) -> Answer:

@@ -48,6 +48,7 @@ class Answer:
     records: list[bytes] = field(default_factory=list)
     rejected: Mapping[str, int] = field(default_factory=dict)
     content_type: str = "application/json"
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 def to_json(value: Any) -> bytes:

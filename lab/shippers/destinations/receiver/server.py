@@ -27,7 +27,7 @@ from lab.shippers.destinations.receiver.spool import Spool
 LOOPBACK = "127.0.0.1"
 OUTPUT_HEADER, NODE_HEADER, FAULT_HEADER = "X-Lab-Output", "X-Lab-Node", "X-Lab-Fault"
 """The proxy sets these headers. The Collector sets only the first."""
-NO_FAULT, WRONG_LOGIN = "none", "wrong-login"
+NO_FAULT, WRONG_LOGIN, TOO_LARGE = "none", "wrong-login", "too-large"
 STATUSES = {"429": 429, "500": 500, "503": 503, "login": 401, WRONG_LOGIN: 401}
 """These values of the fault's header reject a whole request."""
 FAULT_POLL_S = 0.05
@@ -91,6 +91,8 @@ class Receiver:
         return answer
 
     def _take(self, output: int, request: Request, fault: str) -> Answer:
+        if fault == TOO_LARGE:
+            return apis.reject_grpc_message(request)
         if output in self._bulk:
             return self._bulk[output].take(request, withhold=fault == "bulk-items")
         if output in self._loki:
@@ -148,6 +150,8 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_response(answer.status)
         self.send_header("Content-Type", answer.content_type)
         self.send_header("X-Elastic-Product", "Elasticsearch")  # Elastic's clients refuse a server without it.
+        for name, value in answer.headers.items():
+            self.send_header(name, value)
         if answer.status == 401:
             self.send_header("WWW-Authenticate", 'Basic realm="lab"')
         if answer.status != 204:
