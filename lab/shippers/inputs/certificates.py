@@ -21,6 +21,8 @@ from lab.shippers.inputs.variables import LAB_BROKER_HOST
 
 TRUST_STORE = "/etc/ssl/certs/ca-certificates.crt"
 """Go, OpenSSL and librdkafka look here on Debian and Alpine, and wherever SSL_CERT_FILE points."""
+FLUENT_BIT_TRUST_STORE = "/etc/ssl/certs/ca-bundle.crt"
+"""Fluent Bit's own TLS client reads this file instead, and ignores SSL_CERT_FILE (include/fluent-bit/tls/flb_tls_info.h)."""
 _CA_NAME = "Cascade Lab CA"
 _LAB_BROKER_NAMES = ("kafka", "kafka.lab", "kafka.lab.svc", LAB_BROKER_HOST)
 _DESCRIPTIONS = {
@@ -47,6 +49,8 @@ def supply_certificates(container: Container, settings: Settings) -> BrokerCerti
         draft.substitutions.append(f"The file {path} gets {join_with_and([_DESCRIPTIONS[role] for role in wanted])}.")
     if settings.public_ca:
         container.provide_file(TRUST_STORE, _client_pem("ca"))
+        if settings.http_outputs:
+            container.provide_file(FLUENT_BIT_TRUST_STORE, _client_pem("ca"))
         others = [entry for entry in container.spec.get("env", ()) if entry["name"] != "SSL_CERT_FILE"]
         container.spec["env"] = [*others, {"name": "SSL_CERT_FILE", "value": TRUST_STORE}]
         draft.substitutions.append(f"The lab's CA certificate replaces the image's trust store, as {TRUST_STORE} and SSL_CERT_FILE.")

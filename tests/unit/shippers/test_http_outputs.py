@@ -131,6 +131,7 @@ def test_output_gives_its_address_and_login(tmp_path, config, kind, port, tls, l
         assert (login[1] in deployment.secrets, deployment.redact(PASSWORD)) == (True, "***")
     if tls:
         assert handshake(tmp_path, deployment.certificate, HOST, files_of(deployment)[variables_of(deployment)["SSL_CERT_FILE"]])
+        assert handshake(tmp_path, deployment.certificate, HOST, files_of(deployment)["/etc/ssl/certs/ca-bundle.crt"])
 
 
 @pytest.mark.parametrize(
@@ -266,7 +267,7 @@ def test_applied_fix_without_a_kafka_output_is_recognised(tmp_path):
 
 
 def test_example_for_filebeat_loads():
-    deployment = load_deployment(ShipperInput(path=str(paths.project() / "manifests/shippers/filebeat/elasticsearch.yaml")))
+    deployment = load_deployment(ShipperInput(path=str(paths.project() / "manifests/shippers/filebeat/filebeat-elasticsearch.yaml")))
     assert [output.title for output in deployment.outputs] == ["elasticsearch.example.com:9200"]
 
 
