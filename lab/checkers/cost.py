@@ -7,7 +7,7 @@ from pydantic import Field
 
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import number, pluralize
-from lab.shippers.results import Cost, ShipperOutcome, ShipperTest
+from lab.shippers.results import Cost, PlannedShipper, ShipperOutcome, ShipperTest
 
 REST_SCENARIO, FULL_LOG_SCENARIO = "control", "update-full-log"
 
@@ -22,9 +22,10 @@ class CostVerdict(VerdictPart):
     outcome: Literal["failed", "unknown", "passed"] = Field(description="unknown if there is a limit, but no figure")
 
 
-def judge_cost(test: ShipperTest, shipper: str) -> list[CostVerdict]:
+def judge_cost(test: ShipperTest, planned: PlannedShipper) -> list[CostVerdict]:
     """Return the four figures, or none for a test that has measured no cost."""
-    results = {name: result.shippers[shipper] for name, result in test.results.items() if shipper in result.shippers}
+    applicable = {name: result for name, result in test.results.items() if name not in planned.not_applicable}
+    results = {name: result.shippers[planned.name] for name, result in applicable.items() if planned.name in result.shippers}
     limits = test.plan.limits
     if all(outcome.cost == Cost() for outcome in results.values()) and not any(limit for _, limit in limits):
         return []

@@ -112,7 +112,7 @@ def worst_outcome(outcomes: Iterable[Outcome]) -> Outcome:
 
 def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict:
     verdicts = [_judge_scenario(test, shipper, scenario) for scenario in test.plan.scenarios]
-    cost = judge_cost(test, shipper.name)
+    cost = judge_cost(test, shipper)
     outcome = worst_outcome([*(one.outcome for one in verdicts), *(one.outcome for one in cost if one.outcome != "passed")])
     return ShipperVerdict(
         name=shipper.name,

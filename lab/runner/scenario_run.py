@@ -1,11 +1,12 @@
 """Follows one scenario of a shipper test on its node: its steps, its lines, and the shippers' restarts, metrics and cost."""
 
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
 from lab.core.errors import LabError
 from lab.faults.fault import Fault
-from lab.runner.shipper_faults import Outage, ShipperFaults
+from lab.runner.shipper_faults import OVERRUN_S, Outage, ShipperFaults
 from lab.shippers import results
 from lab.shippers.cost_meter import CostMeter
 from lab.shippers.deployment import Output
@@ -104,6 +105,10 @@ class ScenarioRun:
     def mark(self, label: str) -> None:
         """Label the present moment in the charts."""
         self._recorder.record(results.MARK_EVENT, label=label, scenarios=[self.scenario.name])
+
+    def inject(self, fault: Fault) -> Callable[[], None]:
+        """Inject a fault, and return the function that heals it."""
+        return partial(self._faults.heal, self._faults.inject(fault, OVERRUN_S))
 
     def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
         """Inject the faults of an outage of this node."""

@@ -39,6 +39,15 @@ class ShipperFaults:
         self.injector.inject(number, fault, self.clock.now_s() + at_most_s, self.cause)
         return number
 
+    def heal(self, number: int) -> None:
+        """Heal a fault.
+
+        Raises:
+            NotHealed: it remains.
+        """
+        if failure := self.injector.heal(number, None):
+            raise not_healed_error([failure])
+
     def begin_outage(self, label: str, faults: Sequence[Fault], scenarios: Sequence[str], usual_s: float) -> Outage:
         """Inject the faults of an outage, and label it in the charts of these scenarios."""
         mark = Mark(at_s=self.recorder.now_s(), label=label, scenarios=tuple(scenarios), lasts=True)
@@ -47,12 +56,7 @@ class ShipperFaults:
         return outage
 
     def end_outage(self, outage: Outage) -> None:
-        """Heal the faults of an outage.
-
-        Raises:
-            NotHealed: one of them remains.
-        """
+        """Heal the faults of an outage."""
         for number in outage.fault_numbers:
-            if failure := self.injector.heal(number, None):
-                raise not_healed_error([failure])
+            self.heal(number)
         self.recorder.record(MARK_EVENT, **outage.mark.model_dump(mode="json") | {"until_s": self.recorder.now_s()})

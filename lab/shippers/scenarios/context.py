@@ -34,6 +34,9 @@ class Observer(Protocol):
     def scrape(self) -> None:
         """Store the shippers' own metrics. Call it before a restart, which resets them."""
 
+    def inject(self, fault: Fault) -> Callable[[], None]:
+        """Inject a fault, and return the function that heals it."""
+
     def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
         """Inject faults that keep lines from their destination."""
 

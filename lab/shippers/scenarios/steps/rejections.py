@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Literal
 
+from lab.faults.freeze_node_shippers import FreezeNodeShippers
 from lab.shippers.destinations.destination import Rejecting, Rejection
 from lab.shippers.destinations.servers import Feature
 from lab.shippers.results import Proof
@@ -12,8 +13,10 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
 FIELD_S = 5.0
-BURST_LINES, BURST_TEXT_BYTES = 4500, 2000
-"""These lines take 9.5 MB, which is twice the usual limit of a request and still fits into one log file."""
+BURST_LINES, BURST_TEXT_BYTES = 9000, 900
+"""These lines take 9 MB, which is twice the usual limit of a request and still fits into one log file."""
+FROZEN_S = 1.0
+"""The runtime needs less to copy the last lines into the file."""
 WRITE_TIMEOUT_S = 20.0
 _LABELS = {"login": "Login refused", "bulk-items": "Bulk items fail"}
 
@@ -69,10 +72,11 @@ class ChangeFieldType(Step):
 
 
 class WriteBurst(Step):
-    """The pod writes 9.5 MB at once, which a shipper may send as one batch."""
+    """The shipper is frozen while the pod writes 9 MB, and may then send that as one batch."""
 
     name = "write-burst"
-    action_s = 1.0
+    action_s = 3.0
+    worst_case = "The lab freezes the shipper for about 3 s, so it finds 9 MB at once, as it can after a restart."
     seconds: Seconds = 10.0
 
     @property
@@ -82,11 +86,14 @@ class WriteBurst(Step):
     def run(self, context: ScenarioContext) -> Running:
         rejected, last = _count_from_now(context, "batch-size"), context.written() + BURST_LINES
         context.observer.mark("Burst")
+        thaw = context.observer.inject(FreezeNodeShippers(fault="freeze-node-shippers", node=context.node))
         context.write(Order(100 * BURST_LINES, lines_max=last, text_bytes=(BURST_TEXT_BYTES,)))
         is_written = yield from context.wait_for(lambda: context.written() >= last, WRITE_TIMEOUT_S)
         context.write()
+        yield from context.sleep(FROZEN_S)
+        thaw()
         yield from context.sleep(self.seconds)
-        wrote = f"A pod {'wrote' if is_written else 'did not write'} {BURST_LINES:,} lines of 2 KB at once"
+        wrote = f"A pod {'wrote' if is_written else 'did not write'} {BURST_LINES:,} lines of 1 KB at once"
         return {
             name: Proof(happened=is_written, evidence=f"{wrote}, and the server rejected {count:,} of the requests as too large.")
             for name, count in rejected().items()
