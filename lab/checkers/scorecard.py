@@ -177,6 +177,8 @@ def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[
     count = measured.count
     if shipper.filters and count.lost:
         yield "The config's filters do not explain this: the lab excuses only a sampler's share, and what is written above a rate limit."
+    if (count.lost or count.never_arrived) and (pause_s := measured.longer_pause_s):
+        yield f"Its config allows {pause_s:,.0f} s between retries, so some lines may still come; --wait {pause_s + 15:.0f} covers that."
     if joined := max(one.joined for one in (count, *measured.outputs.values())):
         yield f"{pluralize(joined, 'line')} arrived appended to the line before, so check the config's multiline rules."
     for title in measured.silent_outputs:

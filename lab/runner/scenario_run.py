@@ -236,6 +236,7 @@ class ScenarioRun:
             outputs={output.title: one for output, one in by_output.items() if len(outputs) > 1},
             silent_outputs=tuple(output.title for output in outputs if output not in by_output),
             cost=self._meters[name].cost(self._ended_s, self._returned_s),
+            longer_pause_s=self.waits[name].unlikely_pause_s,
         )
 
     def _sample(self) -> None:

@@ -1,5 +1,6 @@
 """Decides how long to wait for the missing lines of a shipper after a scenario."""
 
+import math
 from dataclasses import dataclass
 
 from lab.shippers.deployment import Deployment
@@ -23,11 +24,13 @@ class Wait:
         at_most_s: after this, missing lines are lost unless some are still coming.
         retries_over_s: after this, a shipper that delivers new lines has no older ones left to retry.
         pause_s: for this long, it may send nothing without being stuck.
+        unlikely_pause_s: the longest pause that its config allows, if the wait does not cover it. Random pauses can be that long.
     """
 
     at_most_s: float
     retries_over_s: float
     pause_s: float = 0.0
+    unlikely_pause_s: float = 0.0
 
 
 def plan_wait(scenario: Scenario, outage_s: float, deployment: Deployment, asked_s: float | None = None) -> Wait:
@@ -37,6 +40,7 @@ def plan_wait(scenario: Scenario, outage_s: float, deployment: Deployment, asked
     usual_s = TOPIC_WAIT_S if scenario.affects_all_nodes else min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S)
     silent_s = max(pause_s, scan_s + RETRY_MARGIN_S if scan_s else 0.0)
     at_most_s = deployment.flush_s + (asked_s or max(USUAL_WAIT_S, usual_s, pause_s + RETRY_MARGIN_S, silent_s))
-    if asked_s or (outage_s and not deployment.retry_pause_s):  # The config does not say how long it pauses.
-        return Wait(at_most_s, at_most_s, silent_s)
-    return Wait(at_most_s, min(at_most_s, deployment.flush_s + max(pause_s, FIRST_RETRY_S) + CONNECTED_MARGIN_S), silent_s)
+    retries_over_s = min(at_most_s, deployment.flush_s + max(pause_s, FIRST_RETRY_S) + CONNECTED_MARGIN_S)
+    is_unknown = outage_s and not deployment.retry_pause_s  # The config does not say how long it pauses.
+    unlikely_s = deployment.retry_pause_s if outage_s and at_most_s < deployment.retry_pause_s < math.inf else 0.0
+    return Wait(at_most_s, at_most_s if asked_s or is_unknown else retries_over_s, silent_s, unlikely_s)

@@ -261,6 +261,7 @@ class ShipperOutcome(_Stored):
         outputs: the count of each output by its topics, if the config has several.
         silent_outputs: the outputs that got no line and are not counted, because the config may mean them for other pods.
         cost: what it has used.
+        longer_pause_s: the longest pause between retries that its config allows, if the lab has waited less.
     """
 
     count: Count
@@ -271,6 +272,7 @@ class ShipperOutcome(_Stored):
     outputs: dict[str, Count] = Field(default_factory=dict)
     silent_outputs: tuple[str, ...] = ()
     cost: Cost = Cost()
+    longer_pause_s: float = 0.0
 
 
 class ScenarioResult(_Stored):

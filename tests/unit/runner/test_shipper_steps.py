@@ -66,6 +66,12 @@ def test_wait_ends_when_the_retries_are_over_unless_they_are_unknown_or_the_user
     assert (judged.test.results["kill-in-outage"].waited_s, judged.scorecard.exit_code) == (pytest.approx(waited_s, abs=1), 1)
 
 
+@pytest.mark.parametrize(("pause_s", "has_note"), [(2000, True), (60, False)])
+def test_loss_says_if_the_config_allows_a_longer_pause_than_the_wait(tmp_path, pause_s, has_note):
+    verdict = verdicts(Lab({"it": Habits(timeout_s=30, retry_pause_s=pause_s)}).run(tmp_path, "refused"))["refused"]
+    assert (verdict.outcome, any("--wait 2015" in note for note in verdict.notes)) == ("failed", has_note)
+
+
 def test_late_retry_is_waited_for_although_new_lines_arrive(tmp_path):
     assert Lab({"it": Habits(late_s=55, retry_pause_s=60)}).run(tmp_path, "refused").scorecard.exit_code == 0
 
