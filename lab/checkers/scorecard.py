@@ -12,6 +12,7 @@ from lab.checkers.own_metrics import MetricsAnswer, check_own_metrics
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import pluralize
 from lab.shippers.advice.fixes import fixes_of, instruction, lines_to_add
+from lab.shippers.deployment import OTHER_PROGRAM
 from lab.shippers.results import Count, Exploration, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
 
 Outcome = Literal["failed", "unknown", "accepted", "passed", "skipped"]
@@ -178,7 +179,7 @@ def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[
     if shipper.filters and count.lost:
         yield "The config's filters do not explain this: the lab excuses only a sampler's share, and what is written above a rate limit."
     if (count.lost or count.never_arrived) and (pause_s := measured.longer_pause_s):
-        yield f"Its config allows {pause_s:,.0f} s between retries, so some lines may still come; --wait {pause_s + 15:.0f} covers that."
+        yield f"It may pause {pause_s:,.0f} s between retries, so some lines may still come; --wait {pause_s + 15:.0f} covers that."
     if joined := max(one.joined for one in (count, *measured.outputs.values())):
         yield f"{pluralize(joined, 'line')} arrived appended to the line before, so check the config's multiline rules."
     for title in measured.silent_outputs:
@@ -202,7 +203,9 @@ def _doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperO
 
 
 def _advise(shipper: PlannedShipper, verdicts: Sequence[ScenarioVerdict]) -> list[Advice]:
-    """Return advice for every scenario with a loss. Where the lab knows no cause, it says so."""
+    """Return advice for every scenario with a loss. Where the lab knows no cause, it says so. A config that it has not read gets none."""
+    if shipper.program == OTHER_PROGRAM:
+        return []
     losses = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss))
     explainable = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss and verdict.happened))
     advice = []

@@ -12,7 +12,7 @@
     librdkafka drops as `message delivery failed`.
 
 - name: read-from-head
-  scenarios: [rolling-update, update-in-outage, kill-in-outage]
+  scenarios: [rolling-update, update-full-log, update-in-outage, kill-in-outage]
   cause: A new process skips the lines that the old one had not read, or that were still in librdkafka's memory.
   config: |
     pipeline:
@@ -34,8 +34,8 @@
 - name: disk-buffer
   scenarios: [backlog]
   cause: >-
-    Fluent Bit looks for new files every 60 s, so it can miss a log that is rotated sooner, as in this scenario. When its queue is full,
-    it also drops chunks after one retry, or stops reading until the kubelet has removed the file.
+    When librdkafka's queue of 100,000 lines is full, Fluent Bit drops chunks after one retry, or stops reading until the kubelet has
+    removed the file. It can also miss a log that is rotated within its 60 s between scans.
   config: |
     service:
       storage.path: /var/lib/fluent-bit
@@ -60,8 +60,8 @@
 
 - name: frequent-scan
   outputs: all
-  scenarios: [short-lived-pods]
-  cause: Fluent Bit looks for new files every 60 s, and a short-lived pod's log is gone before that.
+  scenarios: [short-lived-pods, fast-rotation]
+  cause: Fluent Bit looks for new files every 60 s, and a log that is deleted or rotated sooner is gone before that.
   config: |
     pipeline:
       inputs:
@@ -99,7 +99,7 @@
 
 - name: keep-offsets
   outputs: other
-  scenarios: [rolling-update]
+  scenarios: [rolling-update, update-full-log]
   cause: A new process starts at the end of each file, and so skips the lines that the old one had not read.
   config: |
     pipeline:

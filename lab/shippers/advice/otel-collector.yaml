@@ -11,7 +11,7 @@
   note: With a full queue the Collector then stops reading, and the lines wait in the log files until the kubelet removes those.
 
 - name: state-on-disk
-  scenarios: [rolling-update, update-in-outage, kill-in-outage, backlog]
+  scenarios: [rolling-update, update-full-log, update-in-outage, kill-in-outage, backlog, deleted-pods-then-update]
   cause: Offsets and queue are in memory, so a restart empties the queue and skips to the end of each file, and a full queue drops lines.
   config: |
     extensions:
@@ -114,7 +114,7 @@
 
 - name: keep-offsets
   outputs: other
-  scenarios: [rolling-update]
+  scenarios: [rolling-update, update-full-log]
   cause: The offsets are in memory, so a new process skips to the end of each file.
   config: |
     extensions:

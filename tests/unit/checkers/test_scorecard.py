@@ -116,3 +116,11 @@ def test_loss_without_measured_advice_points_to_the_hardened_config_if_there_is_
     card = judge(tmp_path, outcome(lost=9), "deleted-pods", shippers=(FLUENT_BIT.model_copy(update={"program": program}),))
     (advice,) = card.shippers[0].advice
     assert (advice.lines, f"manifests/shippers/{program}" in advice.instruction) == ("", names_hardened_config)
+
+
+def test_scenario_that_does_not_apply_is_skipped_and_an_unread_config_gets_no_advice(tmp_path):
+    shipper = PlannedShipper(name="it", program="other", not_applicable={"topic-recreated": "it needs a server with topics"})
+    outcomes = {"control": [outcome()], "outage": [outcome(lost=5)], "topic-recreated": [outcome(lost=900)]}
+    card = judge_folder(store(tmp_path, outcomes, shippers=(shipper,), accepted=("outage",))).scorecard
+    assert [one.outcome for one in card.shippers[0].scenarios] == ["passed", "accepted", "skipped"]
+    assert (card.exit_code, card.shippers[0].advice) == (0, [])

@@ -37,7 +37,7 @@ class RejectingServer:
 @pytest.fixture
 def lab(monkeypatch):
     monkeypatch.setitem(SERVERS, "kafka", replace(SERVERS["kafka"], features=FEATURES))
-    lab = Lab({"it": Habits(timeout_s=10, retry_pause_s=10)})
+    lab = Lab({"it": Habits(timeout_s=12, retry_pause_s=10)})
     lab.testbed.destinations.append(RejectingServer(lab))
     return lab
 
