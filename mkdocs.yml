@@ -79,6 +79,7 @@ nav:
       - reference/scenarios.md
       - reference/steps.md
       - reference/scorecard.md
+      - reference/measurements.md
       - reference/shipper-inputs.md
       - reference/shipper-options.md
       - reference/destinations.md

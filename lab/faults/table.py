@@ -50,6 +50,8 @@ def _classes_by_name(union: Any, field: str) -> dict[str, Any]:
 FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
 ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
-SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(LineWriters | CutOffNode | FreezeNodeShippers | PauseProxy | RejectRequests, "fault")
+SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(
+    LineWriters | CutOffNode | FreezeNodeShippers | PauseProxy | RejectRequests, "fault"
+)
 """Only a shipper test injects these. They are in the ledger like the others, but an experiment cannot name them."""
 OPERATOR_ACTIONS: dict[str, type[OperatorAction]] = _classes_by_name(AnyOperatorAction, "action")
