@@ -21,7 +21,7 @@ _SETUP_ANSWERS: dict[str, Any] = {
 _WITHHELD = {"status": 429, "error": {"type": "es_rejected_execution_exception", "reason": "rejected execution: the write queue is full"}}
 _ACTIONS = ("index", "create", "update", "delete")
 _KEPT_PARAMETERS = ("_index", "_id")
-"""The others name things that only the team's server has, such as a pipeline, or that only some versions take, such as `_type`."""
+"""The others name things that only the team's server has, such as a pipeline, or that only some versions take, such as a mapping type."""
 
 
 class BulkApi:

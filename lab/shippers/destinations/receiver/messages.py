@@ -11,7 +11,7 @@ from typing import Any
 import cramjam
 
 BODY_BYTES_MAX = 100 * 2**20
-"""This is OpenSearch's default for `http.max_content_length`. It applies to all requests, before and after decompression."""
+"""This is OpenSearch's default for http.max_content_length. It applies to all requests, before and after decompression."""
 _CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})(;.*)?\r?\n")
 _ZLIB_OR_GZIP = 32 + zlib.MAX_WBITS
 _JSON_DECODER = json.JSONDecoder(strict=False)
