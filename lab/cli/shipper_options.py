@@ -1,0 +1,75 @@
+"""Defines the arguments and options of `lab shipper test`."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from lab.cli.output import path_option
+from lab.shippers.scenarios.table import SCENARIOS
+
+
+def complete_scenario(typed: str) -> list[str]:
+    """Return the built-in scenarios whose names begin with this text."""
+    return [scenario.name for scenario in SCENARIOS if scenario.name.startswith(typed)]
+
+
+def _scenario_option(name: str, meaning: str) -> object:
+    return typer.Option(name, metavar="SCENARIO", help=f"{meaning}; can be repeated", autocompletion=complete_scenario)
+
+
+def _writer_option(kind: str) -> object:
+    return typer.Option(f"--writer-{kind}", metavar="KEY=VALUE", help=f"{kind} of the pods that write lines; can be repeated")
+
+
+Inputs = Annotated[
+    list[str],
+    typer.Argument(
+        metavar="INPUT...",
+        help="a Helm chart, a HelmRelease, an Application, a helmfile, manifests (file, folder, kustomization, or - for standard "
+        "input), a config file, or a stock shipper's name",
+        show_default=False,
+    ),
+]
+Values = Annotated[list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="a chart's values; can be repeated")]
+SetValues = Annotated[
+    list[str] | None,
+    typer.Option("--set", metavar="KEY=VALUE", help="a chart's value, or else a variable of the shipper; can be repeated"),
+]
+Variants = Annotated[
+    list[str] | None, typer.Option("--variant", metavar="FILE", help="further values for a release of its own; repeat it to compare")
+]
+Version = Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)]
+Namespace = Annotated[str, typer.Option("--namespace", "-n", help="namespace of the objects that name none", show_default=False)]
+Program = Annotated[str, typer.Option(help="program that reads the config, or `other` to leave the config unread", show_default=False)]
+Destination = Annotated[
+    list[str] | None, typer.Option(metavar="KIND=URL", help="server of a program whose config is unread; can be repeated")
+]
+Image = Annotated[str, typer.Option(help="image to run instead of the input's own", show_default=False)]
+Release = Annotated[str, typer.Option(help="release to test if there are several, or a chart's release name", show_default=False)]
+SkipInitContainers = Annotated[
+    list[str] | None, typer.Option("--skip-init-container", metavar="NAME", help="leave out this init container; can be repeated")
+]
+Scenarios = Annotated[list[str] | None, _scenario_option("--scenario", "run only this scenario, by its name or from a file of steps")]
+Quick = Annotated[bool, typer.Option("--quick", help="run only the control, the updates and the kill")]
+Thorough = Annotated[bool, typer.Option("--thorough", help="run every scenario, also those with faults in combination")]
+AllNodes = Annotated[bool, typer.Option("--all-nodes", help="run each scenario on all nodes, for losses that depend on timing")]
+ExploreMinutes = Annotated[
+    float | None, typer.Option("--explore", metavar="MINUTES", help="run random sequences of steps, and shorten one that loses lines")
+]
+Seed = Annotated[int, typer.Option(metavar="NUMBER", help="decides the sequences of --explore")]
+Accept = Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")]
+Wait = Annotated[
+    float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines; default: by the config's retries")
+]
+MaxDuplicates = Annotated[int | None, typer.Option(metavar="LINES", help="fail a scenario with more duplicates than this")]
+MaxMemory = Annotated[str | None, typer.Option(metavar="SIZE", help="fail if the shipper needs more memory, such as 200Mi")]
+MaxDisk = Annotated[str | None, typer.Option(metavar="SIZE", help="fail if the shipper stores more on a node, such as 1GB")]
+MaxBurst = Annotated[
+    float | None, typer.Option(metavar="MULTIPLE", help="fail if its CPU after an outage exceeds this multiple of its use at rest")
+]
+WriterNamespace = Annotated[str, typer.Option(metavar="NAME", help="namespace of the pods that write lines")]
+WriterLabels = Annotated[list[str] | None, _writer_option("label")]
+WriterAnnotations = Annotated[list[str] | None, _writer_option("annotation")]
+Out = Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster and no registry")]
