@@ -1,0 +1,56 @@
+"""Finds the shipper's config and container in an input as the user wrote it, before the lab adapts anything."""
+
+import copy
+from dataclasses import dataclass, field, replace
+
+from lab.shippers.deployment import Object, ShipperInput
+from lab.shippers.formats.settings import Settings
+from lab.shippers.formats.text import TextFile
+from lab.shippers.inputs import selection
+from lab.shippers.inputs.container import Container
+from lab.shippers.inputs.draft import Draft, identity, pod_spec
+from lab.shippers.inputs.pod import set_variables
+from lab.shippers.inputs.shapes import WORKLOAD_KINDS
+from lab.shippers.inputs.shipper import find_shipper
+
+
+@dataclass(frozen=True, slots=True)
+class ShipperConfig:
+    """Holds what a fix looks at.
+
+    Args:
+        program: a key of `lab.shippers.formats.table.FORMATS`, or `OTHER_PROGRAM`.
+        container: the shipper's container, in a copy of the draft whose objects all have a namespace.
+        files: the config files that the program reads, with the main file first.
+        settings: what they say, with the lab's values for variables that are not set.
+    """
+
+    program: str
+    container: Container = field(repr=False)
+    files: tuple[TextFile, ...] = field(repr=False)
+    settings: Settings = field(repr=False)
+
+
+def copy_draft(draft: Draft) -> Draft:
+    """Return a draft that can be changed without changing this one."""
+    lists = {name: copy.deepcopy(getattr(draft, name)) for name in ("objects", "supplied", "substitutions", "left_out", "secrets")}
+    return replace(draft, **lists)
+
+
+def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
+    """Return the shipper of a draft from `read_input`, which stays unchanged.
+
+    Raises:
+        Refused: the lab cannot test this input.
+    """
+    own = copy_draft(draft)
+    selection.remove_generated_objects(own)
+    selection.assign_namespaces(own, source.namespace)
+    searched = copy_draft(own)  # The search supplies variables and files.
+    for workload in (item for item in searched.objects if item["kind"] in WORKLOAD_KINDS and draft.kind != "chart"):
+        for spec in pod_spec(workload)["containers"]:
+            set_variables(Container(searched, workload, spec), source.set_values)
+    found = find_shipper(searched, source, kafka_only=False)
+    daemonset: Object = next(item for item in own.objects if identity(item) == identity(found.container.workload))
+    spec = next(one for one in pod_spec(daemonset)["containers"] if one["name"] == found.container.spec["name"])
+    return ShipperConfig(found.program, Container(own, daemonset, spec), found.files, found.settings)
