@@ -8,7 +8,7 @@ import re
 import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,7 @@ from lab.adapters import shell
 from lab.core.errors import Refused, Unavailable
 from lab.shippers.deployment import redact
 from lab.shippers.formats.text import TextFile, decode, section, strings, where, yaml_config, yaml_documents
+from lab.shippers.inputs import overlay
 from lab.shippers.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
 from lab.shippers.inputs.draft import dns_label
 from lab.shippers.inputs.manifests import INPUT_BYTES_MAX, RENDER_TIMEOUT_S, exists, read_text_file, shown_path, without_pull_messages
@@ -101,7 +102,8 @@ def render(release: Release, helm: str) -> TextFile:
             raise Refused(f"use {file.label} as values", "SOPS has encrypted it", advice)
     options = [f"--namespace={release.namespace}", f"--kube-version={KUBERNETES_VERSION}", f"--api-versions={','.join(SERVED_KINDS)}"]
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        result = _helm(helm, release, ["template", *options, *_values_options(release, Path(folder))], [release.name])
+        chart = str(overlay.folder_for_program(Path(release.chart), Path(folder, "chart"))) if release.is_local else release.chart
+        result = _helm(helm, replace(release, chart=chart), ["template", *options, *_values_options(release, Path(folder))], [release.name])
     if result.code:
         raise _failure(release, result.err)
     return TextFile("", f"the output of {release.label}", without_pull_messages(result.out))
@@ -209,7 +211,7 @@ def chart_name(chart: str) -> str:
 def chart_content(chart: Path) -> Iterator[bytes]:
     """Yield the files that define a chart. Its folder may also hold other things, such as the results of runs."""
     files = [chart, chart / "Chart.yaml", chart / "values.yaml", *sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])]
-    return (file.read_bytes() for file in files if file.is_file())
+    return (overlay.read_bytes(file) for file in files if file.is_file())
 
 
 def _error_text(output: str) -> str:

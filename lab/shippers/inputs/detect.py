@@ -80,6 +80,11 @@ def read_input(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) ->
     return draft
 
 
+def is_plain_chart(source: ShipperInput) -> bool:
+    """Return whether the input is a chart that is given without a wrapper."""
+    return bool(chart_reference(source.path)) and not _sort_values_files(source)[0]
+
+
 def _sort_values_files(source: ShipperInput) -> tuple[list[str], list[TextFile], list[TextFile]]:
     """Return the wrappers, the values files and the files with objects that -f names. As for helm, commas separate names."""
     wrappers, values, object_files = [], [], []

@@ -12,6 +12,7 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.shippers.deployment import InputKind, Object
 from lab.shippers.formats.text import TextFile, decode, listed, section, yaml_documents
+from lab.shippers.inputs import overlay
 from lab.shippers.inputs.draft import Draft, dns_label, identity, title
 from lab.shippers.inputs.shapes import check_shape
 
@@ -33,8 +34,7 @@ def read_text_file(path: Path, label: str, bytes_max: int = INPUT_BYTES_MAX) -> 
 
 
 def _read_bytes(path: Path) -> bytes:
-    with path.open("rb") as opened:
-        return opened.read(INPUT_BYTES_MAX + 1)
+    return overlay.read_bytes(path, INPUT_BYTES_MAX + 1)
 
 
 _read_pipe = functools.cache(_read_bytes)
@@ -64,7 +64,7 @@ def has_objects(file: TextFile) -> bool:
 def exists(path: Path) -> bool:
     """Return whether a path exists. Text that cannot be a path does not."""
     try:
-        return path.exists()
+        return path.exists() or overlay.is_replaced(path)
     except (OSError, ValueError):
         return False
 

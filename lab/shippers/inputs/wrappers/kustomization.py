@@ -6,7 +6,6 @@ the version in the lab's kubectl does not work with Helm 4.
 
 import json
 import re
-import shutil
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +15,7 @@ from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.shippers.formats.text import TextFile, listed, section, sections, strings, yaml_documents
 from lab.shippers.inputs import chart as charts
+from lab.shippers.inputs import overlay
 from lab.shippers.inputs.chart import Release, inline_values
 from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, exists, kustomization_file, read_text_file, shown_path
 from lab.shippers.inputs.wrappers.fields import Fields
@@ -51,9 +51,10 @@ def render_kustomization(folder: Path, label: str, renderer: Renderer) -> TextFi
     folder = folder.resolve()
     trees: dict[Path, dict[str, Any]] = {}
     _collect(folder, trees)
-    if not any(tree.get("helmCharts") for tree in trees.values()):
+    has_charts = any(tree.get("helmCharts") for tree in trees.values())
+    if not (has_charts or overlay.replaced_files()):
         return _kustomize(folder, label, f"see the whole message: kubectl kustomize {label}", renderer)
-    rendered = _render_charts(trees, renderer)
+    rendered = _render_charts(trees, renderer) if has_charts else {}
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as temporary:
         root = Path(temporary).resolve()
         for file, tree in trees.items():
@@ -102,6 +103,8 @@ def _collect(folder: Path, trees: dict[Path, dict[str, Any]]) -> None:
     file = kustomization_file(folder)
     if file and file not in trees:
         trees[file] = _read_tree(file)
+        for path in _referenced_paths(folder, trees[file]):
+            overlay.record(path)
         bases = {key: trees[file].get(key) for key in ("resources", "bases", "components", "generators", "transformers")}
         for path in _referenced_paths(folder, bases):
             _collect(path.resolve(), trees)
@@ -177,8 +180,8 @@ def _copy(file: Path, tree: dict[str, Any], rendered: list[TextFile], root: Path
         copy = (folder / path.relative_to(file.parent)).resolve()
         if copy.is_relative_to(root) and not copy.exists():
             copy.parent.mkdir(parents=True, exist_ok=True)
-            if path.is_file():
-                shutil.copyfile(path, copy)
+            if path.is_file() or overlay.is_replaced(path):
+                copy.write_bytes(overlay.read_bytes(path))
             elif path.is_symlink():
                 copy.symlink_to(_below(root, path.resolve()))
     names = [f"cascade-lab-chart-{number}.yaml" for number in range(len(rendered))]
