@@ -12,6 +12,7 @@ from lab.shippers.inputs.draft import Draft, identity, pod_spec
 from lab.shippers.inputs.pod import set_variables
 from lab.shippers.inputs.shapes import WORKLOAD_KINDS
 from lab.shippers.inputs.shipper import find_shipper
+from lab.shippers.inputs.variables import ContainerVariables
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,12 +24,14 @@ class ShipperConfig:
         container: the shipper's container, in a copy of the draft whose objects all have a namespace.
         files: the config files that the program reads, with the main file first.
         settings: what they say, with the lab's values for variables that are not set.
+        variables: the variables that the program sees, with those of `--set`.
     """
 
     program: str
     container: Container = field(repr=False)
     files: tuple[TextFile, ...] = field(repr=False)
     settings: Settings = field(repr=False)
+    variables: ContainerVariables = field(repr=False)
 
 
 def copy_draft(draft: Draft) -> Draft:
@@ -53,4 +56,4 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     found = find_shipper(searched, source, kafka_only=False)
     daemonset: Object = next(item for item in own.objects if identity(item) == identity(found.container.workload))
     spec = next(one for one in pod_spec(daemonset)["containers"] if one["name"] == found.container.spec["name"])
-    return ShipperConfig(found.program, Container(own, daemonset, spec), found.files, found.settings)
+    return ShipperConfig(found.program, Container(own, daemonset, spec), found.files, found.settings, found.variables)

@@ -1,0 +1,134 @@
+"""Gives the rules one view of a config's settings, however its files spell and split them, and makes the edits of each setting."""
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.shippers.fixes.config import ShipperConfig
+from lab.shippers.fixes.edits import ConfigEdit, KeyPath
+from lab.shippers.formats.reader import Reader, Role
+from lab.shippers.formats.table import FORMATS
+from lab.shippers.formats.text import Text
+
+_SIZE = re.compile(r"(?i)([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?")
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Syntax:
+    """Says how a program reads its files.
+
+    Args:
+        reader: expands the variables.
+        names: returns the name of a key as the rules spell it, or several names if the key stands for nested ones.
+        has_dotted_keys: whether new nested keys are written as one key with dots.
+    """
+
+    reader: Reader
+    names: Callable[[str], list[str]] = lambda key: [key]
+    has_dotted_keys: bool = False
+
+
+def new_reader(config: ShipperConfig) -> Reader:
+    """Return a reader that knows the variables and the command line of the shipper's container."""
+    own, spec = FORMATS[config.program], config.container.spec
+    arguments = [part for word in (*spec.get("command", ()), *spec.get("args", ())) for part in config.variables.expand(word).split()]
+    return Reader(own.variable_pattern, own.image_files, config.container, config.variables, arguments, spec.get("workingDir", "/"))
+
+
+@dataclass(slots=True, repr=False, eq=False)
+class Setting:
+    """Holds a value, a list or a group of settings. Indexing gives the settings below it, also those that the config lacks.
+
+    Args:
+        syntax: the program's syntax.
+        file: the file that has it, or that would get it.
+        path: its place in that file.
+        value: what that file has there.
+        children: the settings below it, from all files.
+        places: each file and path at which it is written.
+    """
+
+    syntax: Syntax
+    file: str
+    path: KeyPath = ()
+    value: Any = None
+    children: dict[str | int, "Setting"] = field(default_factory=dict)
+    places: list[tuple[str, KeyPath]] = field(default_factory=list)
+
+    def load(self, value: Any, file: str, path: KeyPath = ()) -> "Setting":
+        """Merge what a file has at a path into this setting, and return it. Groups are merged, and other values are replaced."""
+        if value is None and self.exists:
+            return self
+        if not (isinstance(value, dict) and isinstance(self.value, dict | None)):
+            self.children = {}
+        self.file, self.path, self.value = file, path, value
+        self.places.append((file, path))
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ():
+            setting = self
+            for name in self.syntax.names(key) if isinstance(key, str) else [key]:
+                setting = setting.children.setdefault(name, setting[name])
+            setting.load(item, file, (*path, key))
+        return self
+
+    def __getitem__(self, name: str | int) -> "Setting":
+        if name in self.children:
+            return self.children[name]
+        if self.syntax.has_dotted_keys and self.path and not self.places:
+            return Setting(self.syntax, self.file, (*self.path[:-1], f"{self.path[-1]}.{name}"))
+        return Setting(self.syntax, self.file, (*self.path, name))
+
+    def __iter__(self) -> Iterator["Setting"]:
+        """Yield the entries of a list or a group, or else the single value."""
+        return iter(self.children.values() if self.children or isinstance(self.value, dict | list | None) else [self])
+
+    @property
+    def exists(self) -> bool:
+        """Return whether the config gives it a value."""
+        return self.value is not None or bool(self.children)
+
+    def text(self, role: Role = "") -> str:
+        """Return its value with the variables expanded, or an empty text."""
+        return "" if isinstance(self.value, dict | list | None) else str(self.syntax.reader.value(Text(str(self.value)), role)).strip()
+
+    def texts(self, role: Role = "") -> list[str]:
+        """Return the entries of a list, or the single value."""
+        return [entry.text(role) for entry in self]
+
+    def flag(self, *, default: bool = False) -> bool:
+        """Return its value as a boolean."""
+        return self.syntax.reader.flag(self.text() or None, default=default)
+
+    def seconds(self, default: float) -> float:
+        """Return its value as a duration."""
+        return self.syntax.reader.seconds(self.text(), default)
+
+    def number(self, default: float) -> float:
+        """Return its value as a number, which may have a unit such as `M`, `MB` or `MiB`."""
+        if not (match := _SIZE.fullmatch(self.text())):
+            return default
+        return float(match[1]) * float((1024 if match[3] else 1000) ** ("kmgt".index(match[2].lower()) + 1 if match[2] else 0))
+
+    def state_path(self) -> str:
+        """Return its value as the absolute path of a file or folder with state, or an empty text."""
+        return str(self.syntax.reader.path(Text(str(self.value)), role="state")) if self.text("state") else ""
+
+    def set(self, value: Any, *, unless: bool = False) -> list[ConfigEdit]:
+        """Return the edit that gives it a value, or none if today's value is good enough."""
+        return [] if unless else [ConfigEdit(self.file, "set", self.path, value)]
+
+    def add(self, value: Any) -> list[ConfigEdit]:
+        """Return the edit that gives it a value, or none if it has one."""
+        return self.set(value, unless=self.exists)
+
+    def remove(self) -> list[ConfigEdit]:
+        """Return the edits that delete it, with all that is below it, from every file."""
+        places = [place for setting in self.walk() for place in setting.places]
+        outermost = [(file, path) for file, path in places if not any((file, path[:length]) in places for length in range(len(path)))]
+        return [ConfigEdit(file, "remove", path) for file, path in outermost]
+
+    def walk(self) -> Iterator["Setting"]:
+        """Yield it and all settings below it."""
+        yield self
+        for child in self.children.values():
+            yield from child.walk()
