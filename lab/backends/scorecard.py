@@ -59,6 +59,15 @@ def write_files(judged: JudgedShipperTest) -> None:
         **({SHORTEST_FILE: card.exploration.shortest} if card.exploration and card.exploration.shortest else {}),
         "report.html": render_scorecard_page(test, card),
     }
+    write_into(folder, files)
+
+
+def write_into(folder: Path, files: Mapping[str, str | bytes]) -> None:
+    """Write the files of a stored result in their order.
+
+    Raises:
+        Refused: a file cannot be written.
+    """
     for name, content in files.items():
         try:
             write_atomically(folder / name, content)

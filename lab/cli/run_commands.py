@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from lab.backends import judging, scorecard
+from lab.backends import fix_report, judging, scorecard
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
@@ -24,6 +24,7 @@ from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names,
 from lab.history.shipper_test import is_shipper_test
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
+from lab.report.fix.comparison import is_shipper_fix, read_comparison
 from lab.sim import COMPILE_TIME_TEXT
 from lab.studies.single_run import RunRequest
 
@@ -162,7 +163,10 @@ def judge(run: RunFolderArgument) -> None:
     """Judge a stored run again and write verdict.json.
 
     Only uses its history, so the verdict is the same on any machine. For a shipper test it prints the scorecard and writes all its files.
+    For the folder of a shipper fix it prints the stored result, and exits as that command did.
     """
+    if is_shipper_fix(run):
+        raise typer.Exit(fix_report.finish_fix(run, terminal()))
     if is_shipper_test(run):
         raise typer.Exit(scorecard.finish_shipper_test(run, terminal()))
     console, judged = terminal(), judging.judge(run)
@@ -181,7 +185,9 @@ def report(run: RunFolderArgument) -> None:
 
     Only uses its history. The page is a single file and works offline.
     """
-    if is_shipper_test(run):
+    if is_shipper_fix(run):
+        fix_report.write_fix_files(read_comparison(run))
+    elif is_shipper_test(run):
         scorecard.write_files(scorecard.judge_folder(run))
     else:
         judging.judge_and_report(run)

@@ -12,6 +12,7 @@ from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
 from lab.history.shipper_test import is_shipper_test
+from lab.report.fix.comparison import is_shipper_fix
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
 
@@ -24,9 +25,9 @@ def read_and_judge(folder: Path) -> tuple[History, Verdict]:
     Raises:
         Refused: the history is missing or damaged, or is that of a shipper test.
     """
+    refuse_shipper_test(folder)
     if not find_stored(folder / HISTORY_FILE):
         _refuse_folder_of_runs(folder)
-    refuse_shipper_test(folder)
     history = History.read(folder / HISTORY_FILE)
     requests, problem = _load_user_requests(history, folder)
     verdict = judge(history, requests)
@@ -35,7 +36,10 @@ def read_and_judge(folder: Path) -> tuple[History, Verdict]:
 
 
 def refuse_shipper_test(folder: Path) -> None:
-    """Refuse the folder of a shipper test, which has scenarios instead of an experiment's phases and links."""
+    """Refuse the folder of a shipper test or a shipper fix, which has scenarios instead of an experiment's phases and links."""
+    if is_shipper_fix(folder):
+        next_step = f"print its result with `lab judge {quote(str(folder))}`, or name one of the tests in it"
+        raise Refused(f"read {folder} as a single run", "it is the folder of a shipper fix", next_step)
     if is_shipper_test(folder):
         next_step = f"print its scorecard with `lab judge {quote(str(folder))}`, or see its page with `lab serve`"
         raise Refused(f"read {folder} as the run of an experiment", "it is a shipper test", next_step)

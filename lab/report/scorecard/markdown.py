@@ -1,7 +1,7 @@
 """Writes the Markdown summary of a shipper test, for a pull request or a job summary."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and
@@ -16,9 +16,7 @@ _ENTITIES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@&#8203;", "#": "#&#8
 def render_markdown(plan: Plan, card: Scorecard) -> str:
     """Return the verdict, a table with a column for each shipper, and the details of each shipper in a folded section."""
     lines = [f"## Shipper test: {OUTCOME_TITLES[card.outcome].lower()}", "", f"Result: {escape(summarize(card))}", ""]
-    lines += [_table_row("scenario", *(escape(shipper.name) for shipper in card.shippers)), "|---" * (len(card.shippers) + 1) + "|"]
-    for place, scenario in enumerate(plan.scenarios):
-        lines.append(_table_row(escape(scenario.name), *(_cell(shipper.scenarios[place]) for shipper in card.shippers)))
+    lines += scenario_rows(card.shippers)
     if any(verdict.metrics for shipper in card.shippers for verdict in shipper.scenarios):
         lines.append(_table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
     lines += _cost_and_remarks(card)
@@ -30,7 +28,7 @@ def render_markdown(plan: Plan, card: Scorecard) -> str:
             title = _escape_html(shipper.name)
             lines += ["", f"<details><summary>{title}: what happened, and what to change</summary>", "", *details, "", "</details>"]
     if plan.command:
-        lines += ["", *_code_block(plan.command, "sh")]
+        lines += ["", *code_block(plan.command, "sh")]
     return "\n".join(lines) + "\n"
 
 
@@ -39,9 +37,30 @@ def escape(text: str) -> str:
     return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
 
 
+def with_code(text: str) -> str:
+    """Return the same as `escape`, except that the parts between backticks become code. It must not stand in a table."""
+    return "".join(_one_line(part) if place % 2 else escape(part) for place, part in enumerate(re.split("(`[^`]+`)", text)))
+
+
 def _escape_html(text: str) -> str:
-    one_line = "".join(character if character.isprintable() or character == NBSP else " " for character in text)
-    return re.sub("|".join(map(re.escape, _ENTITIES)), lambda found: _ENTITIES[found[0]], one_line)
+    return re.sub("|".join(map(re.escape, _ENTITIES)), lambda found: _ENTITIES[found[0]], _one_line(text))
+
+
+def _one_line(text: str) -> str:
+    return "".join(character if character.isprintable() or character == NBSP else " " for character in text)
+
+
+def scenario_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
+    """Yield the head of a table with a column for each shipper, and a row for each scenario."""
+    yield from (_table_row("scenario", *(escape(shipper.name) for shipper in shippers)), "|---" * (len(shippers) + 1) + "|")
+    for verdicts in zip(*(shipper.scenarios for shipper in shippers), strict=True):
+        yield _table_row(escape(verdicts[0].scenario), *map(_cell, verdicts))
+
+
+def cost_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
+    """Yield a row of that table for each figure of the cost, or nothing if it was not measured."""
+    if any(shipper.cost for shipper in shippers):
+        yield from (_table_row(title, *(_cost_cell(shipper, name) for shipper in shippers)) for name, title in COST_TITLES.items())
 
 
 def _table_row(*cells: str) -> str:
@@ -56,14 +75,13 @@ def _cell(verdict: ScenarioVerdict) -> str:
 
 def _cost_and_remarks(card: Scorecard) -> Iterator[str]:
     """Yield the last rows of the table, and the sentences below it."""
-    if any(shipper.cost for shipper in card.shippers):
-        yield from (_table_row(title, *(_cost_cell(shipper, name) for shipper in card.shippers)) for name, title in COST_TITLES.items())
+    yield from cost_rows(card.shippers)
     if any(shipper.servers for shipper in card.shippers):
         yield _table_row("server", *(escape("; ".join(shipper.servers)) for shipper in card.shippers))
     for sentence in remarks(card):
         yield from ("", escape(sentence))
     if card.exploration and card.exploration.shortest:
-        yield from ("", *_code_block(card.exploration.shortest.rstrip(), "yaml"))
+        yield from ("", *code_block(card.exploration.shortest.rstrip(), "yaml"))
 
 
 def _cost_cell(shipper: ShipperVerdict, name: str) -> str:
@@ -85,9 +103,10 @@ def _detail_lines(shipper: ShipperVerdict) -> Iterator[str]:
     for advice in shipper.advice:  # The lab wrote the advice, and its code spans are Markdown.
         yield from ("", f"**For {escape(join_with_and(advice.scenarios))}:** {advice.cause} {advice.instruction} {advice.note}".rstrip())
         if advice.lines:
-            yield from ("", *_code_block(advice.lines.rstrip()))
+            yield from ("", *code_block(advice.lines.rstrip()))
 
 
-def _code_block(text: str, language: str = "") -> list[str]:
+def code_block(text: str, language: str = "") -> list[str]:
+    """Return the lines of a block that shows the text as it is, even if it has backticks."""
     fence = "`" * max(3, 1 + max(map(len, re.findall("`+", text)), default=0))
     return [fence + language, text, fence]

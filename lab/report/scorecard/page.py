@@ -6,7 +6,7 @@ import zlib
 from collections.abc import Sequence
 from typing import Any
 
-from lab.checkers.scorecard import ScenarioVerdict, Scorecard, judge_shipper_test
+from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict, judge_shipper_test
 from lab.history.history import Sample
 from lab.report.panels import NODE_COLOURS, ChartLine, Panel
 from lab.report.run import chain
@@ -45,7 +45,7 @@ def _render(test: ShipperTest, card: Scorecard, live: dict[str, Any] | None) -> 
         "card": card,
         "wording": wording,
         "elapsed": format_minutes_seconds(test.end_s),
-        "rows": _scorecard_rows(test, card, is_live=live is not None),
+        "rows": scorecard_rows(test, card.shippers, is_live=live is not None),
         "ruler": {"clock": TIME_AXIS_LABEL, "shades": [], "ticks": time.ticks(), "phases": _round_spans(test, time)},
         "charts": [(panel, _legend_rows(panel), chart["marks"]) for panel, chart in zip(panels, chart_data["panels"], strict=True)],
         "note_headings": {"untested": "Not tested", **DEPLOYMENT_NOTE_HEADINGS},
@@ -97,12 +97,15 @@ def _chart_marks(test: ShipperTest, scenario: str, time: chain.TimeAxis) -> list
     ]
 
 
-def _scorecard_rows(test: ShipperTest, card: Scorecard, *, is_live: bool) -> list[dict[str, Any]]:
+def scorecard_rows(
+    test: ShipperTest, shippers: Sequence[ShipperVerdict], *, is_live: bool = False, charts_page: str = ""
+) -> list[dict[str, Any]]:
+    """Return the rows of the table. `charts_page` is the address of the page with the scenarios' charts, if it is another page."""
     return [
         {
             "scenario": scenario,
-            "place": place,
-            "cells": [_cell(one.name, one.scenarios[place], test.lines.get(scenario.name, ()), is_live=is_live) for one in card.shippers],
+            "link": f"{charts_page}#panel-scenario-{place}" if scenario.name in test.lines else "",
+            "cells": [_cell(one.name, one.scenarios[place], test.lines.get(scenario.name, ()), is_live=is_live) for one in shippers],
         }
         for place, scenario in enumerate(test.plan.scenarios)
     ]

@@ -25,7 +25,7 @@ def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
             known = f"{'':<{max(map(len, results)) - len(result)}}  {cell_detail(verdict)}" if cell_detail(verdict) else ""
             style = STYLES[verdict.outcome]
             yield [(f"  {MARKS[verdict.outcome]:<5}", style), (f"{verdict.scenario:<{width}}  ", ""), (result, style), (known, "dim")]
-        yield from _cost_lines(shipper)
+        yield from cost_lines(shipper, "Cost on one node")
     yield []
     yield from ([(sentence, "")] for sentence in remarks(card))
     if card.exploration:
@@ -33,9 +33,10 @@ def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
     yield [(f"{OUTCOME_TITLES[card.outcome]}: ", STYLES[card.outcome]), (summarize(card), "")]
 
 
-def _cost_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:
+def cost_lines(shipper: ShipperVerdict, heading: str) -> Iterator[StyledLine]:
+    """Yield the figures of a shipper's cost, or nothing if they were not measured."""
     if shipper.cost:
-        yield [("Cost on one node", "bold")]
+        yield [(heading, "bold")]
     width = max(map(len, COST_TITLES.values()))
     for cost in shipper.cost:
         mark = "" if cost.limit is None or cost.name == "duplicates" else MARKS[cost.outcome]

@@ -1,6 +1,9 @@
 """Words the results of a shipper test, so that the terminal, the files and the page say the same."""
 
+import os
+import shlex
 from collections.abc import Iterator
+from pathlib import Path
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
@@ -20,9 +23,9 @@ SHORTEST_FILE = "shortest-loss.yaml"
 def summarize(card: Scorecard) -> str:
     """Return the result in one sentence, followed by the reasons why the test is incomplete."""
     if len(card.shippers) == 1:
-        sentence = f"{card.shippers[0].name} {_describe_shipper(card.shippers[0])}."
+        sentence = f"{card.shippers[0].name} {describe_shipper(card.shippers[0])}."
     else:
-        sentence = "; ".join(f"{shipper.name} {_describe_shipper(shipper)}" for shipper in card.shippers) + "."
+        sentence = "; ".join(f"{shipper.name} {describe_shipper(shipper)}" for shipper in card.shippers) + "."
     return " ".join([sentence, *card.reasons])
 
 
@@ -44,7 +47,13 @@ def remarks(card: Scorecard) -> Iterator[str]:
         yield f"This pass does not cover {pluralize(len(card.untried), 'other scenario')}; --thorough runs all, with faults in combination."
 
 
-def _describe_shipper(shipper: ShipperVerdict) -> str:
+def shell_path(path: Path) -> str:
+    """Return a path as a word of a command, with a replacement character for each invalid byte."""
+    return shlex.quote(os.fsencode(path).decode(errors="replace"))
+
+
+def describe_shipper(shipper: ShipperVerdict) -> str:
+    """Return a shipper's result as the predicate of a sentence, such as `lost no line in 4 scenarios`."""
     total = pluralize(sum(verdict.outcome != "skipped" for verdict in shipper.scenarios), "scenario")
     losses = [verdict for verdict in shipper.scenarios if verdict.is_loss and verdict.count]
     unknown = sum(verdict.outcome == "unknown" for verdict in shipper.scenarios)

@@ -15,6 +15,8 @@ from lab.history.tail import HistoryTail
 from lab.report.diff import page as diff
 from lab.report.diff.sides import align_run
 from lab.report.exports.openmetrics import prometheus_text
+from lab.report.fix.comparison import is_shipper_fix, read_comparison
+from lab.report.fix.page import render_fix_page
 from lab.report.folder import read_and_judge
 from lab.report.run import page
 from lab.report.run.control import find_control_run
@@ -73,12 +75,19 @@ class ReportSite:
                 return self._live_page_for(name)
             case ["runs", name, file] if file in CONTENT_TYPE_BY_RUN_FILE:
                 return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], _read_run_file(self._run_folder(name), file))
+            case ["runs", name, test, "report.html"] if is_shipper_fix(self._run_folder(name)):
+                return HttpReply(200, HTML_CONTENT_TYPE, _read_run_file(self._test_folder(name, test), "report.html"))
             case _:
                 return _error_page(f"There is no page {path}.")
 
     def _run_folder(self, name: str) -> Path:
         if (folder := self._index.folder_of(name)) is None:
             raise Refused(f"show the run {name}", "there is no such run", "choose one from the list")
+        return folder
+
+    def _test_folder(self, fix: str, test: str) -> Path:
+        if (folder := RunIndex(self._run_folder(fix), self._clock).folder_of(test)) is None:
+            raise Refused(f"show {test} of {fix}", "that fix has no such test", "choose one on the page of the fix")
         return folder
 
     def _live_page_for(self, name: str) -> LivePage:
@@ -126,6 +135,8 @@ def _read_run_file(folder: Path, file: str) -> bytes:
             return stored.read()
     if file != "report.html":
         raise Refused(f"show {file}", f"the run {display_name(folder.name)} has no such file", "choose one from the list")
+    if is_shipper_fix(folder):
+        return render_fix_page(read_comparison(folder)).encode()
     if is_shipper_test(folder):
         test = read_shipper_test(folder)
         return render_scorecard_page(test, judge_shipper_test(test)).encode()

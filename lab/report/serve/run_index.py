@@ -18,8 +18,10 @@ from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, parse_event
 from lab.history.shipper_test import is_shipper_test
 from lab.history.tail import HistoryTail
+from lab.report.fix.comparison import is_shipper_fix, read_result
 from lab.report.folder import refuse_shipper_test
 from lab.report.serve.live_metrics import LiveMetrics
+from lab.shippers.fixes.results import RESULT_FILE
 
 ACTIVE_HISTORY_AGE_S_MAX = 15.0
 """A run is active if its history was written to within this time. The slowest probe writes every 10 s."""
@@ -28,12 +30,13 @@ CONTENT_TYPE_BY_RUN_FILE = {
     "report.html": "text/html; charset=utf-8",
     "verdict.json": "application/json",
     "experiment.json": "application/json",
+    RESULT_FILE: "application/json",
     "junit.xml": "text/plain; charset=utf-8",
     "summary.md": "text/plain; charset=utf-8",
     HISTORY_FILE: "application/x-ndjson",
     **dict.fromkeys(REQUESTS_FILES, "text/csv; charset=utf-8"),
 }
-"""The site serves these files of a run, with these content types."""
+"""The site serves these files of a run, with these content types. The patch of a fix is not among them, because it may quote secrets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +51,7 @@ class ListedRun:
     problem: str = ""
     is_shipper_test: bool = False
     scorecard: Scorecard | None = None
+    fix_outcome: str = ""
 
     @property
     def title(self) -> str:
@@ -132,7 +136,7 @@ class RunIndex:
         return live_metrics
 
     def _run_folders(self) -> list[Path]:
-        return list(subfolders_with_file(HISTORY_FILE, self._folder))
+        return sorted({folder for name in (HISTORY_FILE, RESULT_FILE) for folder in subfolders_with_file(name, self._folder)})
 
     def _active_run_name(self) -> str | None:
         """Return the name of the active run. Unreadable runs are skipped."""
@@ -149,10 +153,13 @@ class RunIndex:
     def _read_listed_run(folder: Path, in_progress: bool) -> ListedRun:
         is_test = is_shipper_test(folder)
         try:
-            simulated = not is_test and read_header(folder).get("world") == "simulated"
+            fix = read_result(folder) if is_shipper_fix(folder) else None
+            simulated = not (is_test or fix) and read_header(folder).get("world") == "simulated"
             files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
         except (LabError, OSError) as error:
             return ListedRun(folder.name, problem=str(getattr(error, "cause", error)))
+        if fix:
+            return ListedRun(folder.name, files=files, fix_outcome=fix.outcome)
         verdict, scorecard = None, None
         with suppress(OSError, ValueError):
             text = (folder / "verdict.json").read_text(encoding="utf-8")

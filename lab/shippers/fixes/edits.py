@@ -97,6 +97,11 @@ class Fix:
     buffer_bytes: int = 0
 
 
+def describe_choices(choices: Iterable[str]) -> list[str]:
+    """Return the cost of each choice. A stored result may name a choice that this version does not have."""
+    return [cost for name in choices for choice, cost in CHOICES.items() if choice == name]
+
+
 def edits_of(fixes: Iterable[Fix]) -> list[Edit]:
     """Return the edits of the fixes in order, each once."""
     edits: list[Edit] = []

@@ -11,7 +11,7 @@ from lab.backends.judging import JudgedRun
 from lab.experiments.fixes import FIXES
 from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
-from lab.report.fix import describe_effect
+from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
 from lab.studies.fix import FixTest
