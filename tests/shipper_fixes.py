@@ -25,6 +25,7 @@ FIXES = (
         pairs=(Pair(scenario="outage", missing_with=0, missing_without=190, test="test-1"),),
     ),
     TriedFix(name="frequent-scan", state="not needed", cause="It looks for new files every 60 s.", scenarios=("outage",)),
+    TriedFix(name="small-queue", state="harmful", cause="Its queue is lost at a kill.", scenarios=("kill-in-outage",), worse=("outage",)),
     TriedFix(name="keep-offsets", state="not allowed", cause="It forgets its offsets.", choices=("root",), scenarios=("rolling-update",)),
     TriedFix(name="unknown-topic", state="no setting", cause="librdkafka discards its queue.", scenarios=("topic-recreated",)),
 )

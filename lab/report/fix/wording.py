@@ -86,6 +86,7 @@ def sections(comparison: Comparison) -> dict[str, list[Entry]]:
             for fix in fixes
             if fix.state == "offered"
         ],
+        "Fixes that did harm": [Entry(fix.name, [fix.cause, _describe_harm(fix)]) for fix in fixes if fix.state == "harmful"],
         "Fixes that were not needed": [
             Entry(fix.name, [fix.cause, "No scenario lost more without this fix."]) for fix in fixes if fix.state == "not needed"
         ],
@@ -123,6 +124,7 @@ def _remedies(fixes: Sequence[TriedFix], comparison: Comparison) -> Iterator[str
             yield " ".join([f"The fix {fix.name} needs `{options}`.", *describe_choices(fix.choices), *_explain(fix)])
         else:
             yield " ".join(["No setting prevents this.", *_explain(fix)])
+    yield from (_describe_harm(fix) for fix in fixes if fix.state == "harmful")
     if not comparison.has_patch and (withheld := [fix.name for fix in fixes if fix.state == "offered"]):
         yield f"The lab tried {join_with_and(withheld)} against this loss, but offers no patch."
     elif not open_fixes and comparison.result.outcome != "unknown":
@@ -131,6 +133,10 @@ def _remedies(fixes: Sequence[TriedFix], comparison: Comparison) -> Iterator[str
 
 def _explain(fix: TriedFix) -> list[str]:
     return [text for text in (fix.cause, fix.note) if text]
+
+
+def _describe_harm(fix: TriedFix) -> str:
+    return f"The lab does not offer {fix.name}, because it made {join_with_and(fix.worse) or 'a scenario'} worse."
 
 
 def _describe_pair(pair: Pair) -> str:

@@ -28,22 +28,24 @@ class TriedFix(_Stored):
 
     Args:
         name: as in `Fix`.
-        state: `offered` if it is in the patch, `not needed` if no loss was larger without it, `not allowed` if it needs a choice
-            that the user has not made, and `no setting` if the program has none against this cause.
+        state: `offered` if it is in the patch, `not needed` if no loss was larger without it, `harmful` if it made a scenario worse,
+            `not allowed` if it needs a choice that the user has not made, and `no setting` if the program has none against this cause.
         cause: as in `Fix`.
         note: as in `Fix`.
         choices: as in `Fix`.
         scenarios: as in `Fix`.
         pairs: the scenarios that lost more without it.
+        worse: the scenarios that it made worse than the original.
     """
 
     name: str
-    state: Literal["offered", "not needed", "not allowed", "no setting"]
+    state: Literal["offered", "not needed", "harmful", "not allowed", "no setting"]
     cause: str
     note: str = ""
     choices: tuple[str, ...] = ()
     scenarios: tuple[str, ...] = ()
     pairs: tuple[Pair, ...] = ()
+    worse: tuple[str, ...] = ()
 
 
 class FixResult(_Stored):

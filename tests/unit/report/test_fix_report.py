@@ -50,6 +50,7 @@ def test_partial_fix_shows_the_same_facts_everywhere(tmp_path):
         "librdkafka drops a line after message.timeout.ms. Waiting lines stay in memory.",
         "0 missing lines with this fix, and 190 without it",
         "Fixes that were not needed frequent-scan",
+        "does not offer small-queue, because it made outage worse",
         "A buffer of 1 GB holds an outage of about 2.8 hours, at 100 kB of records a second",
     ]
     assert code == 1
