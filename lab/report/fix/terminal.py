@@ -39,8 +39,10 @@ def fix_lines(comparison: Comparison) -> Iterator[StyledLine]:
 
 def _scorecard_lines(sides: Sequence[ShipperVerdict]) -> Iterator[StyledLine]:
     rows = [[("Scorecard", "bold"), *((side.name, "bold") for side in sides)]]
-    for verdicts in zip(*(side.scenarios for side in sides), strict=True):
-        rows.append([(f"  {verdicts[0].scenario}", ""), *((short_result(verdict), STYLES[verdict.outcome]) for verdict in verdicts)])
+    rows += [
+        [(f"  {verdicts[0].scenario}", ""), *((short_result(verdict), STYLES[verdict.outcome]) for verdict in verdicts)]
+        for verdicts in zip(*(side.scenarios for side in sides), strict=True)
+    ]
     widths = [max(len(text) for text, _ in column) + 2 for column in zip(*rows, strict=True)]
     for row in rows:
         yield [(text.ljust(width), style) for (text, style), width in zip(row, [*widths[:-1], 0], strict=True)]

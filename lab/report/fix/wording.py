@@ -121,7 +121,7 @@ def _remedies(fixes: Sequence[TriedFix], comparison: Comparison) -> Iterator[str
     for fix in open_fixes:
         if fix.state == "not allowed":
             options = " ".join(f"--allow {choice}" for choice in fix.choices)
-            yield " ".join([f"The fix {fix.name} needs `{options}`.", *describe_choices(fix.choices), *_explain(fix)])
+            yield " ".join([fix.cause, f"The fix {fix.name} needs `{options}`.", *describe_choices(fix.choices), fix.note]).rstrip()
         else:
             yield " ".join(["No setting prevents this.", *_explain(fix)])
     yield from (_describe_harm(fix) for fix in fixes if fix.state == "harmful")
@@ -142,4 +142,4 @@ def _describe_harm(fix: TriedFix) -> str:
 def _describe_pair(pair: Pair) -> str:
     stuck = ", where the shipper was stuck" if pair.stuck_without else ""
     counts = f"{pluralize(pair.missing_with, 'missing line')} with this fix, and {pair.missing_without:,} without it{stuck}"
-    return f"In {pair.scenario}{f' of {pair.test}' if pair.test else ''}, the lab counted {counts}."
+    return f"In {pair.scenario}{f' ({pair.test})' if pair.test else ''}, the lab counted {counts}."
