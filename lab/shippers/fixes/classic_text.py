@@ -147,7 +147,7 @@ def _edit(lines: list[str], action: Action, path: KeyPath, value: Any) -> list[s
         if action in ("remove", "drop"):
             return lines
         if kind != "service" and (index != len(of_kind) or len(rest) > 1):
-            raise cannot_change(path, f"the config has {len(of_kind)} [{kind.upper()}] sections")
+            raise cannot_change(path, f"the file has no [{kind.upper()}] section number {index + 1}")
         return _edit(_with_section(lines, sections, kind), action, path, value)
     if len(rest) > 1:
         return _edit_key(lines, chosen, action, path, rest[1:], value)
@@ -157,7 +157,9 @@ def _edit(lines: list[str], action: Action, path: KeyPath, value: Any) -> list[s
 def _has_exactly(section: _Section, settings: dict[str, Any]) -> bool:
     found = {key.lower(): listed(texts) for key, texts in _mapping([section]).items()}
     wanted = {key.lower(): listed(values) for key, values in settings.items()}
-    return found.keys() == wanted.keys() and all(len(found[key]) == len(new) and all(map(says, found[key], new)) for key, new in wanted.items())
+    return found.keys() == wanted.keys() and all(
+        len(found[key]) == len(new) and all(map(says, found[key], new)) for key, new in wanted.items()
+    )
 
 
 def _without(lines: list[str], sections: list[_Section]) -> list[str]:
@@ -168,7 +170,9 @@ def _without(lines: list[str], sections: list[_Section]) -> list[str]:
 def _with_section(lines: list[str], sections: list[_Section], kind: str) -> list[str]:
     """Return the lines with a new empty section: [SERVICE] before all others, and any other one at the end."""
     header = f"{sections[0].indent if sections else ''}[{kind.upper()}]"
-    start = next((number for number, line in enumerate(lines) if line.strip() and not line.lstrip().upper().startswith(("#", "@SET"))), None)
+    start = next(
+        (number for number, line in enumerate(lines) if line.strip() and not line.lstrip().upper().startswith(("#", "@SET"))), None
+    )
     if kind != "service" or start is None:
         return [*lines, *([""] if lines and lines[-1].strip() else []), header]
     while start and lines[start - 1].lstrip().startswith("#"):
@@ -192,7 +196,7 @@ def _edit_key(lines: list[str], chosen: list[_Section], action: Action, path: Ke
     found = [setting for section in chosen for setting in section.settings if setting.key.lower() == key.lower()]
     old = [setting.value for setting in found]
     values = _new_values(old, action, path, rest[1:], value)
-    if len(values) == 1 and action == "set" and found and all(setting.is_conditional for setting in found):
+    if len(values) == 1 and action == "set" and any(setting.is_conditional for setting in found):
         values *= len(found)  # The lines may be the branches of a template.
     new = [next((text for text in old if says(text, item)), as_text(item)) for item in values]
     if any(isinstance(item, dict | list) or item is None for item in values) or not re.fullmatch(r"[^\s#@\[]\S*", key):

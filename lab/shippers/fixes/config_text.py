@@ -21,10 +21,8 @@ def parse_config(program: str, text: str) -> dict[str, Any]:
     Raises:
         Refused: the text is not valid YAML.
     """
-    if program == FLUENT_BIT.name:
-        tree = parse_classic(text) if is_classic(text) else _texts(text)
-    else:
-        tree = parse_yaml(text)
+    parse = parse_yaml if program != FLUENT_BIT.name else parse_classic if is_classic(text) else _texts
+    tree = parse(text)
     return tree if isinstance(tree, dict) else {}
 
 

@@ -91,7 +91,10 @@ def steps_between(old: Any, new: Any, path: KeyPath = ()) -> Iterator[Step]:
     """Yield the steps that turn a tree into another one, and leave their common parts alone."""
     if isinstance(old, dict) and isinstance(new, dict) and old:
         for key, item in new.items():
-            yield from steps_between(old[key], item, (*path, key)) if key in old else [("set", (*path, key), item)]
+            if key in old:
+                yield from steps_between(old[key], item, (*path, key))
+            else:
+                yield "set", (*path, key), item
         yield from (("remove", (*path, key), None) for key in old if key not in new)
     elif isinstance(old, list) and isinstance(new, list) and old:
         for start, end, new_start, new_end in reversed(_changed_ranges(old, new)):

@@ -20,6 +20,7 @@ from lab.shippers.fixes.yaml_style import Style, block_lines, chomping, final_br
 
 _COMMENT = re.compile(r"[ \t]+#.*")
 _SPACES = re.compile(r"[ \t]*")
+_SPACES_BEFORE_COMMA = re.compile(r" +(?=,)")
 _NEXT_COMMENT = re.compile(r"\s*\n( *)#")
 _REST_OF_FLOW_LINE = re.compile(r"[ \t]*(,?)[ \t]*(?:#.*)?(?=\n)")
 
@@ -30,7 +31,8 @@ def replace_value(text: str, parent: Node, entry: Entry, value: Any, style: Styl
     anchor = f"&{old.anchor} " if old.anchor and old.kind != "alias" else ""
     if parent.style:
         lead = "" if old.start < old.end else " " if text[entry.lead - 1] == ":" else ": "
-        return text[: old.start] + lead + anchor + style.inline(value, in_brackets=True, quote=old.style) + text[old.end :]
+        end = after(_SPACES_BEFORE_COMMA, text, old.end) if lead else old.end
+        return text[: old.start] + lead + anchor + style.inline(value, in_brackets=True, quote=old.style) + text[end:]
     at, end = column(text, entry.start), line_end(text, old.end)
     if old.style == "|" and style.blocks and fits_block(value) and old.text.strip():
         return _change_block(text, old, at, value)

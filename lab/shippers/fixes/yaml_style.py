@@ -102,6 +102,9 @@ class Style:
             return value
         if not isinstance(value, str):
             return str(yaml.safe_dump(value)).partition("\n")[0]
+        return self._quoted_if_needed(value, quote, in_brackets=in_brackets)
+
+    def _quoted_if_needed(self, value: str, quote: str, *, in_brackets: bool) -> str:
         quote = '"' if self.is_json else quote if quote in ("'", '"') else ""
         if not quote and _PLAIN.fullmatch(value) and value.lower() not in _RESERVED and not (in_brackets and ":" in value):
             return value

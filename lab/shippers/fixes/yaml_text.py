@@ -92,7 +92,7 @@ def _with_last_block_stripped(text: str) -> str:
 
 def _apply(text: str, step: Step, document: int, *, blocks: bool) -> str:
     """Return the text after one step, with a final line break."""
-    (action, path, value), root = step, _root(read_roots(text), document)
+    (_, path, value), root = step, _root(read_roots(text), document)
     text += "\n" if text and not text.endswith("\n") else ""
     if root is None or not path:
         return _replace_root(text, root, value, Style(blocks=blocks))
@@ -106,6 +106,12 @@ def _apply(text: str, step: Step, document: int, *, blocks: bool) -> str:
         if entry.value.target:
             return _apply(replace_value(text, parent, entry, verbatim(entry.value.target), style), step, document, blocks=blocks)
         parent, lead = entry.value, entry.lead
+    return _apply_to_entry(text, parent, lead, step, style)
+
+
+def _apply_to_entry(text: str, parent: Node, lead: int | None, step: Step, style: Style) -> str:
+    """Return the text after a step on an entry of `parent`. A step that does not fit changes nothing, so the final check fails."""
+    action, path, value = step
     index = parent.index_of(path[-1])
     if action == "remove":
         return text if index is None else remove_entry(text, parent, index, lead)
