@@ -75,7 +75,29 @@ class Release:
         self.settings.append(("--set-file", f"{key}={text}"))
 
 
-class _InlineValues(TextFile):
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """Names the place of values in a wrapper.
+
+    Args:
+        kind: the kind of the object that holds them, or `helmfile` or `kustomization`.
+        name: the name of the object, or of the release in a helmfile or a kustomization.
+        path: leads from the object or the release to the values.
+    """
+
+    kind: str
+    name: str
+    path: tuple[str | int, ...]
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class WrappedValues(TextFile):
+    """Holds values that are a part of another file."""
+
+    origin: Origin
+
+
+class _InlineValues(WrappedValues):
     """Holds values that the lab has copied out of another file, so their line numbers mean nothing to the user."""
 
     __slots__ = ()
@@ -84,9 +106,9 @@ class _InlineValues(TextFile):
         return self.label
 
 
-def inline_values(tree: dict[str, Any], label: str) -> TextFile:
+def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
     """Return the values that are written in a wrapper as a values file."""
-    return _InlineValues("", label, json.dumps(tree, ensure_ascii=False))
+    return _InlineValues("", label, json.dumps(tree, ensure_ascii=False), origin)
 
 
 def is_local(chart: str) -> bool:
@@ -115,15 +137,20 @@ def read_from_chart(release: Release, name: str, helm: str) -> TextFile | None:
     if release.is_local and Path(release.chart).is_dir():
         return read_text_file(Path(release.chart, name), label) if exists(Path(release.chart, name)) else None
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        if not release.is_local and (result := _helm(helm, release, ["pull", f"--destination={folder}"], [])).code:
-            raise _failure(release, result.err)
         try:
-            with tarfile.open(next(Path(folder).iterdir(), release.chart)) as archive:
+            with tarfile.open(local_chart(release, Path(folder), helm)) as archive:
                 member = next((each for each in archive if each.name.partition("/")[2] == posixpath.normpath(name)), None)
                 content = member and archive.extractfile(member)
                 return TextFile("", label, decode(content.read(INPUT_BYTES_MAX), label)) if content else None
         except (tarfile.TarError, OSError, EOFError):
             raise Refused(f"read {label}", "the chart is not a valid archive", "give the chart's folder") from None
+
+
+def local_chart(release: Release, folder: Path, helm: str) -> Path:
+    """Return the folder or the archive of a chart. A chart from a repository is downloaded into `folder`, which must be empty."""
+    if not release.is_local and (result := _helm(helm, release, ["pull", f"--destination={folder}"], [])).code:
+        raise _failure(release, result.err)
+    return next(folder.iterdir(), Path(release.chart))
 
 
 def unknown_keys(release: Release, helm: str) -> list[str]:

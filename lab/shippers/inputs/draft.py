@@ -3,8 +3,12 @@
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from lab.shippers.deployment import InputKind, Object
+
+if TYPE_CHECKING:
+    from lab.shippers.inputs.chart import Release
 
 NAME_LENGTH_MAX = 40
 """Namespaces and label values have at most 63 characters, and the lab adds a prefix."""
@@ -27,6 +31,7 @@ class Draft:
         supplied: the kind, name and key of each value of a Secret or ConfigMap that the lab has set.
         namespace: the namespace of its Helm release or its wrapper, if it has one.
         unknown_keys: returns a clause for each key of the user's values that the chart does not have.
+        release: the shipper's Helm release, if it has one.
     """
 
     label: str
@@ -42,6 +47,7 @@ class Draft:
     secrets: set[str] = field(default_factory=set)
     namespace: str = ""
     unknown_keys: Callable[[], list[str]] = list
+    release: "Release | None" = None
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
         """Return an object, or None."""

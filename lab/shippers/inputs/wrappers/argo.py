@@ -10,7 +10,7 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object
 from lab.shippers.formats.text import TextFile, listed, section, sections
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Release, inline_values
+from lab.shippers.inputs.chart import Origin, Release, WrappedValues, inline_values
 from lab.shippers.inputs.manifests import YAML_SUFFIXES, exists, has_objects, kustomization_file, read_text_file, shown_path
 from lab.shippers.inputs.wrappers.fields import Fields, Metadata
 from lab.shippers.inputs.wrappers.kustomization import patched, render_kustomization
@@ -139,12 +139,12 @@ def _release(application: _Application, source: _Source, folder: Path | None, re
         release.chart = str(folder)
     elif not renderer.chart:
         raise renderer.missing_chart(label, f"{_place(source)}, and this working copy has no chart there")
-    _add_values(release, application, helm, folder, renderer)
+    _add_values(release, application, source, folder, renderer)
     return release
 
 
-def _add_values(release: Release, application: _Application, helm: _Helm, folder: Path | None, renderer: Renderer) -> None:
-    label = application.label
+def _add_values(release: Release, application: _Application, source: _Source, folder: Path | None, renderer: Renderer) -> None:
+    helm = source.helm or _Helm()
     variables = {"NAME": application.metadata.name, "NAMESPACE": application.spec.destination.namespace}
 
     def expanded(text: str) -> str:
@@ -159,8 +159,7 @@ def _add_values(release: Release, application: _Application, helm: _Helm, folder
             renderer.notes.append(f"The optional values file {name} is left out, because the lab cannot find it.")
         else:
             raise application.unresolved(f"neither this working copy nor the chart has its values file {name}")
-    inline = TextFile("", f"the values of {label}", helm.values)
-    release.values.append(inline if helm.values_object is None else inline_values(helm.values_object, label))
+    release.values.append(_inline_values(application, source, helm))
     for parameter in helm.parameters:
         value = expanded(parameter.value) if isinstance(parameter.value, str) else str(parameter.value).lower()
         value = value if value.startswith("{") and value.endswith("}") else re.sub(r"(?<!\\),", r"\\,", value)
@@ -169,6 +168,14 @@ def _add_values(release: Release, application: _Application, helm: _Helm, folder
         if (file := _read_file(reference.path, folder, release, renderer)) is None:
             raise application.unresolved(f"neither this working copy nor the chart has its file {reference.path}")
         release.set_text(reference.name, file.text)
+
+
+def _inline_values(application: _Application, source: _Source, helm: _Helm) -> TextFile:
+    sources, name = application.spec.sources, application.metadata.name
+    path = ("spec", "sources", sources.index(source), "helm") if sources else ("spec", "source", "helm")
+    if helm.values_object is None and helm.values:
+        return WrappedValues("", f"the values of {application.label}", helm.values, Origin("Application", name, (*path, "values")))
+    return inline_values(helm.values_object or {}, application.label, Origin("Application", name, (*path, "valuesObject")))
 
 
 def _read_file(name: str, folder: Path | None, release: Release, renderer: Renderer) -> TextFile | None:

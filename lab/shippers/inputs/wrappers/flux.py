@@ -8,7 +8,7 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object
 from lab.shippers.formats.text import TextFile, decode, section, yaml_config
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Release, inline_values
+from lab.shippers.inputs.chart import Origin, Release, WrappedValues, inline_values
 from lab.shippers.inputs.credentials import CREDENTIAL_NAME
 from lab.shippers.inputs.manifests import read_text_file, shown_path
 from lab.shippers.inputs.wrappers.fields import Fields, Metadata
@@ -89,7 +89,7 @@ def render_helm_release(item: Object, renderer: Renderer) -> TextFile:
     _add_values_files(release, chart, renderer)
     for reference in spec.values_from:
         _add_referenced_values(release, reference, metadata.namespace, item, renderer)
-    release.values.append(inline_values(spec.values, label))
+    release.values.append(inline_values(spec.values, label, Origin("HelmRelease", metadata.name, ("spec", "values"))))
     rendered = renderer.render_tested(release)
     for step in spec.post_renderers:
         rendered = patched(rendered, step.kustomize, f"the postRenderers of {label}", renderer)
@@ -172,7 +172,8 @@ def _add_referenced_values(release: Release, reference: _ValuesReference, namesp
         raise _unreadable_values(release, reference, namespace, file, holder, renderer)
     else:
         text = _with_variables(text, item, renderer) if reference.kind == "ConfigMap" else text
-        values = TextFile("", f"{reference.values_key} in {title}", text)
+        origin = Origin(reference.kind, reference.name, ("data", reference.values_key))
+        values = WrappedValues("", f"{reference.values_key} in {title}", text, origin)
         if reference.kind == "Secret":
             renderer.secrets |= charts.possible_secrets([text] if reference.target_path else yaml_config(values))
             release.secrets |= renderer.secrets

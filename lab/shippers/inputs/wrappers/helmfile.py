@@ -12,7 +12,7 @@ from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.shippers.formats.text import TextFile, section, yaml_documents
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Release, inline_values
+from lab.shippers.inputs.chart import Origin, Release, inline_values
 from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, exists, read_text_file, shown_path
 from lab.shippers.inputs.wrappers.fields import Fields
 from lab.shippers.inputs.wrappers.renderer import Candidate, Renderer
@@ -137,9 +137,9 @@ def _locate_chart(release: Release, written: _Release, state: _State, folder: Pa
 
 
 def _add_values(release: Release, written: _Release, state: _State, folder: Path, renderer: Renderer) -> None:
-    for entry in written.values:
+    for index, entry in enumerate(written.values or [{}]):  # A fix needs a place for new values.
         if isinstance(entry, dict):
-            release.values.append(inline_values(entry, release.label))
+            release.values.append(inline_values(entry, release.label, Origin("helmfile", written.name, ("values", index))))
             continue
         paths = _matching_files(folder, entry)
         release.values += [read_text_file(path, shown_path(path)) for path in paths]

@@ -16,7 +16,7 @@ from lab.core.errors import Refused
 from lab.shippers.formats.text import TextFile, listed, section, sections, strings, yaml_documents
 from lab.shippers.inputs import chart as charts
 from lab.shippers.inputs import overlay
-from lab.shippers.inputs.chart import Release, inline_values
+from lab.shippers.inputs.chart import Origin, Release, inline_values
 from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, exists, kustomization_file, read_text_file, shown_path
 from lab.shippers.inputs.wrappers.fields import Fields
 from lab.shippers.inputs.wrappers.renderer import GENERATED_NAME, Candidate, Renderer
@@ -161,7 +161,7 @@ def _release(file: Path, written: _Kustomization, entry: _HelmChart, renderer: R
             raise Refused(f"use the chart {label}", "one of its values files is a URL, which the lab does not read", advice)
         return read_text_file(file.parent / values_file, shown_path(file.parent / values_file))
 
-    inline = inline_values(entry.values_inline, label)
+    inline = inline_values(entry.values_inline, label, Origin("kustomization", entry.release_name or entry.name, ("valuesInline",)))
     files = [read(entry.values_file)] if entry.values_file else []
     if entry.values_inline and entry.values_merge == "merge":  # The file wins, and by default it is the chart's own.
         chart = renderer.with_chosen_chart(release) if is_replaced else release

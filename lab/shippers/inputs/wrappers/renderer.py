@@ -146,6 +146,7 @@ class Renderer:
         if release := self.tested:
             draft.name = draft.name if release.name == GENERATED_NAME else dns_label(release.name)
             draft.unknown_keys = lambda: charts.unknown_keys(release, str(self.helm()))
+            draft.release = release
         return draft
 
 
