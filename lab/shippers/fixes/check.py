@@ -10,6 +10,7 @@ from lab.shippers.deployment import Object, ShipperInput, redact
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.config_text import parse_config
 from lab.shippers.fixes.edits import KeyPath
+from lab.shippers.formats.text import section, sections
 from lab.shippers.inputs.credentials import secret_values
 from lab.shippers.inputs.draft import Draft, identity, text_field
 
@@ -65,9 +66,18 @@ def _comparable(draft: Draft, config: ShipperConfig) -> dict[KeyPath, Object]:
         for key in (key for key in config_keys if (key.kind, key.name) == (kind, name) and namespace in ("", config.container.namespace)):
             with contextlib.suppress(Refused, ValueError):  # A script or another file that is no config compares as text.
                 text = item[text_field(kind)][key.key]
-                plain[text_field(kind)][key.key] = parse_config(config.program, text) or text
+                tree = parse_config(config.program, text)
+                plain[text_field(kind)][key.key] = (_with_lower_case_keys(tree) if config.program == "fluent-bit" else tree) or text
         objects[kind, namespace, stems.get(name, name)] = plain
     return objects
+
+
+def _with_lower_case_keys(tree: dict[str, Any]) -> dict[str, Any]:
+    """Return a config of Fluent Bit with the settings of its inputs in one letter case, because it reads `DB` like `db`."""
+    for plugin in sections(section(tree, "pipeline").get("inputs")):
+        for key in [key for key in plugin if key.lower() not in plugin]:
+            plugin[key.lower()] = plugin.pop(key)
+    return tree
 
 
 def _normalised(tree: Any, stems: dict[str, str]) -> Any:

@@ -68,7 +68,7 @@ def edit_chart(
                 return changes
     changes = _search(values, steps, render)
     if differences := accepts(changes):
-        raise NotExpressible.of_differences(differences)
+        raise NotExpressible(f"the changed values also change something else ({differences[0].removesuffix('.')})")
     return changes
 
 
