@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from lab.adapters.kubeconfig import kubectl
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.changes import render_with
 from lab.shippers.fixes.check import differences
@@ -10,7 +11,6 @@ from lab.shippers.fixes.edits import AddVolume, ConfigEdit
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.values import edit_chart
 from lab.shippers.inputs.detect import read_input
-from lab.shippers.load import kubectl_path
 from tests.shipper_inputs import HELM
 
 STATE = AddVolume("state", "/var/lib/agent", {"hostPath": {"path": "/var/lib/agent", "type": "DirectoryOrCreate"}})
@@ -189,7 +189,7 @@ def setting(*path_and_value, file="main.conf", action="set"):
 
 def patched(edits, path="chart", **options):
     """Return the new text of each file by its path in the current folder, after checking that they render exactly the edits."""
-    source, programs = ShipperInput(path=path, **options), {"helm": lambda: HELM, "kubectl": kubectl_path}
+    source, programs = ShipperInput(path=path, **options), {"helm": lambda: HELM, "kubectl": kubectl}
     draft = read_input(source, **programs)
     expected = apply_edits(draft, source, edits)
 

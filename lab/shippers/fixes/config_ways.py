@@ -76,7 +76,7 @@ def _root(tree: Any, path: KeyPath, effective: dict[str, Any]) -> tuple[int, Key
         candidates = [(place, node) for place, node in nodes(effective) if isinstance(node, dict | list) and isinstance(part, type(node))]
         place, node = max(candidates, key=lambda each: (shared_scalars(part, each[1]), -len(str(each[1]))), default=((), None))
         if shared_scalars(part, node) >= _SCALARS_MIN:
-            if isinstance(node, list) or path[depth] in node:
+            if isinstance(node, list) or path[depth] in section(node):
                 return depth, place
             found.append((depth, place))
     return next(iter(found), None)
@@ -90,7 +90,9 @@ def _place(tree: Any, path: KeyPath, depth: int, root: KeyPath, values: Values, 
         if isinstance(key, str):
             place = (*place, _spelling(key, section(node), rendered, values, prefers_old_names=prefers_old_names))
             continue
-        scores = [(shared_scalars(rendered, item), index == key, index) for index, item in enumerate(node if isinstance(node, list) else ())]
+        scores = [
+            (shared_scalars(rendered, item), index == key, index) for index, item in enumerate(node if isinstance(node, list) else ())
+        ]
         if not scores or not max(scores)[0]:
             break
         place = (*place, max(scores)[2])

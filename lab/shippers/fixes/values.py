@@ -133,7 +133,10 @@ def _steps(config: ShipperConfig, edits: Sequence[Edit]) -> list[_Step]:
             workload = edit_tree(workload, action, path, value)
     trees = {path: parse_config(config.program, texts[path]) for path in {change.edit.file for change in config_changes}}
     return [
-        *(_Step(dotted(each.edit.path), each, functools.partial(_has_setting, each.edit, trees[each.edit.file])) for each in config_changes),
+        *(
+            _Step(dotted(each.edit.path), each, functools.partial(_has_setting, each.edit, trees[each.edit.file]))
+            for each in config_changes
+        ),
         *(_Step(f"the pod's {dotted(each.path[3:])}", each, functools.partial(_has_field, each, workload)) for each in of_pod),
     ]
 
