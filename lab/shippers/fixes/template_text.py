@@ -171,7 +171,10 @@ def _anchor(hunk: _Hunk, old: Sequence[int], rendered: Sequence[str], origins: M
 def _printed_value(line: str, intended: str) -> tuple[KeyPath, str] | None:
     """Return the only value that a line prints, and the text that it needs for the intended line."""
     value, match = _VALUE.search(line), _pattern(line).fullmatch(intended.strip())
-    return (tuple(value[1].split(".")), match[1].strip("\"'")) if value and match and len(match.groups()) == 1 else None
+    if not (value and match and len(match.groups()) == 1):
+        return None
+    word = re.fullmatch(r"[\"']?([\w./-]+)[\"']?", match[1])  # More than a word could hide further settings in the value.
+    return (tuple(value[1].split(".")), word[1]) if word else None
 
 
 def _check_replaceable(line: str, rendered: str, new: Sequence[str]) -> None:
