@@ -1,9 +1,12 @@
 """Reads the exact text of the user's files, and renders an input as if changes to them were written."""
 
 import codecs
+import itertools
 import json
+import os
 from collections.abc import Callable
 from pathlib import Path
+from typing import Self
 
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.inputs.detect import is_plain_chart, read_input
@@ -31,6 +34,11 @@ class NotExpressible(Exception):
         super().__init__(reason)
         self.reason = reason
 
+    @classmethod
+    def of_differences(cls, found: list[str]) -> Self:
+        """Return the error for changes that the check has rejected with these sentences."""
+        return cls(f"the edited files do not give the intended objects ({' '.join(found[:3]).removesuffix('.')})")
+
 
 def encoding_of(raw: bytes) -> str:
     """Return the encoding in which a file's byte order mark is a part of its text."""
@@ -55,6 +63,12 @@ def read_exact(path: Path) -> str:
 def encoded(path: Path, text: str) -> bytes:
     """Return a file's new text in the encoding that the file has, or in UTF-8 for a new file."""
     return text.encode(encoding_of(path.read_bytes()) if path.is_file() else "utf-8")
+
+
+def unused_path(stem: str, suffix: str = "") -> Path:
+    """Return a path in the current folder that does not exist yet."""
+    names = itertools.chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in itertools.count(2)))
+    return next(Path.cwd() / name for name in names if not os.path.lexists(name))
 
 
 def new_values_files(source: ShipperInput, changes: Changes) -> list[Path]:

@@ -1,0 +1,139 @@
+"""Writes edits as a kustomize patch for the rendered objects, for an input whose own files cannot express them."""
+
+import json
+import re
+import shlex
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from lab.core.errors import Refused
+from lab.shippers.deployment import Object, ShipperInput
+from lab.shippers.fixes.changes import Changes, unused_path
+from lab.shippers.fixes.config import ShipperConfig
+from lab.shippers.fixes.secrets import secrets_to_keep_out
+from lab.shippers.formats.text import strings
+from lab.shippers.inputs.draft import Draft, identity, pod_spec, text_field
+from lab.shippers.inputs.manifests import draft_of_files, with_encoded_values
+from lab.shippers.inputs.wrappers.kustomization import render_kustomization
+from lab.shippers.inputs.wrappers.renderer import FindProgram, Renderer
+from lab.shippers.inputs.wrappers.repository import Repository
+
+RENDERED_FILE = "rendered.yaml"
+
+
+class _Dumper(yaml.SafeDumper):
+    """Writes a config as a block, so that it can be reviewed."""
+
+    def represent_text(self, text: str) -> yaml.ScalarNode:
+        return self.represent_scalar("tag:yaml.org,2002:str", str(text), style="|" if "\n" in text else None)
+
+
+_Dumper.add_representer(str, _Dumper.represent_text)
+
+
+def kustomize_patch(source: ShipperInput, original: Draft, expected: Draft, config: ShipperConfig) -> Changes:
+    """Return the files of a kustomization, in a new folder, that turns the original objects into the expected ones.
+
+    Raises:
+        Refused: a file would have a secret.
+    """
+    files: dict[str, Any] = {}
+    patches = []
+    for item in expected.objects:
+        before = original.find(*identity(item))
+        for name, patch in _patches(before, item) if before and before != item else ():
+            kind, namespace, own_name = identity(item)
+            target = {"kind": kind, "name": own_name}
+            if sum((other["kind"], other["metadata"]["name"]) == (kind, own_name) for other in original.objects) > 1:
+                target["namespace"] = namespace or "default"
+            patches.append({"path": re.sub(r"[^\w.-]", "-", f"{name}-{own_name}.yaml"), "target": target})
+            files[str(patches[-1]["path"])] = patch
+    secrets = secrets_to_keep_out(source, original, config)
+    if any(secret in text for text in strings(files) for secret in secrets):
+        cause = "only a kustomize patch can express the edits, and it would copy a credential or a value of a Secret into a file"
+        raise Refused(f"patch {original.label}", cause, "let the config read that value from a variable, which a Secret sets")
+    start = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization", "resources": [RENDERED_FILE]}
+    files = {"kustomization.yaml": start | {"patches": patches}, **files}
+    folder = unused_path(f"{original.name}-fix")
+    return {
+        folder / name: yaml.dump(json.loads(json.dumps(tree)), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=1000)
+        for name, tree in files.items()
+    }
+
+
+def _patches(before: Object, after: Object) -> Iterator[tuple[str, Any]]:
+    """Yield the patches of one object, each with the start of its file's name."""
+    kind = after["kind"]
+    start = {"apiVersion": after["apiVersion"], "kind": kind, "metadata": {"name": after["metadata"]["name"]}}
+    if kind in ("ConfigMap", "Secret"):
+        changed = _changed_fields(before[text_field(kind)], after[text_field(kind)])
+        yield kind.lower(), start | ({"data": dict.fromkeys(changed)} if kind == "Secret" else {}) | {text_field(kind): changed}
+        return
+    old_pod, new_pod = pod_spec(before), pod_spec(after)
+    pod = {"volumes": added} if (added := _added(old_pod, new_pod, "volumes")) else {}
+    operations: list[Object] = []
+    for index, (old, new) in enumerate(zip(old_pod["containers"], new_pod["containers"], strict=True)):
+        fields: Object = {key: _added(old, new, key) for key in ("env", "volumeMounts")}
+        fields["securityContext"] = _changed_fields(old.get("securityContext", {}), new.get("securityContext", {}))
+        if any(fields.values()):
+            pod["containers"] = [{"name": new["name"]} | {key: value for key, value in fields.items() if value}]
+        operations += _argument_operations(old, new, f"/spec/template/spec/containers/{index}")
+    if operations:  # They come first, because a strategic merge may reorder the containers.
+        yield "arguments", operations
+    if pod:
+        yield kind.lower(), start | {"spec": {"template": {"spec": pod}}}
+
+
+def _argument_operations(old: Object, new: Object, path: str) -> list[Object]:
+    """Return a JSON patch, because a strategic merge would have to repeat all arguments."""
+    operations: list[Object] = []
+    for key in ("command", "args"):
+        added = new.get(key, [])[len(old.get(key, [])) :]
+        if old.get(key):
+            operations += [{"op": "add", "path": f"{path}/{key}/-", "value": word} for word in added]
+        elif added:
+            operations.append({"op": "add", "path": f"{path}/{key}", "value": added})
+    return [{"op": "test", "path": f"{path}/name", "value": new["name"]}, *operations] if operations else []
+
+
+def _added(old: Object, new: Object, key: str) -> list[Any]:
+    return [entry for entry in new.get(key, ()) if entry not in old.get(key, ())]
+
+
+def _changed_fields(old: Object, new: Object) -> Object:
+    return {key: value for key, value in new.items() if key not in old or old[key] != value}
+
+
+def render_kustomize_patch(source: ShipperInput, original: Draft, changes: Changes, *, helm: FindProgram, kubectl: FindProgram) -> Draft:
+    """Return what kubectl kustomize makes of the original objects with the files from `kustomize_patch`."""
+    label = f"the kustomize patch for {original.label}"
+    objects = [with_encoded_values(item) if item["kind"] == "Secret" else item for item in original.objects]
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as temporary:
+        folder = Path(temporary)
+        (folder / RENDERED_FILE).write_text(yaml.safe_dump_all(json.loads(json.dumps(objects))), encoding="utf-8")
+        for path, text in changes.items():
+            (folder / path.name).write_text(text, encoding="utf-8")
+        output = render_kustomization(folder, label, Renderer(source, helm, kubectl, "", Repository(folder)))
+    content = [*original.content, *(text.encode() for text in changes.values())]
+    return replace(original, objects=draft_of_files([output], label).objects, content=content)
+
+
+def kustomize_notes(original: Draft, changes: Changes, reason: str) -> list[str]:
+    """Return the sentences that say why the patch is a kustomize patch, and how to use it."""
+    folder = shlex.quote(next(iter(changes)).parent.name)
+    command = "helm template ..." if original.kind == "chart" else "kubectl kustomize ..."
+    notes = [
+        f"This is a kustomize patch for the rendered objects, in the new folder {folder}, because {reason}.",
+        f"To use it, save the rendered objects, for example with `{command} > {folder}/{RENDERED_FILE}`, and apply the output of "
+        f"`kubectl kustomize {folder}`. Or add its patches to your kustomization or to Helm's post-renderer.",
+    ]
+    if any(path.name.startswith(("configmap-", "secret-")) for path in changes):
+        notes.append("The patch has the whole config, so it overrides later changes of the original. Restart the pods after applying it.")
+    if any(path.name.startswith("secret-") for path in changes):
+        notes.append("The config comes from a Secret, and the patch has it as plain text. Review it before you commit it.")
+    return notes

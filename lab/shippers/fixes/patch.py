@@ -1,0 +1,205 @@
+"""Turns edits into a checked patch for the files from which an input comes, and writes that patch."""
+
+import contextlib
+import functools
+import os
+import stat
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.core.errors import Refused
+from lab.core.files import write_atomically
+from lab.shippers.deployment import ShipperInput, redact
+from lab.shippers.fixes import kustomize
+from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, render_with
+from lab.shippers.fixes.check import differences, generated_places
+from lab.shippers.fixes.config import ShipperConfig, read_config
+from lab.shippers.fixes.config_files import edit_config_files
+from lab.shippers.fixes.diff import ChangedFile, apply_folder, git_diff, readable_diff
+from lab.shippers.fixes.edits import ConfigEdit, Edit
+from lab.shippers.fixes.manifest_files import edit_manifests
+from lab.shippers.fixes.objects import apply_edits
+from lab.shippers.fixes.secrets import config_credentials, secrets_to_keep_out
+from lab.shippers.fixes.values import edit_chart
+from lab.shippers.fixes.wrappers import edit_wrapper
+from lab.shippers.inputs.credentials import secret_values
+from lab.shippers.inputs.detect import is_plain_chart, read_input
+from lab.shippers.inputs.draft import Draft
+from lab.shippers.inputs.manifests import shown_path
+from lab.shippers.inputs.overlay import overlaid, real_path
+from lab.shippers.inputs.wrappers.renderer import FindProgram
+
+
+@dataclass(frozen=True, slots=True)
+class Patch:
+    """Holds a checked patch.
+
+    Args:
+        files: the changed and the new files.
+        folder: the folder in which to run `git apply`.
+        notes: sentences about what the user must know or do besides applying it. They have no secret.
+        draft: the patched input, rendered again.
+        secrets: the secrets that the lab has found in the input.
+    """
+
+    files: tuple[ChangedFile, ...]
+    folder: Path
+    notes: tuple[str, ...]
+    draft: Draft = field(repr=False)
+    secrets: frozenset[str] = field(repr=False)
+
+    @property
+    def diff(self) -> bytes:
+        """Return the diff for `git apply`. Its context lines are exact, so they may have a secret of the user's files."""
+        return git_diff(self.files, self.folder)
+
+    def shown_diff(self, secrets: Iterable[str] = ()) -> str:
+        """Return the diff for reports, without these secrets and without those that the lab has found."""
+        return readable_diff(self.files, self.folder, {*secrets, *self.secrets})
+
+
+@dataclass(slots=True, repr=False)
+class _Check:
+    """Renders an input with changes, and compares it with the expected objects. `accepted` has each result that was right."""
+
+    source: ShipperInput
+    original: Draft
+    expected: Draft
+    helm: FindProgram
+    kubectl: FindProgram
+    accepted: list[tuple[Changes, Draft]] = field(default_factory=list)
+
+    def __call__(self, changes: Changes) -> list[str]:
+        if any(changes == known for known, _ in self.accepted):
+            return []
+        try:
+            actual = render_with(self.source, changes, helm=self.helm, kubectl=self.kubectl)
+        except Refused as error:
+            return [f"The lab {error.failure}: {error.cause}."]
+        found = differences(self.expected, actual, self.source)
+        if found and self.original.kind == "chart":  # The chart is rendered again now, so that a time in it has also changed.
+            generated = generated_places(self.original, read_input(self.source, self.helm, self.kubectl), self.source)
+            found = differences(self.expected, actual, self.source, generated) if generated else found
+        if not found:
+            self.accepted.append((dict(changes), actual))
+        return found
+
+    def draft_of(self, changes: Changes) -> Draft:
+        """Return the rendered input, or raise `NotExpressible` if it is not the expected one."""
+        if found := self(changes):
+            raise NotExpressible.of_differences(found)
+        return next(draft for known, draft in self.accepted if known == changes)
+
+
+def make_patch(source: ShipperInput, edits: Sequence[Edit], *, helm: FindProgram, kubectl: FindProgram) -> Patch:
+    """Return the patch that makes these edits and changes nothing else. No file is written.
+
+    The edits go into the user's own files. If those cannot express them, the result is a kustomize patch for the rendered objects.
+
+    Raises:
+        Refused: the input cannot be read, no patch gives the intended objects, or it would copy a secret. The message has no secret.
+    """
+    with overlaid({}) as read:
+        original = read_input(source, helm, kubectl)
+    secrets = original.secrets | secret_values(original)
+    try:
+        config = read_config(original, source)
+        secrets |= secrets_to_keep_out(source, original, config) | config_credentials(config)
+        if original.kind == "config":
+            changes, notes, draft = edit_config_files(source, original, config, edits)
+        else:
+            check = _Check(source, original, apply_edits(original, source, edits), helm, kubectl)
+            changes, notes, draft = _edit_objects(check, read, config, edits)
+    except NotExpressible as error:
+        raise Refused(f"patch {original.label}", redact(error.reason, secrets), "make the changes by hand") from None
+    except Refused as error:
+        raise Refused(*(redact(text, secrets) for text in (error.tried, error.cause, error.next_step))) from None
+    files = [ChangedFile(real_path(path), _content(path), encoded(path, text)) for path, text in changes.items()]
+    files = sorted((file for file in files if file.old != file.new), key=lambda file: file.path)
+    return Patch(tuple(files), apply_folder(files), tuple(redact(note, secrets) for note in notes), draft, frozenset(secrets))
+
+
+def _edit_objects(check: _Check, read: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit]) -> tuple[Changes, list[str], Draft]:
+    source, original = check.source, check.original
+    if not differences(check.expected, original, source):
+        return {}, [], original
+    try:
+        changes = _edit_own_files(check, read, config, edits)
+        names = map(shown_path, new_values_files(source, changes))
+        notes = [f"The patch has the new values file {name}. Give it to Helm after your other values: -f {name}" for name in names]
+        return changes, notes, check.draft_of(changes)
+    except NotExpressible as error:
+        reason = error.reason
+    changes = kustomize.kustomize_patch(source, original, check.expected, config)
+    draft = kustomize.render_kustomize_patch(source, original, changes, helm=check.helm, kubectl=check.kubectl)
+    if found := differences(check.expected, draft, source):
+        raise NotExpressible(f"{reason}, and with a kustomize patch {NotExpressible.of_differences(found).reason}")
+    return changes, kustomize.kustomize_notes(original, changes, reason), draft
+
+
+def _edit_own_files(check: _Check, read: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit]) -> Changes:
+    source = check.source
+    if source.path == "-":
+        raise NotExpressible("the input came from standard input")
+    if check.original.kind != "chart":
+        return edit_manifests(read, config, edits, check)
+    if is_plain_chart(source):
+        return edit_chart(source, config, edits, check)
+    try:
+        return edit_wrapper(source, config, edits, check)
+    except NotExpressible:
+        with contextlib.suppress(NotExpressible):
+            return _edit_config_beside_wrapper(check, read, config, edits)
+        raise
+
+
+def _edit_config_beside_wrapper(check: _Check, read: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit]) -> Changes:
+    """Edit a config that is in a ConfigMap or a file of the user's, while the pod comes from the wrapper's chart."""
+    source, config_edits = check.source, [edit for edit in edits if isinstance(edit, ConfigEdit)]
+    pod_edits = [edit for edit in edits if not isinstance(edit, ConfigEdit)]
+    if not config_edits:
+        raise NotExpressible("the edits concern only the pod")
+    config_check = _Check(source, check.original, apply_edits(check.original, source, config_edits), check.helm, check.kubectl)
+    own = edit_manifests(read, config, config_edits, config_check)
+    return own | edit_wrapper(source, config, pod_edits, lambda more: check(own | more)) if pod_edits else own
+
+
+def _content(path: Path) -> bytes | None:
+    return path.read_bytes() if path.exists() else None
+
+
+def write_patch(patch: Patch) -> None:
+    """Write all files of a patch, or none. Each keeps its mode and the links to it.
+
+    Raises:
+        Refused: a file has changed since it was read, or cannot be written.
+    """
+    by_hand = f"apply the patch yourself, with `git apply` in {patch.folder}"
+    with contextlib.ExitStack() as undo:
+        try:
+            for file in patch.files:
+                if _content(file.path) != file.old or real_path(file.path) != file.path:
+                    cause = "it has been created" if file.old is None else "it has changed"
+                    raise Refused(f"write {shown_path(file.path)}", f"{cause} since the lab read the input", "run the command again")
+            for file in patch.files:
+                for folder in [folder for folder in reversed(file.path.parents) if not folder.exists()]:
+                    folder.mkdir()
+                    undo.callback(folder.rmdir)
+                _write(file.path, file.new)
+                undo.callback(file.path.unlink if file.old is None else functools.partial(_write, file.path, file.old))
+        except OSError as error:
+            raise Refused(f"write {shown_path(file.path)}", error.strerror or str(error), by_hand) from None
+        undo.pop_all()
+
+
+def _write(path: Path, content: bytes) -> None:
+    if not path.exists():
+        write_atomically(path, content)
+    elif (old := path.stat()).st_nlink > 1:  # Replacing the file would separate it from its other hard links.
+        path.write_bytes(content)
+    else:
+        write_atomically(path, content, mode=stat.S_IMODE(old.st_mode))
+        with contextlib.suppress(PermissionError):  # Only root can keep another user as the owner.
+            os.chown(path, old.st_uid, old.st_gid)
+        path.chmod(stat.S_IMODE(old.st_mode))
