@@ -37,7 +37,7 @@ def differences(expected: Draft, actual: Draft, source: ShipperInput, generated:
     try:
         trees = [_comparable(draft, read_config(draft, source)) for draft in (expected, actual)]
     except Refused as error:
-        return [redact(f"The lab cannot {error.tried}: {error.cause}.", secrets)]
+        return [redact(f"The lab {error.failure}: {error.cause}.", secrets)]
     renamed_kinds = {place[0] for place in generated if len(place) == _OBJECT_PARTS}
     return [
         redact(_sentence(place, state), secrets)
