@@ -64,7 +64,7 @@ def _comparable(draft: Draft, config: ShipperConfig) -> dict[KeyPath, Object]:
         kind, namespace, name = identity(item)
         plain = _normalised(item, stems)
         for key in (key for key in config_keys if (key.kind, key.name) == (kind, name) and namespace in ("", config.container.namespace)):
-            with contextlib.suppress(Refused, ValueError):  # A script or another file that is no config compares as text.
+            with contextlib.suppress(Refused):  # A script or another file that is no config compares as text.
                 text = item[text_field(kind)][key.key]
                 tree = parse_config(config.program, text)
                 plain[text_field(kind)][key.key] = (_with_lower_case_keys(tree) if config.program == "fluent-bit" else tree) or text

@@ -7,17 +7,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from lab.core.errors import Refused
 from lab.shippers.deployment import Object
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.config_text import edit_config
 from lab.shippers.fixes.edits import ConfigEdit, Edit, KeyPath, PodEdit
+from lab.shippers.fixes.line_ends import to_unix
 from lab.shippers.fixes.objects import pod_changes
+from lab.shippers.fixes.trees import value_at
 from lab.shippers.fixes.yaml_text import edit_yaml, parse_yaml
-from lab.shippers.formats.text import TextFile, listed, section
+from lab.shippers.formats.text import TextFile, listed, section, yaml_documents
 from lab.shippers.inputs.draft import text_field, title
 
 ATTEMPTS_MAX = 8
@@ -90,14 +90,14 @@ def _objects(file: Path, text: str) -> list[tuple[_Place, Object]]:
             yield _Place(file, document, path), tree
 
     try:
-        count = sum(1 for _ in yaml.compose_all(text))
-        return [entry for document in range(count) for entry in walk(parse_yaml(text, document), document, ())]
-    except (yaml.YAMLError, Refused):  # A generator's file need not be YAML.
+        documents = yaml_documents(TextFile("", str(file), to_unix(text)))
+    except Refused:  # A generator's file need not be YAML.
         return []
+    return [entry for number, tree in enumerate(documents) for entry in walk(tree, number, ())]
 
 
 def _plain(text: str) -> str:
-    return text.removeprefix("\ufeff").replace("\r\n", "\n").strip()
+    return to_unix(text).strip()
 
 
 def _config_places(file: TextFile, texts: dict[Path, str], objects: Sequence[tuple[_Place, Object]]) -> list[_Place]:
@@ -131,10 +131,7 @@ def _daemon_set_places(config: ShipperConfig, objects: Sequence[tuple[_Place, Ob
 
 
 def _value_at(text: str, place: _Place) -> Any:
-    value = parse_yaml(text, place.document)
-    for key in place.path or ():
-        value = value[key]
-    return value
+    return value_at(parse_yaml(text, place.document), place.path or ())
 
 
 def _with_config_edits(text: str, place: _Place, program: str, edits: Sequence[ConfigEdit]) -> str:

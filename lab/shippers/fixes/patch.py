@@ -22,9 +22,8 @@ from lab.shippers.fixes.manifest_files import edit_manifests
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.secrets import config_credentials, secrets_to_keep_out
 from lab.shippers.fixes.values import edit_chart
-from lab.shippers.fixes.wrappers import edit_wrapper
 from lab.shippers.inputs.credentials import secret_values
-from lab.shippers.inputs.detect import is_plain_chart, read_input
+from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import Draft
 from lab.shippers.inputs.manifests import shown_path
 from lab.shippers.inputs.overlay import overlaid, real_path
@@ -144,25 +143,25 @@ def _edit_own_files(check: _Check, read: Sequence[Path], config: ShipperConfig, 
         raise NotExpressible("the input came from standard input")
     if check.original.kind != "chart":
         return edit_manifests(read, config, edits, check)
-    if is_plain_chart(source):
-        return edit_chart(source, config, edits, check)
     try:
-        return edit_wrapper(source, config, edits, check)
+        return edit_chart(source, config, edits, check, helm=check.helm, kubectl=check.kubectl)
     except NotExpressible:
         with contextlib.suppress(NotExpressible):
-            return _edit_config_beside_wrapper(check, read, config, edits)
+            return _edit_config_beside_chart(check, read, config, edits)
         raise
 
 
-def _edit_config_beside_wrapper(check: _Check, read: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit]) -> Changes:
-    """Edit a config that is in a ConfigMap or a file of the user's, while the pod comes from the wrapper's chart."""
+def _edit_config_beside_chart(check: _Check, read: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit]) -> Changes:
+    """Edit a config that is in a ConfigMap or a file of the user's, while the pod comes from the chart."""
     source, config_edits = check.source, [edit for edit in edits if isinstance(edit, ConfigEdit)]
     pod_edits = [edit for edit in edits if not isinstance(edit, ConfigEdit)]
     if not config_edits:
         raise NotExpressible("the edits concern only the pod")
     config_check = _Check(source, check.original, apply_edits(check.original, source, config_edits), check.helm, check.kubectl)
     own = edit_manifests(read, config, config_edits, config_check)
-    return own | edit_wrapper(source, config, pod_edits, lambda more: check(own | more)) if pod_edits else own
+    if not pod_edits:
+        return own
+    return own | edit_chart(source, config, pod_edits, lambda more: check(own | more), helm=check.helm, kubectl=check.kubectl)
 
 
 def _content(path: Path) -> bytes | None:
