@@ -14,7 +14,7 @@ from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.config_text import edit_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, PodEdit
 from lab.shippers.fixes.objects import apply_edits
-from lab.shippers.fixes.secrets import config_credentials
+from lab.shippers.fixes.secrets import config_credentials, has_secret
 from lab.shippers.formats.text import TextFile, decode
 from lab.shippers.inputs.config import wrap_config
 from lab.shippers.inputs.draft import Draft
@@ -65,7 +65,7 @@ def edit_config_files(
 
 def _refuse_to_copy_credentials(config: ShipperConfig) -> None:
     main = config.files[0]
-    if any(secret in main.text for secret in config_credentials(config)):
+    if has_secret(main.text, config_credentials(config)):
         raise Refused(f"patch {main.label}", "the patch would copy a credential into a new file", "give the config as a file")
 
 

@@ -15,7 +15,7 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object, ShipperInput
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.secrets import secrets_to_keep_out
+from lab.shippers.fixes.secrets import has_secret, secrets_to_keep_out
 from lab.shippers.formats.text import strings
 from lab.shippers.inputs.draft import Draft, identity, pod_spec, text_field
 from lab.shippers.inputs.manifests import draft_of_files, with_encoded_values
@@ -54,7 +54,7 @@ def kustomize_patch(source: ShipperInput, original: Draft, expected: Draft, conf
             patches.append({"path": re.sub(r"[^\w.-]", "-", f"{name}-{own_name}.yaml"), "target": target})
             files[str(patches[-1]["path"])] = patch
     secrets = secrets_to_keep_out(source, original, config)
-    if any(secret in text for text in strings(files) for secret in secrets):
+    if any(has_secret(text, secrets) for text in strings(files)):
         cause = "only a kustomize patch can express the edits, and it would copy a credential or a value of a Secret into a file"
         raise Refused(f"patch {original.label}", cause, "let the config read that value from a variable, which a Secret sets")
     start = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization", "resources": [RENDERED_FILE]}
@@ -129,8 +129,8 @@ def kustomize_notes(original: Draft, changes: Changes, reason: str) -> list[str]
     command = "helm template ..." if original.kind == "chart" else "kubectl kustomize ..."
     notes = [
         f"This is a kustomize patch for the rendered objects, in the new folder {folder}, because {reason}.",
-        f"To use it, save the rendered objects, for example with `{command} > {folder}/{RENDERED_FILE}`, and apply the output of "
-        f"`kubectl kustomize {folder}`. Or add its patches to your kustomization or to Helm's post-renderer.",
+        f"To use it, save the rendered objects, for example with `{command} > {folder}/{RENDERED_FILE}`.",
+        f"Then apply the output of `kubectl kustomize {folder}`. Or add its patches to your kustomization or to Helm's post-renderer.",
     ]
     if any(path.name.startswith(("configmap-", "secret-")) for path in changes):
         notes.append("The patch has the whole config, so it overrides later changes of the original. Restart the pods after applying it.")

@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.shippers.deployment import ShipperInput, redact
 from lab.shippers.fixes import kustomize
-from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, render_with
+from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, read_exact, render_with
 from lab.shippers.fixes.check import differences, generated_places
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.config_files import edit_config_files
@@ -20,7 +20,7 @@ from lab.shippers.fixes.diff import ChangedFile, apply_folder, git_diff, readabl
 from lab.shippers.fixes.edits import ConfigEdit, Edit
 from lab.shippers.fixes.manifest_files import edit_manifests
 from lab.shippers.fixes.objects import apply_edits
-from lab.shippers.fixes.secrets import config_credentials, secrets_to_keep_out
+from lab.shippers.fixes.secrets import config_credentials, has_secret, secrets_to_keep_out
 from lab.shippers.fixes.values import edit_chart
 from lab.shippers.inputs.credentials import secret_values
 from lab.shippers.inputs.detect import read_input
@@ -125,6 +125,7 @@ def _edit_objects(check: _Check, read: Sequence[Path], config: ShipperConfig, ed
         return {}, [], original
     try:
         changes = _edit_own_files(check, read, config, edits)
+        _keep_secrets_out(changes, secrets_to_keep_out(source, original, config))
         names = map(shown_path, new_values_files(source, changes))
         notes = [f"The patch has the new values file {name}. Give it to Helm after your other values: -f {name}" for name in names]
         return changes, notes, check.draft_of(changes)
@@ -135,6 +136,13 @@ def _edit_objects(check: _Check, read: Sequence[Path], config: ShipperConfig, ed
     if found := differences(check.expected, draft, source):
         raise NotExpressible(f"{reason}, and with a kustomize patch {NotExpressible.of_differences(found).reason}")
     return changes, kustomize.kustomize_notes(original, changes, reason), draft
+
+
+def _keep_secrets_out(changes: Changes, secrets: set[str]) -> None:
+    for path, text in changes.items():
+        old = read_exact(path) if path.exists() else ""
+        if has_secret(text, [secret for secret in secrets if secret not in old]):
+            raise NotExpressible(f"the edits would copy a secret into {shown_path(path)}")
 
 
 def _edit_own_files(check: _Check, read: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit]) -> Changes:

@@ -1,5 +1,8 @@
 """Finds the values that a patch must not copy into a new file."""
 
+import re
+from collections.abc import Iterable
+
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
@@ -25,3 +28,8 @@ def secrets_to_keep_out(source: ShipperInput, draft: Draft, config: ShipperConfi
         if in_secret or is_piped or any(secret in entry.replace("\\", "") for entry in source.set_values)
     }
     return (draft.secrets | secret_values(draft) | set(credentials_in_tree(settings)) | given) - in_secret
+
+
+def has_secret(text: str, secrets: Iterable[str]) -> bool:
+    """Return whether a text has one of the secrets as a whole word. A Secret's user `elastic` is not in `elasticsearch`."""
+    return any(re.search(rf"(?<![A-Za-z0-9]){re.escape(secret)}(?![A-Za-z0-9])", text) for secret in secrets if secret in text)

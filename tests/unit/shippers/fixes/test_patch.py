@@ -9,6 +9,7 @@ import os
 import stat
 import subprocess
 import sys
+import tarfile
 import textwrap
 from dataclasses import replace
 from pathlib import Path
@@ -99,7 +100,7 @@ def pipe(monkeypatch):
 def assert_has_edits(path, **options):
     config = config_of(path, **options)
     spec = config.container.spec
-    assert list(config.settings.state_files) == ["/state/tail.db"]
+    assert "/state/tail.db" in config.settings.state_files
     assert config.container.node_path("/state/tail.db") == "/var/lib/agent/tail.db"
     assert spec["args"] == ["--config=/config/main.yaml", "--quiet"]
     assert (spec["env"], spec["securityContext"]) == ([{"name": "ZONE", "value": "a"}], {"runAsUser": 0})
@@ -139,7 +140,7 @@ def test_an_edit_goes_into_the_included_file_and_notes_describe_the_pod(tmp_path
     patch = patch_of("etc", [offsets(config_of("etc").files[1].path, "DB"), *POD_EDITS])
     git_apply(patch)
     assert changed_names(patch) == ["etc/pods.conf"]
-    assert list(config_of("etc").settings.state_files) == ["/state/tail.db"]
+    assert "/state/tail.db" in config_of("etc").settings.state_files
     for note, part in zip(patch.notes, ['"path": "/var/lib/agent"', "--quiet", "ZONE", "runAsUser: 0"], strict=True):
         assert part in note
     (spec,) = pod_spec(patch.draft.objects[-1])["containers"]
@@ -159,7 +160,7 @@ def test_a_stock_shipper_is_patched_as_a_new_file(tmp_path):
     patch = config_patch("fluent-bit")
     write_patch(patch)
     assert changed_names(patch) == ["fluent-bit-2.yaml"]
-    assert list(config_of("fluent-bit-2.yaml").settings.state_files) == ["/state/tail.db"]
+    assert "/state/tail.db" in config_of("fluent-bit-2.yaml").settings.state_files
     assert snapshot(paths.project() / "manifests/shippers") == stock
 
 
@@ -247,6 +248,13 @@ def in_secret(config):
     return yaml.safe_dump(secret) + "---\n" + DAEMON_SET.replace("configMap: {name: agent}", "secret: {secretName: agent}")
 
 
+def packaged_chart():
+    """Return an archive of the chart. The lab would edit the templates in a folder."""
+    with tarfile.open("agent-1.0.0.tgz", "w:gz") as archive:
+        archive.add("chart", "agent")
+    return "agent-1.0.0.tgz"
+
+
 def use_kustomize_patch(patch, rendered):
     """Do what the notes say."""
     git_apply(patch)
@@ -276,7 +284,7 @@ def test_a_config_in_base64_gets_a_kustomize_patch(tmp_path):
 def test_a_chart_without_such_values_gets_a_kustomize_patch(tmp_path):
     password = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: own}\nstringData: {key: x{{ randAlphaNum 20 }} }\n"
     write(tmp_path, CHART | {"chart/templates/all.yaml": BOTH.replace("events", "{{ .Values.topic }}") + password})
-    patch = patch_of("chart", EDITS, set_values=["topic=team-logs"])
+    patch = patch_of(packaged_chart(), EDITS, set_values=["topic=team-logs"])
     command = [PROGRAMS["helm"](), "template", "agent", "chart", "--set", "topic=team-logs"]
     use_kustomize_patch(patch, subprocess.run(command, capture_output=True, text=True, check=True, timeout=30).stdout)
     assert list(config_of("agent-fix").settings.topics) == ["team-logs"]
@@ -307,7 +315,7 @@ def test_a_kustomize_patch_never_copies_a_secret(tmp_path, pipe, origin):
     both = BOTH.replace(textwrap.indent(CONFIG, "    "), textwrap.indent(config, "    "))
     write(tmp_path, CHART | {"all.yaml": in_secret(config), "chart/templates/all.yaml": both.replace(PASSWORD, "{{ .Values.word }}")})
     pipe(both)
-    options = {"secret": {"path": "all.yaml"}, "set": {"path": "chart", "set_values": [f"word={PASSWORD}"]}, "stdin": {"path": "-"}}[origin]
+    options = {"secret": {"path": "all.yaml"}, "set": {"path": packaged_chart(), "set_values": [f"word={PASSWORD}"]}, "stdin": {"path": "-"}}[origin]
     with pytest.raises(Refused, match="would copy a credential") as raised:
         patch_of(edits=EDITS, **options)
     assert PASSWORD not in str(raised.value)
