@@ -16,6 +16,7 @@ from lab.shippers.deployment import Object, ShipperInput
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.secrets import has_secret, secrets_to_keep_out
+from lab.shippers.fixes.yaml_text import edit_yaml
 from lab.shippers.formats.text import strings
 from lab.shippers.inputs.draft import Draft, identity, pod_spec, text_field
 from lab.shippers.inputs.manifests import draft_of_files, with_encoded_values
@@ -24,16 +25,6 @@ from lab.shippers.inputs.wrappers.renderer import FindProgram, Renderer
 from lab.shippers.inputs.wrappers.repository import Repository
 
 RENDERED_FILE = "rendered.yaml"
-
-
-class _Dumper(yaml.SafeDumper):
-    """Writes a config as a block, so that it can be reviewed."""
-
-    def represent_text(self, text: str) -> yaml.ScalarNode:
-        return self.represent_scalar("tag:yaml.org,2002:str", str(text), style="|" if "\n" in text else None)
-
-
-_Dumper.add_representer(str, _Dumper.represent_text)
 
 
 def kustomize_patch(source: ShipperInput, original: Draft, expected: Draft, config: ShipperConfig) -> Changes:
@@ -60,10 +51,7 @@ def kustomize_patch(source: ShipperInput, original: Draft, expected: Draft, conf
     start = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization", "resources": [RENDERED_FILE]}
     files = {"kustomization.yaml": start | {"patches": patches}, **files}
     folder = unused_path(f"{original.name}-fix")
-    return {
-        folder / name: yaml.dump(json.loads(json.dumps(tree)), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=1000)
-        for name, tree in files.items()
-    }
+    return {folder / name: edit_yaml("", "set", (), tree) for name, tree in files.items()}
 
 
 def _patches(before: Object, after: Object) -> Iterator[tuple[str, Any]]:
