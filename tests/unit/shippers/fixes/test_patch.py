@@ -315,7 +315,11 @@ def test_a_kustomize_patch_never_copies_a_secret(tmp_path, pipe, origin):
     both = BOTH.replace(textwrap.indent(CONFIG, "    "), textwrap.indent(config, "    "))
     write(tmp_path, CHART | {"all.yaml": in_secret(config), "chart/templates/all.yaml": both.replace(PASSWORD, "{{ .Values.word }}")})
     pipe(both)
-    options = {"secret": {"path": "all.yaml"}, "set": {"path": packaged_chart(), "set_values": [f"word={PASSWORD}"]}, "stdin": {"path": "-"}}[origin]
+    options = {
+        "secret": {"path": "all.yaml"},
+        "set": {"path": packaged_chart(), "set_values": [f"word={PASSWORD}"]},
+        "stdin": {"path": "-"},
+    }[origin]
     with pytest.raises(Refused, match="would copy a credential") as raised:
         patch_of(edits=EDITS, **options)
     assert PASSWORD not in str(raised.value)
