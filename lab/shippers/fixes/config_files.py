@@ -93,7 +93,9 @@ def _state_folders(config: ShipperConfig) -> set[str]:
 
 
 def _state_notes(before: ShipperConfig, after: ShipperConfig, pod_edits: Sequence[PodEdit]) -> Iterator[str]:
-    """Name the new folders for which the lab's own pod has a volume, and the user's pod may have none."""
+    """Name the folders for which the lab's own pod has a volume, and the user's pod may have none."""
+    if _state_folders(before):
+        yield "The lab's pod keeps the shipper's existing offsets and buffers on a `hostPath` volume. Check that your pod does too."
     covered = [*_state_folders(before), *(edit.mount_path for edit in pod_edits if isinstance(edit, AddVolume))]
     for folder in sorted(_state_folders(after)):
         if not any(is_within(folder, other) for other in covered):
