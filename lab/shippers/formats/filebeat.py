@@ -41,7 +41,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
         if _enabled(reader, settings):
             _input(reader, settings)
     _processors(reader, tree.get("processors"))
-    data = [*reader.options("--path.data", "-path.data"), section(tree, "path").get("data"), f"{_HOME}/data"]
+    data = [*reversed(reader.options("--path.data", "-path.data")), section(tree, "path").get("data"), f"{_HOME}/data"]
     reader.keeps_state(folder=_with_paths(next(filter(None, data)), _HOME))
     for own in (section(tree, "queue", "disk").get("path"), section(tree, "filebeat", "registry").get("path")):
         reader.keeps_state(folder=own if isinstance(own, str) and own.startswith("/") else None)

@@ -19,6 +19,8 @@ pipeline:
       multiline.parser: docker, cri
       skip_long_lines: on
       storage.type: filesystem
+      # With a buffer on disk, this limits the chunks in memory, and does not stop the reading.
+      mem_buf_limit: 32M
   outputs:
     - name: kafka
       match: "*"

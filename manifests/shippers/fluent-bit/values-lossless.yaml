@@ -1,39 +1,51 @@
 # These values give the official chart (fluent/fluent-bit) the settings of lossless.yaml, which explains why there is no `db`.
+# Each text replaces the chart's, so it repeats the chart's own settings.
 config:
   service: |
     [SERVICE]
-        Flush 1
+        Daemon Off
+        Flush {{ .Values.flush }}
+        Log_Level {{ .Values.logLevel }}
         Parsers_File /fluent-bit/etc/parsers.conf
+        Parsers_File /fluent-bit/etc/conf/custom_parsers.conf
         HTTP_Server On
+        HTTP_Listen 0.0.0.0
         HTTP_Port {{ .Values.metricsPort }}
         Health_Check On
-        storage.path /var/lib/fluent-bit
-        storage.max_chunks_up 32
         scheduler.base 1
         scheduler.cap 10
+        storage.path /var/lib/fluent-bit
+        storage.max_chunks_up 32
   inputs: |
     [INPUT]
         Name tail
         Path /var/log/containers/*.log
-        Tag kube.*
         multiline.parser docker, cri
+        Tag kube.*
+        Mem_Buf_Limit 5MB
         Skip_Long_Lines On
-        Read_from_Head true
-        Refresh_Interval 1
-        Rotate_Wait 60
+        read_from_head true
         storage.type filesystem
+        rotate_wait 60
+        refresh_interval 1
+
+    [INPUT]
+        Name systemd
+        Tag host.*
+        Systemd_Filter _SYSTEMD_UNIT=kubelet.service
+        Read_From_Tail On
   outputs: |
     [OUTPUT]
         Name kafka
         Match kube.*
         Brokers kafka.example.com:9092
         Topics fluent-bit-lossless
-        Retry_Limit no_limits
-        storage.total_limit_size 1G
-        queue_full_retries 0
+        retry_limit no_limits
         rdkafka.message.timeout.ms 0
-        rdkafka.message.max.bytes 50000000
+        queue_full_retries 0
         rdkafka.queue.buffering.max.messages 10000
+        storage.total_limit_size 1G
+        rdkafka.message.max.bytes 50000000
 extraVolumes:
   - {name: state, hostPath: {path: /var/lib/fluent-bit, type: DirectoryOrCreate}}
 extraVolumeMounts:

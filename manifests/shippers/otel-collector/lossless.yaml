@@ -24,7 +24,7 @@ exporters:
     logs: {topic: "${env:KAFKA_TOPIC}"}
     # This version has no topic IDs, so the client accepts a topic that was created again.
     protocol_version: 2.7.0
-    retry_on_failure: {max_elapsed_time: 0}
+    retry_on_failure: {max_elapsed_time: 0, max_interval: 10s}
     sending_queue:
       storage: file_storage
       block_on_overflow: true

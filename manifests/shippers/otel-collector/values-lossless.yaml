@@ -25,6 +25,7 @@ config:
       protocol_version: 2.7.0
       retry_on_failure:
         max_elapsed_time: 0
+        max_interval: 10s
       sending_queue:
         storage: file_storage
         block_on_overflow: true

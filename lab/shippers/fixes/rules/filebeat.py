@@ -114,8 +114,13 @@ def _frequent_scan(inputs: list[Setting], allowed: Collection[Choice]) -> Iterat
         if is_filestream and fingerprint["enabled"].flag(default=True):
             shorter += fingerprint["length"].set(64, unless=fingerprint["length"].number(1024) <= 64)
     cause = "Filebeat looks for new files only every few seconds, and a log that is deleted sooner is gone before that."
-    scan = Fix("frequent-scan", NEW_FILES, cause, (*edits, *_keep_files_open(inputs)), "A log that exists for less than 0.5 s can be missed.")
-    cause, note = "Filebeat ignores a file until it has 1,024 bytes.", "A new fingerprint length makes Filebeat send the existing files once more."
+    scan = Fix(
+        "frequent-scan", NEW_FILES, cause, (*edits, *_keep_files_open(inputs)), "A log that exists for less than 0.5 s can be missed."
+    )
+    cause, note = (
+        "Filebeat ignores a file until it has 1,024 bytes.",
+        "A new fingerprint length makes Filebeat send the existing files once more.",
+    )
     if edits and shorter and "resend" in allowed:
         yield replace(scan, edits=(*scan.edits, *shorter), note=f"{scan.note} {note}", choices=("resend",))
         return

@@ -177,7 +177,9 @@ def _join_long_lines(pods: Pipeline) -> Iterator[Fix]:
         return
     fix = Fix("join-long-lines", ("long-lines",), cause)
     if not all(_can_take_cri_parser(source, pods) for source in inputs):
-        note = "Your own parsing depends on today's fields. Add `multiline.parser docker, cri`, and adapt the later steps to the field `log`."
+        note = (
+            "Your own parsing depends on today's fields. Add `multiline.parser docker, cri`, and adapt the later steps to the field `log`."
+        )
         yield replace(fix, note=note)
         return
     edits = []

@@ -93,7 +93,10 @@ def _blocking_queue(name: str, exporter: Setting, *, on_disk: bool) -> list[Conf
     edits += queue["block_on_overflow"].set(True, unless=queue["block_on_overflow"].flag())
     in_bytes = queue["sizer"].text() == "bytes"
     if not in_bytes or queue["queue_size"].number(0) < (DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES):
-        edits += [*queue["sizer"].set("bytes", unless=in_bytes), *queue["queue_size"].set(DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES)]
+        edits += [
+            *queue["sizer"].set("bytes", unless=in_bytes),
+            *queue["queue_size"].set(DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES),
+        ]
     if not in_bytes and queue["batch"].exists and not queue["batch"]["sizer"].exists:  # The batch would take the queue's new unit.
         edits += _batch_limit(name, exporter)
     return edits
@@ -170,7 +173,9 @@ def _batch_in_queue(pods: PodLogs) -> Iterator[Fix]:
             edits += size.set(LINE_BYTES, unless=0 < size.number(0) <= bytes_max)
         notes.append("A line above the operator's `max_log_size` arrives in pieces.")
     if steps:
-        names = join_with_and([f"`{name}` from the pipeline `{pipeline.path[-1] if pipeline.path else 'logs'}`" for pipeline, name in steps])
+        names = join_with_and(
+            [f"`{name}` from the pipeline `{pipeline.path[-1] if pipeline.path else 'logs'}`" for pipeline, name in steps]
+        )
         notes.insert(0, f"This removes the processor {names}, which holds lines in memory. All other processors stay.")
     if edits:
         cause = "A batch is dropped as a whole if it exceeds the destination's limit, or if it is not yet in the queue at a crash."
@@ -297,5 +302,5 @@ def _without_setting(pods: PodLogs) -> Iterator[Fix]:
             "permanent-errors",
             ("status-500", "login-refused"),
             "OTLP defines an internal error and a refused login as permanent, so the exporter drops the batch without a retry.",
-            note="Let the server or its proxy answer 503 while it cannot work, and accept the old login until all shippers have the new one.",
+            note="Let the server or its proxy answer 503 while it cannot work, and accept an old login until no shipper uses it.",
         )

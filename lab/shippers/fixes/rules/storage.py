@@ -76,7 +76,9 @@ def choose_storage(config: ShipperConfig, allowed: Collection[Choice], *, image_
     edits: list[PodEdit] = [AddVolume(name, folder, {"hostPath": {"path": on_node, "type": "DirectoryOrCreate"}})]
     if not is_root:
         edits += [SetSecurityContext("runAsUser", 0), *([SetSecurityContext("runAsNonRoot", False)] if context.get("runAsNonRoot") else [])]
-    return Storage(container, folder, edits=tuple(edits), choices=() if is_root else ("root",), note=f"The state is in the node's {on_node}.")
+    return Storage(
+        container, folder, edits=tuple(edits), choices=() if is_root else ("root",), note=f"The state is in the node's {on_node}."
+    )
 
 
 def _is_in_volume(container: Container, path: str, kind: str) -> bool:

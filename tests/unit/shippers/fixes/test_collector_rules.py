@@ -1,0 +1,106 @@
+"""Tests which fixes the Collector's configs get, and what they change."""
+
+from lab.shippers.fixes.edits import ConfigEdit, edits_of
+from tests.fix_rule_inputs import ALL, POD_LOGS, STATE, collector, deploy
+
+OTLP = {"endpoint": "otlp.example:4317"}
+ON_NODE = {"extensions": {"file_storage/own": {"directory": "/data"}}, "service": {"extensions": ["file_storage/own"]}}
+
+
+def shipper(folder, config, **options):
+    return deploy(folder, "otel-collector", config, **options)
+
+
+def test_only_the_batch_processor_is_removed_and_the_note_names_it(tmp_path):
+    original = shipper(tmp_path, collector(processors=["memory_limiter", "batch/logs", "transform/mask"]))
+    assert original.fixed(ALL).tree()["service"]["pipelines"]["logs"]["processors"] == ["memory_limiter", "transform/mask"]
+    assert "`batch/logs`" in original.fixes()["batch-in-queue"].note
+
+
+def test_the_batch_processor_stays_for_an_exporter_that_the_lab_does_not_know(tmp_path):
+    fixed = shipper(tmp_path, collector(exporters={"otlp": OTLP, "datadog": {}})).fixed().tree()
+    assert fixed["service"]["pipelines"]["logs"]["processors"] == ["batch"]
+    assert fixed["exporters"]["datadog"] == {}
+    assert fixed["exporters"]["otlp"]["sending_queue"]["batch"]["max_size"] < 4 * 2**20
+
+
+def test_lines_are_followed_through_connectors_and_no_further(tmp_path):
+    config = {
+        "receivers": {"file_log/pods": {"include": [POD_LOGS]}, "filelog/audit": {"include": ["/var/log/audit.log"]}},
+        "connectors": {"forward": {}},
+        "exporters": {"otlp/pods": dict(OTLP), "otlp/audit": dict(OTLP)},
+        "service": {
+            "pipelines": {
+                "logs/out": {"receivers": ["forward"], "exporters": ["otlp/pods"]},
+                "logs/in": {"receivers": ["file_log/pods"], "exporters": ["forward"]},
+                "logs/audit": {"receivers": ["filelog/audit"], "exporters": ["otlp/audit"]},
+            }
+        },
+    }
+    edits = [edit for edit in edits_of(shipper(tmp_path, config).usable(ALL).values()) if isinstance(edit, ConfigEdit)]
+    assert {edit.path[1] for edit in edits} == {"file_log/pods", "otlp/pods", "file_storage", "extensions"}
+
+
+def test_each_edit_goes_into_the_file_whose_value_wins(tmp_path):
+    files = {
+        "main.yaml": collector(exporters={"otlp": "${file:/config/otlp.yaml}"}, receiver={"start_at": "beginning"}),
+        "main-prod.yaml": {"receivers": {"filelog": {"start_at": "end"}}},
+        "otlp.yaml": OTLP,
+    }
+    fixed = shipper(tmp_path, files).fixed(ALL)
+    trees = {file.path: fixed.tree(index) for index, file in enumerate(fixed.config.files)}
+    assert trees["/config/main-prod.yaml"]["receivers"]["filelog"]["start_at"] == "beginning"
+    assert trees["/config/otlp.yaml"]["retry_on_failure"]["max_elapsed_time"] == 0
+    assert not fixed.usable(ALL)
+
+
+def test_without_choices_the_state_is_in_an_empty_dir_and_no_file_is_sent_again(tmp_path):
+    original = shipper(tmp_path, collector())
+    fixed = original.fixed()
+    assert fixed.config.container.mount_of(fixed.config.settings.state_folders[0])[2]["emptyDir"] == {"sizeLimit": "2Gi"}
+    assert "start_at" not in fixed.tree()["receivers"]["filelog"]
+    assert "securityContext" not in fixed.config.container.spec
+    assert {fix.choices for fix in original.fixes().values()} == {(), *((choice,) for choice in ALL)}
+
+
+def test_root_moves_the_state_to_the_node_also_after_an_earlier_fix(tmp_path):
+    config = shipper(tmp_path, collector()).fixed().fixed(["root"]).config
+    assert config.container.node_path(config.settings.state_folders[-1]) == "/var/lib/agent-state"
+    assert config.container.spec["securityContext"] == {"runAsUser": 0}
+
+
+def test_an_existing_storage_is_reused_and_gets_compaction(tmp_path):
+    original = shipper(tmp_path, collector(**ON_NODE), **STATE)
+    assert all(isinstance(edit, ConfigEdit) for edit in edits_of(original.usable().values()))
+    fixed = original.fixed().tree()
+    assert fixed["extensions"] == {"file_storage/own": {"directory": "/data", "compaction": {"on_rebound": True, "directory": "/data"}}}
+    assert fixed["receivers"]["filelog"]["storage"] == fixed["exporters"]["kafka"]["sending_queue"]["storage"] == "file_storage/own"
+
+
+def test_the_queue_has_a_limit_in_bytes_that_fits_its_place(tmp_path):
+    def exporter(*names):
+        return shipper(tmp_path, collector()).fixed((), *names).tree()["exporters"]["kafka"]
+
+    assert exporter("endless-retries")["sending_queue"] == {"block_on_overflow": True, "sizer": "bytes", "queue_size": 64_000_000}
+    assert exporter()["sending_queue"]["queue_size"] == 1_000_000_000
+    assert "retry_on_failure" not in exporter("disk-queue")
+
+
+def test_better_values_stay(tmp_path):
+    queue = {"storage": "file_storage/own", "block_on_overflow": True, "sizer": "bytes", "queue_size": 5_000_000_000}
+    kafka = {"brokers": ["b.example:9092"], "protocol_version": "2.1.0", "retry_on_failure": {"max_elapsed_time": "0s"}}
+    kafka["sending_queue"] = queue | {"batch": {"min_size": 1, "max_size": 800_000}}
+    receiver = {"storage": "file_storage/own", "operators": [{"type": "container", "max_log_size": "600KiB"}]}
+    original = shipper(tmp_path, collector(receiver, {"kafka": kafka}, processors=(), **ON_NODE), **STATE)
+    assert list(original.fixes(ALL)) == ["synchronous-reading"]
+
+
+def test_a_receiver_that_resends_gets_offsets_only_with_the_gate(tmp_path):
+    original = shipper(tmp_path, collector({"start_at": "beginning"}))
+    assert "keep-offsets" not in original.fixes(["root"])
+    assert original.fixes(ALL)["keep-offsets"].choices == ("root", "alpha-gate")
+
+
+def test_own_operators_are_not_changed(tmp_path):
+    fix = shipper(tmp_path, collector({"operators": [{"type": "regex_parser", "regex": "^(?P<time>[^ ]+)"}]})).fixes()["join-long-lines"]
+    assert (fix.edits, "container" in fix.note) == ((), True)
