@@ -83,6 +83,8 @@ def _endless_retries(pods: Pipeline, whole: Pipeline) -> Iterator[Fix]:
     disk_limits, pauses = _disk_limits(pods, 1) if in_memory != pods.inputs else [], _short_pauses(pods.service)
     notes = ["When a buffer in memory is full, Fluent Bit stops reading. When one on disk is full, it drops the oldest lines."]
     notes += [_SHORT_PAUSES_NOTE] if pauses else []
+    if any(not output["generate_id"].flag() and not output["id_key"].exists for output in _outputs(pods, "opensearch")):
+        notes.append("If the server never takes one line, its whole chunk is sent again and again. `generate_id on` prevents duplicates.")
     others = [one for one in whole.inputs if one not in pods.inputs and set(downstream_of([one], whole).outputs) & set(served)]
     if unlimited := [plugin(one) for one in others if not one["mem_buf_limit"].exists and not _buffers_on_disk(one, pods.service)]:
         notes.append(f"Other inputs ({join_with_and(unlimited)}) use the same output, so give them a `mem_buf_limit` too.")
@@ -222,13 +224,14 @@ def _without_setting(pods: Pipeline) -> Iterator[Fix]:
             "librdkafka discards its queued lines when the topic is gone, and Fluent Bit has already counted them as sent.",
             note="Stop the shipper before you delete a topic, or accept the loss.",
         )
-    if _outputs(pods, "es", "opensearch"):
+    if _outputs(pods, "es"):
         yield Fix(
             "rejected-items",
             ("bulk-fails-in-part",),
-            "Fluent Bit does not send the rejected items of a bulk request again if the server took others.",
-            note="Alert on the server's rejected writes, or send through a shipper that retries single items.",
+            "The output `es` does not send the rejected items of a bulk request again if the server took others.",
+            note="Alert on the server's rejected writes. The output `opensearch` sends the whole request again, and so makes duplicates.",
         )
+    if _outputs(pods, "es", "opensearch"):
         yield Fix(
             "field-type",
             ("field-changes-type",),

@@ -121,3 +121,4 @@ def test_losses_without_a_setting_depend_on_the_destination(tmp_path):
     assert scenarios({"name": "es", "host": "es.example"}) == {"bulk-fails-in-part", "field-changes-type"}
     assert "topic-recreated" in scenarios(None)
     assert not scenarios(LOKI)
+    assert scenarios({"name": "opensearch", "host": "es.example"}) == {"field-changes-type"}
