@@ -3,12 +3,23 @@
 from pathlib import Path
 
 from lab.history.history import HISTORY_FILE, HistoryWriter
-from lab.shippers.results import Count, Plan, PlannedScenario, PlannedShipper, Proof, ShipperOutcome
+from lab.shippers.results import Count, Plan, PlannedAdvice, PlannedFix, PlannedScenario, PlannedShipper, Proof, ShipperOutcome
 from tests.fakes import FakeClock
 
 WRITTEN = 1000
+FIXES = (
+    PlannedFix(name="wait", scenarios=("outage",), cause="It gives up.", lines="output kafka: rdkafka.message.timeout.ms 0\n"),
+    PlannedFix(name="offsets", scenarios=("rolling-update",), cause="It forgets.", choices=("root",), lines="input tail: db /state/db\n"),
+    PlannedFix(name="unknown-topic", scenarios=("topic-recreated",), cause="It discards its queue."),
+)
 FLUENT_BIT = PlannedShipper(
-    name="fluent-bit", program="fluent-bit", kind="chart", topics=("logs",), has_metrics=True, left_out=("ServiceMonitor fluent-bit",)
+    name="fluent-bit",
+    program="fluent-bit",
+    kind="chart",
+    topics=("logs",),
+    has_metrics=True,
+    left_out=("ServiceMonitor fluent-bit",),
+    advice=PlannedAdvice(command="lab shipper fix ./chart -f values.yaml", fixes=FIXES),
 )
 
 

@@ -14,7 +14,7 @@ from lab.report.scorecard.exports import export_junit
 from lab.report.scorecard.markdown import render_markdown
 from lab.report.scorecard.page import render_scorecard_page
 from lab.report.scorecard.terminal import scorecard_lines
-from lab.report.scorecard.wording import SHORTEST_FILE
+from lab.report.scorecard.wording import SHORTEST_FILE, fix_commands
 from lab.shippers.results import ShipperTest
 
 
@@ -55,9 +55,9 @@ def write_files(judged: JudgedShipperTest) -> None:
     files: Mapping[str, str | bytes] = {
         "verdict.json": card.to_json(),
         **export_junit(test, card),
-        "summary.md": render_markdown(test.plan, card),
+        "summary.md": render_markdown(test.plan, card, folder),
         **({SHORTEST_FILE: card.exploration.shortest} if card.exploration and card.exploration.shortest else {}),
-        "report.html": render_scorecard_page(test, card),
+        "report.html": render_scorecard_page(test, card, folder),
     }
     write_into(folder, files)
 
@@ -85,6 +85,8 @@ def finish_shipper_test(folder: Path, console: LabConsole) -> int:
     judged = judge_folder(folder)
     for pieces in scorecard_lines(judged.scorecard):
         console.styled_line(pieces)
+    for name, command in fix_commands(judged.test.plan, judged.scorecard, folder).items():
+        console.line(f"to make and prove a patch for {name}: {command}")
     found = judged.scorecard.exploration
     losses = [one for shipper in judged.scorecard.shippers for one in shipper.scenarios if one.outcome == "failed" and one.is_loss]
     if found and found.shortest:

@@ -1,13 +1,14 @@
 """Turns the inputs and options of a shipper test into its plan. This needs no cluster, so mistakes are refused within seconds."""
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import permutations
 
 from lab.backends import provenance, shipper_input
 from lab.backends.scenario_selection import ScenarioSelection, select_scenarios
+from lab.backends.shipper_advice import plan_advice
 from lab.backends.shipper_request import ShipperRequest
 from lab.clusters.kind.config import main_config
 from lab.core.errors import Refused
@@ -16,14 +17,14 @@ from lab.core.progress import Progress
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.command_log import without_set_values
 from lab.live.console import LabConsole
-from lab.shippers.advice.fixes import describe_config
+from lab.shippers.advice.syslog_ng import applied_fixes
 from lab.shippers.deployment import OWNER_LABEL, Deployment
 from lab.shippers.destinations.servers import servers_of
 from lab.shippers.install import require_compatible
 from lab.shippers.late_lines import plan_wait
 from lab.shippers.load import load_deployment
 from lab.shippers.plan import plan_lines
-from lab.shippers.results import Plan, PlannedShipper
+from lab.shippers.results import Plan, PlannedAdvice, PlannedShipper
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.search import Search
 from lab.shippers.scenarios.table import arrange_rounds
@@ -35,12 +36,13 @@ FLUSH_S_MAX = 1200.0
 
 @dataclass(frozen=True, slots=True)
 class PlannedTest:
-    """Holds the checked inputs of a shipper test."""
+    """Holds the checked inputs of a shipper test. `advice` has the fixes of some deployments by their names."""
 
     request: ShipperRequest
     deployments: Sequence[Deployment]
     rounds: Sequence[Sequence[Scenario]]
     selection: ScenarioSelection
+    advice: Mapping[str, PlannedAdvice | None] = field(default_factory=dict)
 
     @property
     def accepted(self) -> list[str]:
@@ -94,8 +96,9 @@ class PlannedTest:
         skipped = self.selection.not_applicable(self.deployments)
         placed += [(scenario, 0) for scenario in skipped if scenario in self.selection.named or scenario.selection != "thorough"]
         sources = zip(self.deployments, self.request.sources(), strict=True)
+        listed = [scenario for scenario, _ in placed]
         return Plan(
-            shippers=tuple(_planned_shipper(one, source.path, [scenario for scenario, _ in placed]) for one, source in sources),
+            shippers=tuple(_planned_shipper(one, source.path, listed, self.advice.get(one.name)) for one, source in sources),
             scenarios=tuple(scenario.planned(place) for scenario, place in placed),
             accepted=tuple(self.accepted),
             duplicates_max=self.request.max_duplicates,
@@ -125,6 +128,17 @@ def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
     selection = select_scenarios(request)
     helm, kubectl = partial(ensure_helm, progress), partial(ensure_kubectl, progress)
     deployments = [load_deployment(one, helm=helm, kubectl=kubectl, writers=request.writers) for one in request.sources()]
+    test = plan_deployments(request, deployments, selection)
+    sources = zip(deployments, request.sources(), strict=True)
+    return replace(test, advice={one.name: plan_advice(request, source, one, helm, kubectl) for one, source in sources})
+
+
+def plan_deployments(request: ShipperRequest, deployments: Sequence[Deployment], selection: ScenarioSelection) -> PlannedTest:
+    """Arrange the scenarios for loaded deployments, one for each of the request's sources.
+
+    Raises:
+        Refused: they cannot run side by side, or no scenario applies.
+    """
     for slow in (deployment for deployment in deployments if deployment.flush_s > FLUSH_S_MAX):
         cause = f"its config holds lines back for up to {slow.flush_s:g} s, and the lab waits at most {FLUSH_S_MAX:g} s for a flush"
         raise Refused(f"test {slow.name}", cause, "for the test, shorten its flush interval, or Fluentd's timekey and timekey_wait")
@@ -158,7 +172,7 @@ def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
             raise Refused(f"run {one.name} next to {other.name}", cause, "give them different topics, or compare two tests with lab diff")
 
 
-def _planned_shipper(deployment: Deployment, source: str, scenarios: Sequence[Scenario]) -> PlannedShipper:
+def _planned_shipper(deployment: Deployment, source: str, scenarios: Sequence[Scenario], advice: PlannedAdvice | None) -> PlannedShipper:
     return PlannedShipper(
         name=deployment.name,
         source=deployment.redact(without_set_values([source])[0]),
@@ -176,5 +190,6 @@ def _planned_shipper(deployment: Deployment, source: str, scenarios: Sequence[Sc
         untested=deployment.untested,
         servers=tuple(server.description for server in servers_of(deployment)),
         not_applicable={one.name: reason for one in scenarios if (reason := one.why_not_applicable(deployment))},
-        **describe_config(deployment),
+        advice=advice,
+        applied_fixes=applied_fixes(deployment),
     )

@@ -1,18 +1,17 @@
 """Judges a shipper test: an outcome for each shipper in each scenario, the advice, and the exit code."""
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from typing import Literal
 
 from pydantic import Field
 
+from lab.checkers.advice import Advice, advise
 from lab.checkers.cost import CostVerdict, judge_cost
 from lab.checkers.loss_extent import describe_extent
 from lab.checkers.own_metrics import MetricsAnswer, check_own_metrics
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import pluralize
-from lab.shippers.advice.fixes import fixes_of, instruction, lines_to_add
-from lab.shippers.deployment import OTHER_PROGRAM
 from lab.shippers.results import Count, Exploration, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
 
 Outcome = Literal["failed", "unknown", "accepted", "passed", "skipped"]
@@ -43,16 +42,6 @@ class ScenarioVerdict(VerdictPart):
     def is_loss(self) -> bool:
         """Return whether the shipper is known to have lost lines or to be stuck, whether or not that is accepted."""
         return self.outcome in {"failed", "accepted"} and self.count is not None and bool(self.count.missing or self.count.stuck)
-
-
-class Advice(VerdictPart):
-    """Explains the losses of some scenarios, and says what to change. `lines` has the settings, in the syntax of the input."""
-
-    scenarios: list[str]
-    cause: str
-    instruction: str
-    lines: str = ""
-    note: str = ""
 
 
 class ShipperVerdict(VerdictPart):
@@ -121,7 +110,7 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
         kind=shipper.kind,
         outcome=outcome,
         scenarios=verdicts,
-        advice=_advise(shipper, verdicts),
+        advice=advise(shipper, _losses(verdicts), _losses(one for one in verdicts if one.happened)),
         servers=list(shipper.servers),
         cost=cost,
     )
@@ -202,32 +191,8 @@ def _doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperO
     return ""
 
 
-def _advise(shipper: PlannedShipper, verdicts: Sequence[ScenarioVerdict]) -> list[Advice]:
-    """Return advice for every scenario with a loss. Where the lab knows no cause, it says so. A config that it has not read gets none."""
-    if shipper.program == OTHER_PROGRAM:
-        return []
-    losses = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss))
-    explainable = list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss and verdict.happened))
-    advice = []
-    for fix in fixes_of(shipper):
-        if fix.name not in shipper.applied_fixes and (scenarios := [name for name in explainable if name in fix.scenarios]):
-            lines = lines_to_add(fix, shipper)
-            advice.append(Advice(scenarios=scenarios, cause=fix.cause, instruction=instruction(fix, shipper), lines=lines, note=fix.note))
-    for fix in fixes_of(shipper):
-        unexplained = [name for name in explainable if not any(name in each.scenarios for each in advice)]
-        if fix.name in shipper.applied_fixes and (scenarios := [name for name in unexplained if name in fix.scenarios]):
-            volume = f"Check that its state, such as {fix.state_folder}, is on a hostPath volume. " if fix.state_folder else ""
-            cause = "The config already has the settings that the lab knows against this loss."
-            advice.append(Advice(scenarios=scenarios, cause=cause, instruction=f"{volume}The report has the shipper's log.", note=fix.note))
-    if rest := [name for name in losses if not any(name in each.scenarios for each in advice)]:
-        cause = "The lab knows no cause of this loss, and has measured no setting that prevents it."
-        hardened = (
-            f"Compare yours with the hardened config in manifests/shippers/{shipper.program}. "
-            if shipper.topics and fixes_of(shipper)
-            else ""
-        )
-        advice.append(Advice(scenarios=rest, cause=cause, instruction=f"{hardened}The report has the shipper's log."))
-    return advice
+def _losses(verdicts: Iterable[ScenarioVerdict]) -> list[str]:
+    return list(dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss))
 
 
 def _as_sentence(text: str) -> str:

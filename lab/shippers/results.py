@@ -33,11 +33,29 @@ class _Stored(BaseModel):
     model_config = ConfigDict(frozen=True, allow_inf_nan=False)
 
 
+class PlannedFix(_Stored):
+    """Describes a `lab.shippers.fixes.edits.Fix` without secrets. `lines` has its edits as text, and is empty if no setting helps."""
+
+    name: str
+    scenarios: tuple[str, ...]
+    cause: str
+    note: str = ""
+    choices: tuple[str, ...] = ()
+    lines: str = ""
+
+
+class PlannedAdvice(_Stored):
+    """Holds the command that patches a deployment, and the fixes that it would consider. These are None if the search for them failed."""
+
+    command: str
+    fixes: tuple[PlannedFix, ...] | None = None
+
+
 class PlannedShipper(_Stored):
     """Describes a deployment without its secrets. `source` is the input as the user named it.
 
-    `not_applicable` says for some scenarios why they do not apply. The last four fields are from
-    `lab.shippers.advice.fixes.describe_config`, and the rest is as in `Deployment`.
+    `not_applicable` says for some scenarios why they do not apply. `advice` is None if the lab has not looked for fixes.
+    `applied_fixes` names the printed fixes that a config of syslog-ng already has. The rest is as in `Deployment`.
     """
 
     name: str
@@ -56,10 +74,8 @@ class PlannedShipper(_Stored):
     untested: tuple[str, ...] = ()
     servers: tuple[str, ...] = ()
     not_applicable: dict[str, str] = Field(default_factory=dict)
-    classic_syntax: bool = False
+    advice: PlannedAdvice | None = None
     applied_fixes: tuple[str, ...] = ()
-    other_chart: bool = False
-    log_processors: dict[str, list[str]] = Field(default_factory=dict)
 
 
 class PlannedScenario(_Stored):

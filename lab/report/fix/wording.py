@@ -123,7 +123,7 @@ def _remedies(fixes: Sequence[TriedFix], comparison: Comparison) -> Iterator[str
             options = " ".join(f"--allow {choice}" for choice in fix.choices)
             yield " ".join([fix.cause, f"The fix {fix.name} needs `{options}`.", *describe_choices(fix.choices), fix.note]).rstrip()
         else:
-            yield " ".join(["No setting prevents this.", *_explain(fix)])
+            yield " ".join(["No setting that the lab can change prevents this.", *_explain(fix)])
     yield from (_describe_harm(fix) for fix in fixes if fix.state == "harmful")
     if not comparison.has_patch and (withheld := [fix.name for fix in fixes if fix.state == "offered"]):
         yield f"The lab tried {join_with_and(withheld)} against this loss, but offers no patch."

@@ -2,10 +2,21 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and
-from lab.report.scorecard.wording import COST_TITLES, OUTCOME_TITLES, describe_loss, explain, remarks, short_result, summarize
+from lab.report.scorecard.wording import (
+    COST_TITLES,
+    FIX_COMMAND_INTRO,
+    OUTCOME_TITLES,
+    describe_loss,
+    explain,
+    fix_commands,
+    remarks,
+    short_result,
+    summarize,
+)
 from lab.shippers.results import Plan
 
 _MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
@@ -13,7 +24,7 @@ _ENTITIES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@&#8203;", "#": "#&#8
 """A space without width keeps GitHub from making a mention or a link of the text."""
 
 
-def render_markdown(plan: Plan, card: Scorecard) -> str:
+def render_markdown(plan: Plan, card: Scorecard, folder: Path) -> str:
     """Return the verdict, a table with a column for each shipper, and the details of each shipper in a folded section."""
     lines = [f"## Shipper test: {OUTCOME_TITLES[card.outcome].lower()}", "", f"Result: {escape(summarize(card))}", ""]
     lines += scenario_rows(card.shippers)
@@ -23,8 +34,9 @@ def render_markdown(plan: Plan, card: Scorecard) -> str:
     for planned in plan.shippers:
         if planned.untested:
             lines += ["", f"Not tested in {escape(planned.name)}: {escape(' '.join(planned.untested))}"]
+    commands = fix_commands(plan, card, folder)
     for shipper in card.shippers:
-        if details := list(_detail_lines(shipper)):
+        if details := list(_detail_lines(shipper, commands.get(shipper.name, ""))):
             title = _escape_html(shipper.name)
             lines += ["", f"<details><summary>{title}: what happened, and what to change</summary>", "", *details, "", "</details>"]
     if plan.command:
@@ -96,14 +108,17 @@ def _admitted_cell(shipper: ShipperVerdict) -> str:
     return f"{answers.count('yes')} of {len(answers)}" + (f", {answers.count('partly')} partly" if "partly" in answers else "")
 
 
-def _detail_lines(shipper: ShipperVerdict) -> Iterator[str]:
+def _detail_lines(shipper: ShipperVerdict, fix_command: str) -> Iterator[str]:
     for verdict in shipper.scenarios:
         if verdict.count and (verdict.outcome != "passed" or verdict.notes):
             yield f"- **{escape(verdict.scenario)}** ({verdict.outcome}): {escape(' '.join(explain(verdict)))}"
-    for advice in shipper.advice:  # The lab wrote the advice, and its code spans are Markdown.
-        yield from ("", f"**For {escape(join_with_and(advice.scenarios))}:** {advice.cause} {advice.instruction} {advice.note}".rstrip())
+    for advice in shipper.advice:
+        sentences = with_code(f"{advice.cause} {advice.instruction} {advice.note}".rstrip())
+        yield from ("", f"**For {escape(join_with_and(advice.scenarios))}:** {sentences}")
         if advice.lines:
             yield from ("", *code_block(advice.lines.rstrip()))
+    if fix_command:
+        yield from ("", FIX_COMMAND_INTRO, "", *code_block(fix_command, "sh"))
 
 
 def code_block(text: str, language: str = "") -> list[str]:

@@ -3,7 +3,8 @@
 import itertools
 import math
 import zlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict, judge_shipper_test
@@ -22,17 +23,17 @@ LIVE_AXIS_STEP_S = 120
 CHART_HEIGHT_PX = 150
 
 
-def render_scorecard_page(test: ShipperTest, card: Scorecard) -> str:
-    """Render the report of a finished test deterministically."""
-    return _render(test, card, None)[0]
+def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> str:
+    """Render the report of the finished test in `folder` deterministically."""
+    return _render(test, card, None, wording.fix_commands(test.plan, card, folder))[0]
 
 
 def render_live_scorecard(test: ShipperTest, label: str, version: str) -> tuple[str, str]:
     """Return the page of a test in progress, and the parts of it that a browser replaces in place."""
-    return _render(test, judge_shipper_test(test), {"label": label, "version": version})
+    return _render(test, judge_shipper_test(test), {"label": label, "version": version}, {})
 
 
-def _render(test: ShipperTest, card: Scorecard, live: dict[str, Any] | None) -> tuple[str, str]:
+def _render(test: ShipperTest, card: Scorecard, live: dict[str, Any] | None, fix_commands: Mapping[str, str]) -> tuple[str, str]:
     time = _time_axis(test, is_live=live is not None)
     scenarios = [scenario for scenario in test.plan.scenarios if scenario.name in test.lines]
     panels = [_scenario_panel(test, scenario) for scenario in scenarios]
@@ -44,6 +45,7 @@ def _render(test: ShipperTest, card: Scorecard, live: dict[str, Any] | None) -> 
         "test": test,
         "card": card,
         "wording": wording,
+        "fix_commands": fix_commands,
         "elapsed": format_minutes_seconds(test.end_s),
         "rows": scorecard_rows(test, card.shippers, is_live=live is not None),
         "ruler": {"clock": TIME_AXIS_LABEL, "shades": [], "ticks": time.ticks(), "phases": _round_spans(test, time)},

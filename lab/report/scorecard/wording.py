@@ -5,9 +5,10 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
+from lab.checkers.advice import can_be_patched
 from lab.checkers.scorecard import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
-from lab.shippers.results import Count
+from lab.shippers.results import Count, Plan
 
 OUTCOME_TITLES = {
     "failed": "Failed",
@@ -18,6 +19,7 @@ OUTCOME_TITLES = {
 }
 COST_TITLES = {"memory": "peak memory", "disk": "disk on the node", "duplicates": "duplicates at an update", "burst": "CPU burst"}
 SHORTEST_FILE = "shortest-loss.yaml"
+FIX_COMMAND_INTRO = "This command makes a patch for your files, and proves it beside the original:"
 
 
 def summarize(card: Scorecard) -> str:
@@ -45,6 +47,22 @@ def remarks(card: Scorecard) -> Iterator[str]:
             yield f"{tried}, and found no loss. Another --seed gives other sequences."
     elif card.untried and card.exit_code == 0:
         yield f"This pass does not cover {pluralize(len(card.untried), 'other scenario')}; --thorough runs all, with faults in combination."
+
+
+def fix_commands(plan: Plan, card: Scorecard, folder: Path) -> dict[str, str]:
+    """Return the command that makes and proves a patch, by the name of each shipper that may get one. `folder` has the test."""
+    return {
+        planned.name: f"{planned.advice.command if planned.advice else _fix_command_of(plan)} --from {shell_path(folder)}"
+        for planned, verdict in zip(plan.shippers, card.shippers, strict=True)
+        if can_be_patched(planned, verdict.advice) and not plan.command.startswith("lab shipper fix")
+    }
+
+
+def _fix_command_of(plan: Plan) -> str:
+    """Return the command for a test that has stored none. Its own command serves if it has one input, and no option that a fix lacks."""
+    words = plan.command.split()
+    fits = len(plan.shippers) == 1 and words[:3] == ["lab", "shipper", "test"] and not {"--variant", "--explore", "--all-nodes"} & {*words}
+    return plan.command.replace("test", "fix", 1) if fits else "lab shipper fix INPUT"
 
 
 def shell_path(path: Path) -> str:

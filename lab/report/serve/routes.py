@@ -139,7 +139,7 @@ def _read_run_file(folder: Path, file: str) -> bytes:
         return render_fix_page(read_comparison(folder)).encode()
     if is_shipper_test(folder):
         test = read_shipper_test(folder)
-        return render_scorecard_page(test, judge_shipper_test(test)).encode()
+        return render_scorecard_page(test, judge_shipper_test(test), folder).encode()
     history, verdict = read_and_judge(folder)
     return page.render_report(history, verdict, find_control_run(folder, history)).encode()
 

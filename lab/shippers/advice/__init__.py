@@ -1,1 +1,4 @@
-"""Explains why a program loses lines in a scenario, and which settings prevent it. Each program's advice is in PROGRAM.yaml."""
+"""Supplies the scorecard's advice: the edits of `lab shipper fix` in short lines, and printed settings for syslog-ng."""
+
+PATCHED_PROGRAMS = ("fluent-bit", "otel-collector", "filebeat")
+"""`lab shipper fix` edits the configs of these programs."""

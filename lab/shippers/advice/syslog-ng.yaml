@@ -1,9 +1,10 @@
+# Each entry has the fields of PlannedFix. It applies only to a Kafka output, unless it has `outputs: all`.
 - name: commit-before-ack
   scenarios: [outage, update-in-outage, kill-in-outage, topic-recreated]
   cause: >-
     syslog-ng counts a line as sent once librdkafka has it, and librdkafka drops it after 300 s, when the process ends, or when the
     topic is gone.
-  config: |
+  lines: |
     kafka-c(
       sync-send(yes)
       batch-lines(1000)
@@ -18,7 +19,7 @@
 - name: disk-buffer
   scenarios: [backlog]
   cause: When its queue is full, syslog-ng drops lines, or with flow control stops reading until the kubelet has removed the file.
-  config: |
+  lines: |
     kafka-c(
       disk-buffer(
         reliable(yes)
@@ -26,14 +27,13 @@
         dir("/var/lib/syslog-ng")
       )
     );
-  state_folder: /var/lib/syslog-ng
-  note: The log path also needs `flags(flow-control)`.
+  note: Mount a hostPath volume at /var/lib/syslog-ng. The log path also needs `flags(flow-control)`.
 
 - name: join-long-lines
   outputs: all
   scenarios: [long-lines]
   cause: The runtime splits a line every 16 KB, and syslog-ng has no parser that joins the pieces.
-  config: |
+  lines: |
     wildcard-file(
       log-msg-size(900000)
       multi-line-mode(prefix-suffix)

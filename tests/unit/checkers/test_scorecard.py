@@ -7,7 +7,7 @@ import pytest
 from lab.backends.scorecard import judge_folder
 from lab.checkers.scorecard import judge_shipper_test
 from lab.report.scorecard.wording import summarize
-from lab.shippers.results import PlannedShipper
+from lab.shippers.results import PlannedAdvice, PlannedShipper
 from tests.shipper_tests import FLUENT_BIT, outcome, store
 
 DROPPED, RETRIES = "fluentbit_output_dropped_records_total", "fluentbit_output_retries_total"
@@ -50,7 +50,7 @@ def test_outcome_and_exit_code(tmp_path, result, options, expected):
 
 def test_advice_says_where_no_setting_helps(tmp_path):
     (advice,) = judge(tmp_path, outcome(lost=10), "topic-recreated").shippers[0].advice
-    assert (advice.instruction, advice.lines) == ("No setting prevents this.", "")
+    assert (advice.instruction, advice.lines) == ("No setting that the lab can change prevents this.", "")
 
 
 @pytest.mark.parametrize(
@@ -96,11 +96,13 @@ def test_own_metrics_are_compared_with_the_count(tmp_path, scrapes, expected):
 @pytest.mark.parametrize(
     ("changes", "happened", "expected"),
     [
-        ({}, True, "config:\n  outputs: |\n    [OUTPUT]\n        name kafka\n        rdkafka.message.timeout.ms 0\n"),
-        ({"kind": "manifests", "classic_syntax": True}, True, "[OUTPUT]\n    name kafka\n"),
-        ({"kind": "config"}, True, "pipeline:\n  outputs:\n"),
-        ({"applied_fixes": ("no-message-timeout",)}, True, "The config already has"),
-        ({"program": "vector"}, True, "The lab knows no cause"),
+        ({}, True, "output kafka: rdkafka.message.timeout.ms 0\n"),
+        ({"advice": None}, True, "This test has stored no fixes"),
+        ({"advice": PlannedAdvice(command="x")}, True, "This test has stored no fixes"),
+        ({"advice": PlannedAdvice(command="x", fixes=())}, True, "The lab knows no cause"),
+        ({"program": "syslog-ng", "advice": None}, True, "kafka-c(\n  sync-send(yes)"),
+        ({"program": "syslog-ng", "advice": None, "applied_fixes": ("commit-before-ack",)}, True, "The config already has"),
+        ({"program": "vector", "advice": None}, True, "The lab knows no cause"),
         ({}, False, "The lab knows no cause"),
     ],
 )

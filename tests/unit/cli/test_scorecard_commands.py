@@ -5,6 +5,7 @@ import json
 import re
 import shutil
 import xml.etree.ElementTree as ET
+from html import unescape
 from pathlib import Path
 
 import pytest
@@ -43,7 +44,9 @@ RELEASED_LOSSES = {
 
 def finish(folder):
     console = LabConsole(FakeClock())
-    console.rich = Console(file=io.StringIO(), force_terminal=True, color_system="standard", no_color=False, soft_wrap=True)
+    console.rich = Console(
+        file=io.StringIO(), force_terminal=True, color_system="standard", no_color=False, soft_wrap=True, highlight=False
+    )
     return finish_shipper_test(folder, console), console.rich.file.getvalue()
 
 
@@ -75,6 +78,30 @@ def test_users_text_stays_text(tmp_path):
     assert not {"img", "a", "em", "h1"} & set(re.findall(r"<(\w+)", html))
     assert (html.count("<th>"), "<th>a|b *c* _d_ &lt;img src=x&gt; [e](f) `g` @\u200bteam" in html) == (2, True)
     assert ("\x1b[2J" in shown, "<img" in (tmp_path / "report.html").read_text()) == (False, False)
+
+
+def shown_everywhere(folder):
+    return [finish(folder)[1], *(unescape((folder / name).read_text()) for name in ("summary.md", "report.html"))]
+
+
+def test_advice_has_the_fixes_of_the_losses_and_the_command_for_the_patch(tmp_path):
+    for text in shown_everywhere(store(tmp_path / "my run", {"outage": [outcome()], "rolling-update": [outcome(lost=1)]})):
+        assert f"lab shipper fix ./chart -f values.yaml --from '{tmp_path}/my run'" in text
+        assert [part in text for part in ("input tail: db", "--allow root", "runs as root", "timeout.ms")] == [True, True, True, False]
+
+
+def test_no_patch_is_proposed_where_no_setting_helps(tmp_path):
+    texts = shown_everywhere(store(tmp_path, {"topic-recreated": [outcome(lost=1)]}))
+    assert [("No setting that the lab can change prevents this" in text, "lab shipper fix" in text) for text in texts] == [
+        (True, False)
+    ] * 3
+
+
+@pytest.mark.parametrize(("names", "command"), [("a", "lab shipper fix x"), ("ab", "lab shipper fix INPUT")])
+def test_test_without_stored_fixes_points_to_the_fix_command(tmp_path, names, command):
+    shippers = [FLUENT_BIT.model_copy(update={"name": name, "advice": None}) for name in names]
+    texts = shown_everywhere(store(tmp_path, {"outage": [outcome(lost=1)] * len(names)}, shippers=shippers))
+    assert [f"{command} --from {tmp_path}" in text for text in texts] == [True] * 3
 
 
 def test_commands_read_the_folder(tmp_path):
@@ -123,3 +150,5 @@ def test_stored_test_of_the_first_format_keeps_its_counts_in_the_api(tmp_path):
     assert re.fullmatch(r"\d s of logs at each update", losses["rolling-update"].extent)
     assert [name for name, one in losses.items() if one.worst_case] == ["short-lived-pods", "backlog"]
     assert ("worst case" in opened.summary(), "worst case" in opened.report.read_text()) == (True, True)
+    (advice,) = opened.scorecard.shippers[0].advice
+    assert (advice.scenarios, "Run `lab shipper fix`" in advice.instruction) == (list(losses), True)

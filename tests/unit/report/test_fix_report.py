@@ -45,7 +45,7 @@ def test_partial_fix_shows_the_same_facts_everywhere(tmp_path):
         "35 MB in outage",
         "rolling-update: 30 lost",
         f"The fix keep-offsets needs --allow root. {CHOICES['root']}",
-        "No setting prevents this. librdkafka discards its queue.",
+        "No setting that the lab can change prevents this. librdkafka discards its queue.",
         "The lab knows no setting that prevents this loss.",
         "librdkafka drops a line after message.timeout.ms. Waiting lines stay in memory.",
         "0 missing lines with this fix, and 190 without it",

@@ -1,109 +1,119 @@
-"""Tests that the advice matches the hardened configs, whose runs are its evidence."""
-
-from dataclasses import replace
+"""Tests the fixes that a shipper test stores for its advice, and the printed advice for syslog-ng."""
 
 import pytest
-from ruamel.yaml import YAML
 
-from lab.core import paths
-from lab.shippers.advice.fixes import applied_fixes, describe_config, fixes_for, instruction, lines_to_add
-from lab.shippers.results import PlannedShipper
-from tests.shipper_inputs import load, manifests
+from lab.backends import shipper_advice, shipper_plan
+from lab.backends.shipper_request import ShipperRequest
+from lab.live.console import terminal
+from lab.shippers.advice import PATCHED_PROGRAMS
+from lab.shippers.advice.edit_lines import edit_lines
+from lab.shippers.advice.syslog_ng import printed_fixes
+from lab.shippers.deployment import ShipperInput
+from lab.shippers.fixes.config import read_config
+from lab.shippers.fixes.edits import AddArgument, AddVolume, ConfigEdit, Fix, SetSecurityContext
+from lab.shippers.fixes.rules.table import RULES
+from lab.shippers.inputs.detect import read_input
+from tests.shipper_inputs import PASSWORD, fluent_bit, sasl, write
 
-PROGRAMS = ("fluent-bit", "otel-collector", "filebeat", "syslog-ng")
-SMALL_QUEUE = "name kafka\n  Retry_Limit no_limits\n  rdkafka.queue.buffering.max.messages 10000\n"
-
-
-def config(program, name):
-    (file,) = (paths.project() / "manifests/shippers" / program).glob(f"{name}.*")
-    return file.read_text()
-
-
-@pytest.mark.parametrize(("program", "name"), [*((program, "lossless") for program in PROGRAMS), ("fluent-bit", "values-lossless")])
-def test_hardened_config_has_every_advised_setting(program, name):
-    assert applied_fixes(program, config(program, name)) == tuple(fix.name for fix in fixes_for(program) if fix.config) != ()
-
-
-@pytest.mark.parametrize("program", ["otel-collector", "filebeat", "syslog-ng"])
-def test_default_config_has_no_fix(program):
-    assert applied_fixes(program, config(program, "default")) == ()
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        ("Name tail\r\n  Refresh_Interval 1\r\n  READ_FROM_HEAD True\r\n" + SMALL_QUEUE, ("read-from-head", "frequent-scan")),
-        ("name tail\n  Refresh_Interval 10\n  # read_from_head true\n" + SMALL_QUEUE, ()),
-        ("name tail\n  read_from_head true\n  DB /var/log/flb.db\n" + SMALL_QUEUE, ("read-from-head",)),
-        ("name tail\n  read_from_head true\n  DB /var/log/flb.db\n", ()),
-    ],
-)
-def test_settings_are_recognised_in_any_letter_case_but_not_in_comments(text, expected):
-    assert applied_fixes("fluent-bit", text) == expected
-
-
-def is_part_of(part, whole):
-    if isinstance(part, dict):
-        return all(key in whole and is_part_of(value, whole[key]) for key, value in part.items())
-    if isinstance(part, str) and "\n" in part:
-        return set(part.lower().splitlines()) <= set(whole.lower().splitlines())
-    return part == whole
-
-
-@pytest.mark.parametrize("program", ["fluent-bit", "otel-collector"])
-def test_advised_chart_values_are_those_of_the_hardened_values_file(program):
-    """The one exception is Fluent Bit's `db`, which the hardened values leave out at a cost that the advice states."""
-    parse = YAML(typ="safe").load
-    for fix in fixes_for(program):
-        lines = lines_to_add(fix, PlannedShipper(name="x", program=program, kind="chart"))
-        values = parse(lines.replace("        db /var/lib/fluent-bit/tail.db\n", "") or "{}")
-        assert is_part_of(values, parse(config(program, "values-lossless"))), fix.name
-
-
+CLASSIC = """
+[INPUT]
+    Name systemd
+[INPUT]
+    Name tail
+    Alias k8s-logs
+    Path /var/log/containers/*.log
+[OUTPUT]
+    Name kafka
+    Match *
+    Brokers kafka.example:9092
+    Topics logs
+"""
 COLLECTOR = """
-receivers: {filelog: {include: [/var/log/pods/*/*/*.log]}}
-processors: {memory_limiter: {}, transform/cards: {}, batch/logs: {}, batch: {}}
-exporters: {kafka: {brokers: [kafka.example:9092]}, debug: {}}
+receivers: {filelog/pods: {include: [/var/log/pods/*/*/*.log]}}
+processors: {transform/cards: {}, batch/logs: {}}
+exporters: {kafka/main: {brokers: [kafka.example:9092]}}
 service:
   pipelines:
-    logs: {receivers: [filelog], processors: [memory_limiter, transform/cards, batch/logs], exporters: [kafka]}
-    logs/debug: {receivers: [filelog], processors: [transform/cards], exporters: [debug]}
-    traces: {receivers: [filelog], processors: [batch], exporters: [debug]}
+    logs: {receivers: [filelog/pods], processors: [transform/cards, batch/logs], exporters: [kafka/main]}
+"""
+FILEBEAT = """
+filebeat.inputs:
+  - {type: filestream, id: pods, paths: [/var/log/containers/*.log]}
+output.kafka: {hosts: ["kafka.example:9092"], topic: logs}
 """
 
 
-@pytest.mark.parametrize("kind", ["chart", "config"])
-def test_advice_keeps_the_processor_that_masks_card_numbers(tmp_path, kind):
-    described = describe_config(load(tmp_path, {"collector.yaml": COLLECTOR}))
-    shipper = PlannedShipper(name="x", program="otel-collector", kind=kind, **described)
-    (fix,) = (fix for fix in fixes_for("otel-collector") if "backlog" in fix.scenarios)
-    advised = YAML(typ="safe").load(lines_to_add(fix, shipper))
-    assert advised.get("config", advised)["service"]["pipelines"] == {"logs": {"processors": ["memory_limiter", "transform/cards"]}}
-    assert "keep its entries" in instruction(fix, shipper)
-    assert "processors" not in lines_to_add(fix, shipper.model_copy(update={"log_processors": {}}))
+def planned(*inputs, **options):
+    return shipper_plan._plan(ShipperRequest.of(*inputs, **options), terminal()).stored_plan().shippers
+
+
+def file_with(folder, text):
+    write(folder, {"agent": text})
+    return str(folder / "agent")
 
 
 @pytest.mark.parametrize(
-    ("label", "start"), [("fluent-bit-0.58.1", "config:"), ("fluent-bit-collector-1.1.1", "pipeline:"), (None, "pipeline:")]
-)
-def test_values_are_printed_only_for_the_chart_that_has_these_keys(tmp_path, label, start):
-    objects = manifests()
-    objects[1]["metadata"]["labels"] = {"helm.sh/chart": label} if label else {}
-    described = describe_config(replace(load(tmp_path, {"agent.yaml": objects}), kind="chart"))
-    assert lines_to_add(fixes_for("fluent-bit")[0], PlannedShipper(name="x", program="fluent-bit", kind="chart", **described)).startswith(
-        start
-    )
-
-
-@pytest.mark.parametrize(
-    ("program", "buffer", "limit"),
+    ("text", "edit", "expected"),
     [
-        ("fluent-bit", "storage.type", "storage.total_limit_size"),
-        ("otel-collector", "queue_size", "sizer: bytes"),
-        ("filebeat", "queue.disk", "max_size"),
-        ("syslog-ng", "disk-buffer", "disk-buf-size"),
+        (CLASSIC, ("set", ("pipeline", "inputs", 1, "Read_from_Head"), True), ["input tail (k8s-logs): Read_from_Head true"]),
+        (CLASSIC, ("set", ("service", "storage.path"), "/state"), ["service: storage.path /state"]),
+        (CLASSIC, ("remove", ("pipeline", "outputs", 0, "Retry_Limit")), ["output kafka: remove Retry_Limit"]),
+        (
+            COLLECTOR,
+            ("set", ("exporters", "kafka/main", "a"), {"b": 0, "c": [1]}),
+            ["exporter kafka/main: a.b 0", "exporter kafka/main: a.c [1]"],
+        ),
+        (COLLECTOR, ("drop", ("service", "pipelines", "logs", "processors"), "batch"), ["pipeline logs: remove batch from processors"]),
+        (COLLECTOR, ("append", ("service", "extensions"), "file_storage"), ["service: add file_storage to extensions"]),
+        (FILEBEAT, ("set", ("filebeat.inputs", 0, "close", "removed"), False), ["input filestream (pods): close.removed false"]),
+        (FILEBEAT, ("set", ("queue.disk", "max_size"), "1GB"), ["config: queue.disk.max_size 1GB"]),
+        (FILEBEAT, AddVolume("state", "/data", {"hostPath": {"path": "/var/a"}}), ["pod: hostPath volume at /data {path: /var/a}"]),
+        (FILEBEAT, AddArgument("-v"), ["pod: argument -v"]),
+        (FILEBEAT, SetSecurityContext("runAsUser", 0), ["pod: securityContext.runAsUser 0"]),
     ],
 )
-def test_every_advised_buffer_has_a_limit_in_bytes(program, buffer, limit):
-    texts = [text for fix in fixes_for(program) for text in (fix.config, fix.values) if buffer in text]
-    assert {limit in text for text in texts} == {True}
+def test_edit_is_described_under_the_users_own_names(tmp_path, text, edit, expected):
+    source = ShipperInput(path=file_with(tmp_path, text))
+    config = read_config(read_input(source, None, None), source)
+    assert edit_lines(config, ConfigEdit(config.files[0].path, *edit) if isinstance(edit, tuple) else edit) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "component"),
+    [(CLASSIC, "input tail (k8s-logs): "), (COLLECTOR, "exporter kafka/main: "), (FILEBEAT, "input filestream (pods): ")],
+)
+def test_plan_stores_the_fixes_of_the_users_config(tmp_path, text, component):
+    (shipper,) = planned(file_with(tmp_path, text), quick=True, all_nodes=True)
+    lines = "".join(fix.lines for fix in shipper.advice.fixes)
+    assert (component in lines, "systemd" in lines, "remove transform/cards" in lines) == (True, False, False)
+    assert shipper.advice.command == f"lab shipper fix {tmp_path}/agent --quick"
+
+
+def test_every_program_with_rules_gets_advice():
+    assert set(PATCHED_PROGRAMS) == set(RULES)
+
+
+def test_stored_fix_has_no_secret(tmp_path, monkeypatch):
+    def quoting_fix(config, allowed):
+        return [Fix("a", ("outage",), PASSWORD, (ConfigEdit(config.files[0].path, "set", ("service", "a"), [PASSWORD]),), PASSWORD)]
+
+    monkeypatch.setattr(shipper_advice, "find_fixes", quoting_fix)
+    (shipper,) = planned(file_with(tmp_path, fluent_bit(sasl("me", PASSWORD))))
+    assert (shipper.advice.fixes[0].lines, PASSWORD in shipper.model_dump_json()) == ("service: a [***]\n", False)
+
+
+def test_failure_in_finding_fixes_does_not_stop_the_test(tmp_path, monkeypatch):
+    monkeypatch.setattr(shipper_advice, "find_fixes", lambda *_, **__: {}["missing"])
+    (shipper,) = planned(file_with(tmp_path, CLASSIC))
+    assert (shipper.advice.fixes, shipper.advice.command) == (None, f"lab shipper fix {tmp_path}/agent")
+
+
+def test_hardened_syslog_ng_has_every_printed_setting_and_the_default_has_none():
+    default, hardened = planned("syslog-ng", "syslog-ng-lossless")
+    assert (default.applied_fixes, default.advice) == ((), None)
+    assert hardened.applied_fixes == tuple(fix.name for fix in printed_fixes()) != ()
+
+
+def test_printed_advice_fits_the_output_and_limits_its_buffer():
+    assert {"kafka" in fix.model_dump_json().lower() for fix in printed_fixes(kafka=False)} == {False}
+    assert {"disk-buf-size" in fix.lines for fix in printed_fixes() if "disk-buffer" in fix.lines} == {True}

@@ -8,12 +8,10 @@ import pytest
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.shippers.advice.fixes import describe_config, fixes_for, fixes_of
 from lab.shippers.deployment import HttpAddress, ShipperInput
 from lab.shippers.inputs.detect import stock_configs
 from lab.shippers.load import load_deployment
 from lab.shippers.plan import plan_lines
-from lab.shippers.results import PlannedShipper
 from tests.shipper_inputs import PASSWORD, files_of, find, fluent_bit, kubernetes_object, load, manifests, refusal, variables_of
 from tests.unit.shippers.test_certificates import handshake
 
@@ -251,19 +249,6 @@ def test_other_servers_change_nothing_for_a_kafka_shipper(name):
     deployment = load_deployment(ShipperInput(path=name))
     assert deployment == load_deployment(ShipperInput(path=name), kafka_only=True)
     assert [output.kind for output in deployment.outputs] == ["kafka"]
-
-
-@pytest.mark.parametrize("program", ["fluent-bit", "otel-collector", "filebeat", "syslog-ng"])
-def test_advice_without_a_kafka_output_names_no_kafka_setting(program):
-    fixes = fixes_of(PlannedShipper(name="x", program=program))
-    assert fixes
-    assert [fix.name for fix in fixes if "kafka" in f"{fix.cause}{fix.config}{fix.values}{fix.note}".lower()] == []
-    assert fixes_of(PlannedShipper(name="x", program=program, topics=("logs",))) == fixes_for(program)
-
-
-def test_applied_fix_without_a_kafka_output_is_recognised(tmp_path):
-    config = bit(f"loki; Host {HOST}").replace(" Path", " DB /state/tail.db\n Read_from_Head true\n Path")
-    assert describe_config(load(tmp_path, {"main": config}))["applied_fixes"] == ("keep-offsets",)
 
 
 def test_example_for_filebeat_loads():

@@ -4,7 +4,6 @@ import pytest
 
 from lab.backends.shipper_request import ShipperRequest
 from lab.live.command_log import without_set_values
-from lab.shippers.advice.fixes import fixes_for
 from lab.shippers.deployment import BrokerAddress, HttpAddress, ShipperInput
 from lab.shippers.plan import plan_lines
 from tests.shipper_inputs import PASSWORD, files_of, kubernetes_object, load, manifests, refusal, variables_of
@@ -40,7 +39,7 @@ def test_destination_is_found_by_its_url(tmp_path, files, title):
     assert handshake(tmp_path, deployment.certificate, "store.example", files_of(deployment)[variables_of(deployment)["SSL_CERT_FILE"]])
     plan = "\n".join(plan_lines(deployment))
     assert [text for text in (title, "has not read the config", "300 s between retries") if text not in plan] == []
-    assert (fixes_for(deployment.program), deployment.redact(PASSWORD), PASSWORD in plan) == ((), "***", False)
+    assert (deployment.program, deployment.redact(PASSWORD), PASSWORD in plan) == ("other", "***", False)
 
 
 def test_first_of_two_protocols_at_one_address_is_served(tmp_path):
