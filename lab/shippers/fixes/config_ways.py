@@ -40,6 +40,8 @@ class ConfigChange:
     def _tree_ways(self, tree: Any, depth: int, root: KeyPath, values: Values) -> Iterator[Way]:
         action, path, value = self.edit.action, self.edit.path, self.edit.value
         intended = parse_config(self.program, self.after)
+        if action == "set" and isinstance(value, bool | dict | list) and has_path(intended, path):
+            value = value_at(intended, path)  # A config of Fluent Bit gets `on` for true.
         for prefers_old_names in (False, True):
             place = _place(tree, path, depth, root, values, prefers_old_names=prefers_old_names)
             reached = path[: depth + len(place) - len(root)]

@@ -122,6 +122,12 @@ def test_key_that_the_chart_hides_is_written_in_upper_case(tmp_path):
     assert values["config"]["pipeline"] == {"inputs": [{"name": "tail", "path": "/var/log/containers/*.log", "DB": edit.value}]}
 
 
+def test_flag_is_written_as_in_a_config_of_fluent_bit(tmp_path):
+    write(tmp_path, TREE)
+    [text] = patched([setting("pipeline", "inputs", 0, "read_from_head", True, file="main.yaml")]).values()
+    assert yaml.safe_load(text)["config"]["pipeline"]["inputs"][0]["read_from_head"] == "on"
+
+
 def test_switch_of_the_chart_is_used_if_it_gives_the_intended_result(tmp_path):
     write(tmp_path, TREE | {"prod.yaml": "# Production\n"})
     volume = AddVolume("data", "/agent/data", {"hostPath": {"path": "/var/agent"}})
