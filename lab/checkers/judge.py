@@ -5,7 +5,7 @@ from typing import Any
 
 from lab.checkers import actions, blast_radius, limits, trust
 from lab.checkers.claims import compute_claims
-from lab.checkers.links import metastable, nodes_not_ready
+from lab.checkers.links import log_flood, metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, simulated_order_warnings, with_causes_and_lags
@@ -13,10 +13,11 @@ from lab.checkers.pool import measure_pool_recovery
 from lab.checkers.recovery import events_until_early_end, judge_recovery, measure_recovery
 from lab.checkers.requests import summarize_requests
 from lab.checkers.result import Link, LinkResult
-from lab.checkers.run_times import RunTimes, has_consul
+from lab.checkers.run_times import RunTimes, has_consul, has_kafka
 from lab.checkers.series import latest_time_s
 from lab.checkers.shippers import read_log_accounting, shipper_results
 from lab.checkers.verdict import Answer, Evidence, ExpectedVerdict, Metastable, Verdict
+from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.history.history import History
 
@@ -43,8 +44,9 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
     decisive_doubts = [*blast_radius.unknown_reasons(history, times), *actions.inconclusive_reasons(taken)] if times else []
-    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts]
-    broken = limits.broken_reasons(limited)
+    backlog_doubts, backlog_failures = _backlog_reasons(links, expected) if has_kafka(history) else ([], [])
+    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts, *backlog_doubts]
+    broken = [*limits.broken_reasons(limited), *backlog_failures]
     wrong_order = out_of_order_reasons(links)
     answer = merge_verdicts(
         hypothesis_links(links, header["experiment"]), doubts, conclusive=not (decisive_doubts or trust.why_inconclusive(history))
@@ -133,6 +135,16 @@ def as_expected(answer: Answer, links: Sequence[LinkResult], expected: ExpectedV
 def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
     """Return whether the neighbour's verdict is as expected, or True if none was expected."""
     return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
+
+
+def _backlog_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> tuple[list[str], list[str]]:
+    """Return the doubts and the failures of a run whose backlog must not keep growing."""
+    logs = next(result for result in links if result.link == log_flood.LINK.number)
+    if expected.backlog_may_grow or logs.status == "unmeasured":
+        return [], []
+    if (growth := logs.evidence.get("backlog_growth_bytes_per_s")) is None:
+        return ["it is unknown whether the backlog keeps growing: it has too few samples after the last fault; raise recovery_s"], []
+    return [], [f"the backlog of logs kept growing by {number(growth, 'B/s')}, so the shippers do not catch up"] if growth else []
 
 
 def _neighbour_reasons(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> list[str]:

@@ -28,6 +28,7 @@ class ExpectedVerdict(VerdictPart):
     verdict: Literal["held", "deviated"]
     links: list[int]
     neighbour: ExpectedState = "unasked"
+    backlog_may_grow: bool = Field(True, exclude_if=bool, description="missing unless a growing backlog of logs fails the run")
 
 
 class Metastable(VerdictPart):
@@ -64,7 +65,7 @@ class Verdict(VerdictPart):
     expected: ExpectedVerdict
     as_expected: bool = Field(
         description="true if the run completed without doubts, verdict, links, their order and the neighbour are as expected, "
-        "and no limit was broken"
+        "no limit was broken, and the backlog did not keep growing if that is forbidden"
     )
     reasons: list[str]
     warnings: list[str]

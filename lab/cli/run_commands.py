@@ -57,7 +57,8 @@ FixOption = Annotated[
     typer.Option(
         "--fix",
         metavar="NAME",
-        help=f"apply a fix, expect the platform to hold, and compare with a run without it: {FIX_NAMES_HELP}; can be repeated",
+        help="apply a fix, expect that the platform holds and the backlog of logs stops growing, and compare with a run without it: "
+        f"{FIX_NAMES_HELP}; can be repeated",
         autocompletion=completion.complete_fix,
     ),
 ]

@@ -20,8 +20,8 @@ def number(value: float | None, unit: str = "") -> str:
     match unit:
         case "ms" | "answer ms":
             return f">{_format_ms(TIMEOUT_MS)}" if unit != "ms" and value >= TIMEOUT_MS else _format_ms(value)
-        case "B":
-            return _format_bytes(value)
+        case "B" | "B/s":
+            return _format_bytes(value) + unit.removeprefix("B")
         case "share":
             return f"{100 * value:.2g}{NBSP}%" if 0 < 100 * value < 1 else f"{100 * value:.0f}{NBSP}%"
         case "nodes" | "pods" | "members" | "links" | "deploys" | "backends" if value == 1:

@@ -209,6 +209,9 @@ class Expected(Strict):
         "unasked",
         description="state of the neighbour: calm, poisoned (it stays Ready, but link 5 or 6 fires there), or unasked (any)",
     )
+    backlog_may_grow: Annotated[bool, SIMULATED] = Field(
+        True, exclude_if=bool, description="false fails a run whose backlog of logs still grows at the end; lab run --fix sets it"
+    )
 
 
 @dataclass(frozen=True, slots=True)

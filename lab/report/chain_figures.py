@@ -53,6 +53,11 @@ def _claim_figure(title: str, name: str, unit: str = "") -> Figure:
     return Figure(title, name, unit, partial(field_at_path, path=f"evidence.claims.{name}"))
 
 
+def _link_evidence(link: int, name: str, verdict: Verdict) -> float | None:
+    result = verdict.link(link)
+    return result.evidence.get(name) if result.status in {"fired", "quiet"} else None
+
+
 def _failed_requests_share(verdict: Verdict) -> float | None:
     users = field_at_path(verdict, "requests.users.after_steady")
     return users.failed / users.n if users and users.n else None
@@ -101,11 +106,20 @@ INCIDENT_FIGURES_WITH_LATENCIES = (
     INCIDENT_FIGURES[3],
 )
 """This variant of `INCIDENT_FIGURES` has both latencies instead of their ratio."""
+OUTAGE_FIGURES = (
+    Figure("node-seconds NotReady", "not_ready_node_s", "", partial(_link_evidence, 3, "not_ready_node_s")),
+    Figure("Vault's outage", "vault_outage_s", "s", partial(_link_evidence, 7, "outage_s")),
+)
+"""These figures say how much of the platform was down, and for how long."""
+BACKLOG_GROWTH_FIGURE = Figure(
+    "growth of the backlog at the end", "backlog_growth_bytes_per_s", "B/s", partial(_link_evidence, 1, "backlog_growth_bytes_per_s")
+)
 COST_FIGURES = (
     Figure("users' requests after the steady phase: failed", "requests_failed_share", "share", _failed_requests_share),
     Figure("users' requests after the steady phase: p99", "requests_ms_p99", "answer ms", _request_latency_ms_p99),
     Figure("logs behind for", "logs_behind_s", "s", _logs_behind_s),
     Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered_lines_share),
+    BACKLOG_GROWTH_FIGURE,
 )
 """A remedy could make these figures worse."""
 SYSTEM_CPU_FIGURE = Figure(
@@ -114,4 +128,4 @@ SYSTEM_CPU_FIGURE = Figure(
 """This figure is a ratio, so it can be compared between hosts."""
 OTHER_NODES_FIGURE = Figure("nodes lost besides the injected ones", "other_nodes_lost", "", _other_nodes_lost)
 """Only a run whose fault takes nodes down on purpose has this figure."""
-FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE)
+FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE, *OUTAGE_FIGURES)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and
-from lab.report.chain_figures import COST_FIGURES
+from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
@@ -28,6 +28,14 @@ def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdi
         return f"The platform held with {name}, but also without it, so these runs do not show that it helps."
     prevented = [link for link in _fired_links(unfixed[0]) if fixed[0].link(link).status == "quiet"]
     return f"{name} prevented the collapse: {_format_links(prevented)} fired only without it."
+
+
+def growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
+    """Yield a sentence if the platform held with the fix, but the run failed because its shippers fell further behind."""
+    held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
+    if growing := sum(bool(BACKLOG_GROWTH_FIGURE.of(run)) for run in held):
+        runs = f" in {growing} of {len(fixed)} runs" if len(fixed) > 1 else ""
+        yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
 
 
 def cost_lines(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> Iterator[str]:

@@ -20,7 +20,7 @@ from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
-from lab.report.fix_effect import cost_lines, describe_effect
+from lab.report.fix_effect import cost_lines, describe_effect, growing_backlog_lines
 from lab.report.serve.run_index import read_header
 from lab.runner.folder import INPUTS_FILE, choose_folder
 from lab.studies.study import completed_verdict
@@ -36,7 +36,7 @@ class FixTest:
 
     Args:
         names: the fixes, as given to `--fix`.
-        fixed: the experiment with them, which expects the platform to hold.
+        fixed: the experiment with them, which expects that the platform holds and the backlog of logs does not keep growing.
         unfixed: the experiment without them.
     """
 
@@ -52,7 +52,8 @@ class FixTest:
             Refused: a fix does not exist, the experiment is invalid with it, or it changes nothing.
         """
         unfixed = load_experiment(source, changes)
-        fixed = load_experiment(source, [*expect_to_hold(unfixed), *changes, *fix_settings(unfixed, names)])
+        expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
+        fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
         if fixed.model_dump(exclude={"expected"}) == unfixed.model_dump(exclude={"expected"}):
             raise Refused(f"test {join_with_and(names)}", f"{unfixed.name} already has this fix", "remove the option --fix")
         return cls(tuple(names), fixed, unfixed)
@@ -109,6 +110,7 @@ class FixTest:
     def result_lines(self, fixed: Sequence[Verdict], unfixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
         """Yield the last lines of the output: whether the collapse was prevented, and at what cost."""
         yield f"{'Simulated: ' if simulated else ''}{describe_effect(' with '.join(self.names), fixed, unfixed)}"
+        yield from growing_backlog_lines(fixed)
         yield from cost_lines(fixed, unfixed)
         if drawbacks := dict.fromkeys(drawback for name in self.names if (drawback := find_fix(name).drawback)):
             yield f"  known drawback: {'; '.join(drawbacks)}"

@@ -4,6 +4,7 @@ import itertools
 import math
 from statistics import fmean
 
+from lab.checkers.backlog import backlog_growth_bytes_per_s
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -47,8 +48,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if usual is None or not present_values(later):
         return LINK.result("unknown", "too few log_backlog_bytes samples")
     threshold = backlog_threshold(fmean(steady_values(backlog, times)), fmean(steady_values(shipped, times) or [0.0]))
+    normal_bytes = max(2 * usual.high, threshold / 5)
     evidence = {
         "backlog_bound_bytes": threshold,
+        "backlog_growth_bytes_per_s": backlog_growth_bytes_per_s(backlog, times, normal_bytes),
         "shipped_lines_per_s_steady": usual_rate.model_dump() if usual_rate else None,
         "shipped_lines_per_s_peak": peak_value(samples_after_steady(shipped, times)),
     }
@@ -60,7 +63,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     onsets = [onset[0] for onset in (first_target_to_reach(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
     if onsets:
         reason = f"the backlog reached {_format_bytes(peak_value(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
-        back_s = recovery_time_s(later, max(2 * usual.high, threshold / 5), min(onsets))
+        back_s = recovery_time_s(later, normal_bytes, min(onsets))
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the backlog samples are missing", **common)

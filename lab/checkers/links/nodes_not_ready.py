@@ -101,7 +101,8 @@ def _most_nodes_lost_at_once(lost: dict[str, list[ReadyInterval]]) -> float:
 def _collect_evidence(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> dict[str, object]:
     since_s = times.from_release_s
     after_release = [node for node, bad in lost.items() if any(interval.end_s > since_s for interval in bad)]
-    return {"nodes": sorted(lost), "nodes_after_release": after_release}
+    not_ready_s = sum(interval.end_s - interval.begin_s for bad in lost.values() for interval in bad)
+    return {"nodes": sorted(lost), "nodes_after_release": after_release, "not_ready_node_s": round(not_ready_s, 1)}
 
 
 def _recovered_at_s(lost: dict[str, list[ReadyInterval]], times: RunTimes) -> float | None:

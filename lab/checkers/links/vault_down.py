@@ -1,6 +1,7 @@
 """Checks link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
 
 from functools import partial
+from itertools import pairwise
 
 from lab.checkers.conditions import Condition, consecutive_failures, is_unanswered, judge_conditions, passed_age_at_s
 from lab.checkers.onset import turned_bad_at_s
@@ -39,7 +40,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     led = any(point.value == ACTIVE_STATUS for point in steady_samples(health, times))
     if usual is None or not led or not present_values(later):
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
-    common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
+    evidence = {**_collect_evidence(history, times), "outage_s": _outage_s(history, times, later)}
+    common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     calm = "an instance was active the whole time, and logins worked"
     return judge_conditions(LINK, _failure_conditions(history, times, later), times, calm, **common)
 
@@ -79,6 +81,20 @@ def _first_failed_login_at_s(logins: Series, failures: Sample) -> float:
     earlier = [login for login in logins if login.at_s <= failures.at_s and login.value is None]
     same_tick = sum(login.at_s == failures.at_s for login in earlier)
     return min(map(turned_bad_at_s, earlier[-max(FAILED_LOGINS_MIN, same_tick) :]))
+
+
+def _outage_s(history: History, times: RunTimes, silence: Series) -> float:
+    """Return the seconds in which no instance was active or logins kept failing. Interruptions below the link's thresholds do not count."""
+    periods = [(point.at_s - point.value, point.at_s) for point in silence if point.value and point.value >= NO_ACTIVE_INSTANCE_S]
+    failed = samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
+    for index, (login, following) in enumerate(pairwise([*failed, Sample(times.end_s, 0.0)])):
+        if (login.value or 0) >= FAILED_LOGINS_MIN:
+            periods.append((failed[max(0, index + 1 - FAILED_LOGINS_MIN)].at_s, following.at_s))
+    total_s, counted_until_s = 0.0, times.steady_end_s
+    for begin_s, end_s in sorted(periods):
+        total_s += max(0.0, end_s - max(begin_s, counted_until_s))
+        counted_until_s = max(counted_until_s, end_s)
+    return round(total_s, 1)
 
 
 def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:

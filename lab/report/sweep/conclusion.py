@@ -4,6 +4,7 @@ import math
 from dataclasses import dataclass
 
 from lab.core.formatting import join_with_and
+from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE
 from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
@@ -16,11 +17,13 @@ class Conclusion:
         first: the name of the first variant.
         against_first: for each other variant, 1 if it held more often than the first, -1 if less often, and 0 if the runs cannot tell.
         winner: the variant that held more often than every other, if there is one.
+        falling_behind: the variants with a run that held while its backlog of logs kept growing.
     """
 
     first: str
     against_first: dict[str, int]
     winner: str | None
+    falling_behind: tuple[str, ...] = ()
 
     @classmethod
     def from_runs(cls, runs: VerdictsByVariant) -> "Conclusion":
@@ -30,7 +33,9 @@ class Conclusion:
         error_rate = ERROR_RATE / max(1, math.comb(len(held), 2))
         best = max(held, key=lambda name: sum(held[name]) / max(1, len(held[name])))
         wins = others and all(compare_outcomes(held[best], held[name], error_rate) > 0 for name in held if name != best)
-        return cls(first, {name: compare_outcomes(held[name], held[first], error_rate) for name in others}, best if wins else None)
+        against_first = {name: compare_outcomes(held[name], held[first], error_rate) for name in others}
+        behind = (values for values, arm in runs.items() if any(run.verdict == "held" and BACKLOG_GROWTH_FIGURE.of(run) for run in arm))
+        return cls(first, against_first, best if wins else None, tuple(", ".join(values) for values in behind))
 
     @property
     def is_decided(self) -> bool:
@@ -41,6 +46,12 @@ class Conclusion:
         """Return the conclusion in sentences. It is empty if there is only one variant."""
         if not self.against_first:
             return ""
+        if not self.falling_behind:
+            return self._describe_comparison()
+        names = join_with_and([f'"{name}"' for name in self.falling_behind])
+        return f"{self._describe_comparison()} With {names}, the backlog of logs kept growing in at least one run that held."
+
+    def _describe_comparison(self) -> str:
         if self.winner is not None:
             return f'The winner is "{self.winner}": the hypothesis held more often with it than with any other variant.'
         wordings = {

@@ -9,7 +9,7 @@ from typing import Any
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
-from lab.report.sweep import sizing_table
+from lab.report.sweep import range_table, sizing_table
 from lab.report.sweep.cluster_table import BLAST_RADIUS_FIGURES
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.link_table import (
@@ -53,7 +53,8 @@ def render_page(
     """
     finished = sum(map(len, runs.values()))
     runs = {values: [run for run in arm_runs if run.verdict.verdict != "unknown"] for values, arm_runs in runs.items()}
-    verdicts = [(", ".join(values) or "all runs", [run.verdict for run in arm_runs]) for values, arm_runs in runs.items()]
+    by_variant = {values: [run.verdict for run in arm_runs] for values, arm_runs in runs.items()}
+    verdicts = [(", ".join(values) or "all runs", arm_runs) for values, arm_runs in by_variant.items()]
     every = [verdict for _, arm_runs in verdicts for verdict in arm_runs]
     links, limits = link_titles(every), limit_names(every)
     plots = [drawn for figure in (*all_figures(), *shipper_figures(every).values()) if (drawn := lay_out_plot(figure, runs)) is not None]
@@ -67,7 +68,10 @@ def render_page(
         limits=limits,
         chain=[(arm, len(results), format_held_count(results), _link_and_limit_cells(results, links, limits)) for arm, results in verdicts],
         plots=plots,
-        conclusion=Conclusion.from_runs({values: [run.verdict for run in arm_runs] for values, arm_runs in runs.items()}).describe(),
+        conclusion=Conclusion.from_runs(by_variant).describe(),
+        ranges=range_table.table_cells(by_variant),
+        ranges_title=range_table.TITLE,
+        ranges_caption=range_table.CAPTION,
         sizing=sizing_table.table_cells(fields, {values: [run.sizing for run in arm_runs] for values, arm_runs in runs.items()}),
         sizing_caption=sizing_table.CAPTION,
         total=len(every),

@@ -6,7 +6,7 @@ from statistics import median
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
-from lab.report.chain_figures import INCIDENT_FIGURES
+from lab.report.chain_figures import INCIDENT_FIGURES, OUTAGE_FIGURES
 from lab.report.sweep.link_table import conclusive_verdicts, count_runs_firing_link
 from lab.report.sweep.proportions import format_count
 
@@ -24,7 +24,7 @@ def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
         when = f", at {median(times):.0f} s ({min(times):.0f} to {max(times):.0f})" if times else ""
         fired, judged = count_runs_firing_link([verdict.link(link.link) for verdict in verdicts])
         yield f"  link {link.link:<3}{link.title:<34}{f'fired in {format_count(fired, judged)}' if judged else 'not judged'}{when}"
-    for claim in INCIDENT_FIGURES:
+    for claim in (*INCIDENT_FIGURES, *OUTAGE_FIGURES):
         measured = [value for verdict in verdicts if (value := claim.of(verdict)) is not None]
         if measured:
             low, middle, high = (number(value, claim.unit) for value in (min(measured), median(measured), max(measured)))

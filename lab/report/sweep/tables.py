@@ -6,7 +6,7 @@ from typing import Any
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.spreadsheet import csv_text
-from lab.report.sweep import cluster_table, link_table, pool_table, shipper_table, sizing_table
+from lab.report.sweep import cluster_table, link_table, pool_table, range_table, shipper_table, sizing_table
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.sizing_table import RunSizing, SizingByVariant
 
@@ -31,6 +31,7 @@ def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVa
         sizings: the sizing of each of these runs.
     """
     parts = [
+        *range_table.markdown_section(runs),
         *cluster_table.markdown_section(fields, runs),
         "**The chain**",
         "",
@@ -51,9 +52,8 @@ def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVa
 def simulated_runs_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return the Markdown table for simulated runs, marked as simulated."""
     verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
-    return "\n".join(
-        [*link_table.markdown_table(fields, verdicts), "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", *_conclusion_lines(verdicts), ""]
-    )
+    tables = [*range_table.markdown_section(verdicts), *link_table.markdown_table(fields, verdicts)]
+    return "\n".join([*tables, "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", *_conclusion_lines(verdicts), ""])
 
 
 def _conclusion_lines(runs: link_table.VerdictsByVariant) -> list[str]:

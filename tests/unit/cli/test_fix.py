@@ -1,13 +1,16 @@
 """`--fix` expects the platform to hold, keeps the caps of a run without the fix, and claims only what the two runs show."""
 
 import json
+import re
 import shlex
+import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
 from lab.backends.judging import JudgedRun
+from lab.core.paths import project
 from lab.experiments.fixes import FIXES
 from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
@@ -49,7 +52,7 @@ def runs(monkeypatch):
 @pytest.mark.parametrize("name", FIXES)
 def test_every_built_in_fix_changes_the_experiment_and_expects_it_to_hold(name):
     fixed = FixTest.load(read_source("cascade"), [], [name.upper()]).fixed
-    assert (fixed.expected.verdict, fixed.expected.links) == ("held", [])
+    assert (fixed.expected.verdict, fixed.expected.links, fixed.expected.backlog_may_grow) == ("held", [], False)
     assert all((Path(__file__).parents[3] / folder / "kustomization.yaml").is_file() for folder in fixed.components)
 
 
@@ -126,6 +129,16 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
 )
 def test_the_result_claims_only_what_the_runs_show(fixed, unfixed, words):
     assert words in describe_effect("it", fixed, unfixed)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("cpu", "code"), [("2m", 1), ("15m", 0)])
+def test_a_limit_below_the_shippers_need_fails_although_the_nodes_hold(lab, cpu, code):
+    shutil.copytree(project() / "manifests/mitigations/sidecar-limit", "limit")
+    patch = Path("limit/logger.yaml")
+    patch.write_text(re.sub(r"cpu: \d+m", f"cpu: {cpu}", patch.read_text()))
+    answer = lab("run", "cascade", "--world", "sim", *SET_SHORT, "--fix", "limit")
+    assert (answer.code, "verdict held" in answer.text, "The fix fails nevertheless" in answer.text) == (code, True, code == 1), answer.text
 
 
 @pytest.mark.slow

@@ -1,0 +1,42 @@
+"""Builds a sweep's table of measured quantities, each with its median and its range over the runs."""
+
+import statistics
+from collections.abc import Sequence
+
+from lab.checkers.verdict import Verdict
+from lab.core.formatting import number
+from lab.report.chain_figures import COST_FIGURES, OUTAGE_FIGURES, Figure, format_figure
+from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, markdown_lines
+
+TITLE = "What was measured"
+CAPTION = (
+    "Each cell has the median of the runs, and their smallest and largest value unless all are equal. An outage counts until the run ends, "
+    "so compare only variants that were watched equally long."
+)
+
+
+def format_median_and_range(figure: Figure, verdicts: Sequence[Verdict]) -> str:
+    """Format a figure over these runs, such as `40 s (12 s to 95 s)`, and say so if some of them do not have it."""
+    values = [value for verdict in verdicts if (value := figure.of(verdict)) is not None]
+    if not values:
+        return number(None)
+    low, middle, high = (format_figure(value, figure.unit) for value in (min(values), statistics.median(values), max(values)))
+    text = middle if low == high else f"{middle} ({low} to {high})"
+    return text if len(values) == len(verdicts) else f"{text}, from {len(values)} of {len(verdicts)} runs"
+
+
+def table_cells(runs: VerdictsByVariant) -> list[list[str]]:
+    """Return the head and a row for each quantity, with a column for each variant. It is empty if no conclusive run has any quantity."""
+    counted = {", ".join(values) or "all runs": conclusive_verdicts(arm) for values, arm in runs.items()}
+    rows = [
+        [figure.title, *(format_median_and_range(figure, arm) for arm in counted.values())]
+        for figure in (*OUTAGE_FIGURES, *COST_FIGURES)
+        if any(figure.of(verdict) is not None for arm in counted.values() for verdict in arm)
+    ]
+    return [["quantity", *counted], *rows] if rows else []
+
+
+def markdown_section(runs: VerdictsByVariant) -> list[str]:
+    """Return the lines of the table with its heading and caption."""
+    cells = table_cells(runs)
+    return [f"**{TITLE}**", "", *markdown_lines(cells[0], cells[1:]), "", CAPTION, ""] if cells else []
