@@ -43,7 +43,7 @@ def compare_runbooks(  # Typer reads one option from each parameter.
 ) -> None:
     """Compare runbooks by the time until the platform recovers.
 
-    Runs the experiment on containers with each runbook, in random order. The control does nothing at the time of the first runbook's
+    Runs the experiment on containers with each runbook, in alternating order. The control does nothing at the time of the first runbook's
     first action; it is added unless you name one. Writes recovery.html, with all recoveries on one time axis, and recovery.md.
     A run whose verdict is unknown does not count and is repeated. Ctrl-C undoes all faults and actions, then stops.
     """

@@ -27,7 +27,11 @@ if TYPE_CHECKING:
 
 StopEarlyOption = Annotated[
     bool,
-    typer.Option("--stop-early", help="stop before --repeat once one variant wins, or all differ from the first in how often they hold"),
+    typer.Option(
+        "--stop-early",
+        help="stop before --repeat once one variant wins, or all differ from the first in how often they hold; "
+        "to end each run early, as lab run --stop-early does, use --set stop_early=true",
+    ),
 ]
 SeedOption = Annotated[
     int,
@@ -73,9 +77,9 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     """Run an experiment with several settings and compare them.
 
     Writes sweep.html, table.md and runs.csv, and names a winner only if the runs support it. On containers the runs follow each other in
-    random order, and the files are updated after each run. A run whose verdict is unknown, or whose nodes could not be sized, does not
-    count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all faults, then stops.
-    `--world sim` uses all cores, or a Dask cluster.
+    alternating order, with equal caps in each round, and the files are updated after each run. A run whose verdict is unknown, or whose
+    nodes could not be sized, does not count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all
+    faults, then stops. `--world sim` uses all cores, or a Dask cluster.
     """
     source = read_source(experiment)
     all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())

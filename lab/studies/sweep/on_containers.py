@@ -19,9 +19,9 @@ from lab.report.sweep.sizing_table import RunSizing
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
 from lab.studies.containers import ContainerRunner, has_conclusive_run
-from lab.studies.shared_caps import keeps_caps
+from lab.studies.shared_caps import shares_caps_in_sweep
 from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, shuffled_runs
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
 from lab.studies.sweep.results import describe_early_stop, format_table_and_paths, write_results
 
 
@@ -34,11 +34,10 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
         Aborted: some runs failed; the others are finished.
         LabError: a run was refused, interrupted or not healed, which ends the sweep.
     """
-    runs = list(shuffled_runs(list(study.experiments), rounds, study.plan.seed))
+    runs = list(alternating_runs(list(study.experiments), rounds, study.plan.seed))
     first, *others = study.experiments
-    with_first_caps = {variant for variant in others if keeps_caps(study.experiments[first], study.experiments[variant])}
+    with_first_caps = [variant for variant in others if shares_caps_in_sweep(study.experiments[first], study.experiments[variant])]
     if with_first_caps and study.plan.world == "kind":
-        runs.sort(key=lambda run: (run.round, run.variant != first))
         _warn_of_larger_pools(study, console)
     pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
     if pending:
@@ -52,8 +51,7 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
             break
         remaining = f", about {(clock.now_s() - started_s) / done * (len(pending) - done) / 60:.0f} min left" if done else ""
         console.line(f"run {len(runs) - len(pending) + done + 1} of {len(runs)}: {run.variant.title}{remaining}")
-        first_runs = [study.folder / PlannedRun(number, first).folder for number in range(run.round, 0, -1)]
-        caps_of = first_runs if run.variant in with_first_caps else None
+        caps_of = _runs_with_caps_for(run, study, with_first_caps)
         try:
             for _ in range(RUN_ATTEMPTS_MAX):
                 if runner.run(run, study.experiments[run.variant], caps_of).verdict != "unknown":
@@ -71,6 +69,21 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
             "finish the sweep", f"{failed} of {pluralize(len(pending), 'run')} failed", "run the same command again to retry them"
         )
     return sum(not has_conclusive_run(study.folder / run.folder) for run in pending)
+
+
+def _runs_with_caps_for(run: PlannedRun, study: Study, with_first_caps: Sequence[Variant]) -> list[Path] | None:
+    """Return the folders of the runs whose caps this run can keep, best first, or None if it sizes its own nodes.
+
+    The runs of a round have equal caps. The first variant measures them when it opens a round, and the next round keeps them.
+    """
+    first = next(iter(study.experiments))
+    sharing = (first, *with_first_caps)
+    if not with_first_caps or run.variant not in sharing:
+        return None
+    same_round = [study.folder / PlannedRun(run.round, variant).folder for variant in sharing]
+    if run.variant == first and not any(map(has_conclusive_run, same_round)):
+        return None
+    return [*same_round, *(study.folder / PlannedRun(number, first).folder for number in range(run.round - 1, 0, -1))]
 
 
 def _warn_of_larger_pools(study: Study, console: LabConsole) -> None:

@@ -1,7 +1,7 @@
-"""Plans the runs of a sweep: every combination of arms and field values, several times, in a random order.
+"""Plans the runs of a sweep: every combination of arms and field values, several times, in alternating order.
 
 A sweep takes hours, and the machine changes in that time. To keep this drift from looking like an effect, each round runs every variant
-once, in a new random order. The order depends only on the seed, so a sweep can be resumed or extended by more rounds.
+once, and each even round reverses the round before it. The order depends only on the seed, so a sweep can be resumed or extended.
 """
 
 import itertools
@@ -153,9 +153,11 @@ def _rejoin_bracketed_parts(parts: Iterable[str], separator: str) -> list[str]:
     return joined
 
 
-def shuffled_runs(variants: Sequence[Variant], rounds: int, seed: int) -> Iterator[PlannedRun]:
-    """Yield all runs, round by round. The order of the first rounds does not depend on the number of rounds."""
+def alternating_runs(variants: Sequence[Variant], rounds: int, seed: int) -> Iterator[PlannedRun]:
+    """Yield all runs, round by round. An odd round has the first variant and then the others in random order; an even round reverses it."""
     generator = np.random.default_rng(seed)
+    first, *others = variants
+    order: list[Variant] = []
     for number in range(1, rounds + 1):
-        for index in generator.permutation(len(variants)):
-            yield PlannedRun(number, variants[index])
+        order = [first, *(others[index] for index in generator.permutation(len(others)))] if number % 2 else order[::-1]
+        yield from (PlannedRun(number, variant) for variant in order)

@@ -69,13 +69,15 @@ def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBac
     assert "lab run gossip-poison --set workload.agents_per_pod=5 --set consul.version=1.2.3" in [run.command for run in backends.runs]
 
 
-def test_arms_with_another_load_keep_the_caps_of_the_first_and_others_size_their_own(backends: FakeBackends, lab: Lab) -> None:
+def test_the_runs_of_a_round_have_equal_caps_unless_they_change_only_the_shape(backends: FakeBackends, lab: Lab) -> None:
     arms = ("--arm", "few: workload.pods=10", "--arm", "many: workload.pods=40", "--arm", "long: workload.pods=10 outage_s=200")
-    answer = lab(*CASCADE, *arms, "--arm", "roomy: workload.pods=40 shape.cap_multiple=3", "--repeat", "2")
+    shapes = ("--arm", "roomy: workload.pods=40 shape.cap_multiple=3", "--arm", "tight: workload.pods=10 shape.cap_multiple=1.2")
+    answer = lab(*CASCADE, *arms, *shapes, "--repeat", "3")
     caps = {run.folder: run.sizing for run in backends.runs}
-    assert (folders(backends)[::4], caps["01-few"], caps["02-few"]) == (["01-few", "02-few"], 1, 3)
-    assert [caps[name] for name in ("01-many", "02-many", "01-long", "02-long", "01-roomy", "02-roomy")] == [1, 3, 2, 4, 2, 6]
-    assert all(text in answer.text for text in ("| few | adjusted | 0.1 to 0.3 |", "| many | fixed | 0.1 to 0.3 |", "many has more pods"))
+    by_arm = {arm: [caps[f"0{number}-{arm}"] for number in (1, 2, 3)] for arm in ("few", "many", "long", "roomy", "tight")}
+    assert by_arm == {"few": [1, 1, 4], "many": [1, 1, 4], "long": [1, 1, 4], "roomy": [2, 2, 8], "tight": [2, 3, 5]}
+    assert [folders(backends)[index] for index in (0, 9, 10)] == ["01-few", "02-few", "03-few"]
+    assert all(text in answer.text for text in ("| many | fixed | 0.1 to 0.4 |", "many has more pods"))
     assert 'href="01-few/report.html"' in Path("here/sweep.html").read_text(encoding="utf-8")
     assert "the folder has a different sweep" in lab(*CASCADE, *arms[:2]).text
 
@@ -93,13 +95,20 @@ def test_without_a_run_of_the_first_arm_its_caps_are_measured_without_faults(bac
     assert (backends.sized[1].faults, backends.sized[1].workload.shipper) == ([], "kafka-python")
 
 
+def test_a_repeated_run_of_the_first_arm_keeps_the_caps_of_its_pair(backends: FakeBackends, lab: Lab) -> None:
+    backends.fails_at = 1
+    lab(*CASCADE, "--fix", "rsyslog")
+    assert lab(*CASCADE, "--fix", "rsyslog").code == 0
+    assert [(run.folder, run.sizing) for run in backends.runs[2:]] == [("01-rsyslog", 2), ("01-unchanged", 2)]
+
+
 def test_a_failed_run_is_renamed_and_repeated_with_the_caps_of_its_round(backends: FakeBackends, lab: Lab) -> None:
     backends.fails_at = 2
     answer = lab(*VERSIONS)
     assert answer.code == Aborted.exit_code
     assert "a node is gone" in answer.text
     assert lab(*VERSIONS).code == lab(*VERSIONS).code == 0
-    assert [(run.folder[:2], run.sizing) for run in backends.runs] == [("01", 1), ("01", 1), ("02", 2), ("02", 2), ("01", 1)]
+    assert [(run.folder[:2], run.sizing) for run in backends.runs] == [("01", 1), ("01", 1), ("02", 1), ("02", 1), ("01", 1)]
     assert Path(f"here/broken-1-{folders(backends)[1]}/history.jsonl").exists()
 
 

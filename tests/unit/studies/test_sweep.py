@@ -7,7 +7,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from lab.core.errors import Refused
-from lab.studies.sweep.plan import Variant, parse_variants, shuffled_runs
+from lab.studies.sweep.plan import Variant, alternating_runs, parse_variants
 
 VARIED = ["consul.version=1.2.2,1.2.3", "workload.agents_per_pod=5,10"]
 
@@ -41,16 +41,21 @@ def test_a_list_may_contain_spaces_and_commas() -> None:
 
 
 def test_each_round_has_every_variant_once_in_its_own_order() -> None:
-    runs = list(shuffled_runs(parse_variants(VARIED), 20, 1))
+    runs = list(alternating_runs(parse_variants(VARIED), 20, 1))
     rounds = [[run.variant.slug for run in runs if run.round == number] for number in range(1, 21)]
     assert all(sorted(slugs) == sorted(rounds[0]) for slugs in rounds)
     assert len({tuple(slugs) for slugs in rounds}) > 5
+    assert rounds[1::2] == [slugs[::-1] for slugs in rounds[::2]]
     assert len({run.folder for run in runs}) == 80
 
 
+def test_two_variants_take_turns_to_go_first() -> None:
+    assert "".join(run.variant.arm for run in alternating_runs(parse_variants([], ["a", "b"]), 4, 1)) == "abbaabba"
+
+
 def test_more_rounds_keep_the_order_of_the_earlier_rounds() -> None:
-    assert list(shuffled_runs(parse_variants(VARIED), 5, 1))[:8] == list(shuffled_runs(parse_variants(VARIED), 2, 1))
-    assert list(shuffled_runs(parse_variants(VARIED), 2, 1)) != list(shuffled_runs(parse_variants(VARIED), 2, 2))
+    assert list(alternating_runs(parse_variants(VARIED), 5, 1))[:8] == list(alternating_runs(parse_variants(VARIED), 2, 1))
+    assert list(alternating_runs(parse_variants(VARIED), 6, 1)) != list(alternating_runs(parse_variants(VARIED), 6, 2))
 
 
 TEXT = st.text(alphabet="ab=:,. '\"[]0|+-\n", max_size=15)
