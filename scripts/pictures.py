@@ -1,4 +1,4 @@
-"""Makes the manual's pictures of a run or a sweep: `.venv/bin/python scripts/pictures.py runs/example`.
+"""Makes the manual's pictures of a run, a shipper test or a sweep: `.venv/bin/python scripts/pictures.py runs/example`.
 
 For a run of `cascade` it also records the live page for the README. It needs Chromium and the development packages.
 """
@@ -31,8 +31,8 @@ CHARTS_BY_PICTURE = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """Each picture of an experiment shows these charts of the report."""
-STUDY_PAGE_PICTURES = {"sweep.html": ("remedies", "main > section")}
-"""Each page of a study gives one picture, which ends with the named part."""
+PAGE_TOP_PICTURES = {"sweep.html": ("sweep.html", "sweep", "main > section"), "summary.md": ("report.html", "scorecard", "tbody tr:nth-child(7)")}
+"""A folder with one of these files gives one picture: the page, the picture's name, and the part with which it ends."""
 KEEP_ONLY_CHARTS_JS = """(names) => {
   const section = document.querySelector("section.zooms");
   for (const part of [...section.children]) {
@@ -128,8 +128,8 @@ def screenshot_charts(page: Page, report: str, folder: Path, pictures: Mapping[s
 def screenshot_folder(page: Page, folder: Path) -> None:
     """Take the pictures of what is in this folder."""
     docs = project() / "docs"
-    for name, (picture, down_to) in STUDY_PAGE_PICTURES.items():
-        if (folder / name).exists():
+    for marker, (name, picture, down_to) in PAGE_TOP_PICTURES.items():
+        if (folder / marker).exists():
             screenshot_page_top(page, (folder / name).as_uri(), docs / f"{picture}.png", down_to)
             return
     experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]

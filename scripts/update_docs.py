@@ -14,8 +14,10 @@ from typing import Any
 
 import typer
 
-from lab.cli.example_command import RECORDED_RUN_FOLDER
+from lab.backends.scorecard import judge_folder
+from lab.cli.example_command import RECORDED_RUN_FOLDER, RECORDED_SHIPPER_TEST_FOLDER
 from lab.cli.main import app
+from lab.core.formatting import NBSP
 from lab.core.paths import project
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
@@ -83,7 +85,7 @@ def series_table() -> str:
 def source_file_block(path: str) -> str:
     """Return a complete file of the project."""
     text = (project() / path).read_text(encoding="utf-8").rstrip()
-    return f'```{Path(path).suffix.lstrip(".").replace("py", "python")} title="{path}"\n{text}\n```'
+    return f'```{Path(path).suffix.lstrip(".").replace("py", "python").replace("yml", "yaml")} title="{path}"\n{text}\n```'
 
 
 def experiment_block(name: str) -> str:
@@ -99,6 +101,14 @@ def command_output_block(command: str) -> str:
         argv = [sys.executable, "-X", "utf8", "-m", "lab.cli", *command.split()[1:]]
         ran = subprocess.run(argv, cwd=folder, capture_output=True, encoding="utf-8", check=True)
     return f"```text\n{ran.stdout.rstrip()}\n```"
+
+
+def scorecard_excerpt(scenarios: str) -> str:
+    """Return these scenarios of the first scorecard that `lab example --shippers` prints."""
+    summary = judge_folder(RECORDED_SHIPPER_TEST_FOLDER).summary().replace(NBSP, " ")
+    title, *lines = summary[summary.index("Scorecard of") :].partition("\nCost on one node")[0].splitlines()
+    by_scenario = {line.split()[1]: line for line in lines}
+    return "\n".join(["```text", title, *(by_scenario[name] for name in scenarios.split()), "```"])
 
 
 def _walk_commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:
@@ -139,6 +149,7 @@ GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "source": source_file_block,
     "experiment": experiment_block,
     "output": command_output_block,
+    "scorecard": scorecard_excerpt,
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "commands": command_pages,

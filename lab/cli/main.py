@@ -47,6 +47,7 @@ app = typer.Typer(
     "lab run cascade repeats Target's incident of January 2019: Kafka fails and returns, log shippers starve the nodes, pods move, and "
     "Consul slows down. lab example shows a recorded run of it, without Docker.\n\n"
     "lab shipper test takes your Helm chart, manifests or config file, and counts its lost lines in outages, restarts and backlogs. "
+    "The shipper may write to Kafka, Elasticsearch, OpenSearch, Loki, Splunk HEC, OTLP or HTTP. "
     "lab run log-loss compares the stock shippers in one long outage.",
     epilog="\n\n".join(
         [

@@ -12,10 +12,11 @@ from lab.cli.help import LOADED_COMMANDS
 
 COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
     "First steps": {
-        "example": ("example_command", "Copy a recorded run of the cascade into runs/."),
+        "example": ("example_command", "Copy a recorded cascade or shipper test into runs/."),
         "doctor": ("cluster_commands", "Check this machine and show how to fix it."),
         "up": ("cluster_commands", "Start the lab: engine, images, cluster, platform."),
         "run": ("run_commands", "Run an experiment, judge it, and write its report."),
+        "shipper": ("shipper_commands", "Find out when a log shipper loses lines."),
         "down": ("cluster_commands", "Heal all faults, then remove the lab."),
     },
     "Runs": {
@@ -31,9 +32,6 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
         "export": ("reading_commands", "Export a stored run to another format."),
         "serve": ("reading_commands", "Show stored, live or replayed runs in the browser."),
         "experiments": ("experiment_commands", "List, show, create and check experiments."),
-    },
-    "Log shippers": {
-        "shipper": ("shipper_commands", "Find out when a log shipper loses lines."),
     },
     "Cluster": {
         "status": ("status_command", "Show what the lab has on this machine."),

@@ -1,5 +1,6 @@
 """Tests the commands that read a stored run."""
 
+import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -56,6 +57,13 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
     assert lab("why", "runs/example").text.count(": fired at") == 11
     assert lab("example").code == 2
     assert sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 300_000
+
+
+def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(lab: Lab) -> None:
+    made = lab("example", "--shippers")
+    assert (made.code, made.text.count("Scorecard of")) == (0, 4)
+    assert not re.search(r"/(tmp|work|root|home)/", Path("runs/example-shippers/report.html").read_text(encoding="utf-8"))
+    assert (lab("judge", "runs/example-shippers").code, lab("example", "--shippers").code, lab("example").code) == (1, 2, 0)
 
 
 def test_a_run_of_format_1_keeps_its_verdict() -> None:
