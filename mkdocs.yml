@@ -50,7 +50,7 @@ nav:
       - chain.md
       - cluster.md
       - report.md
-      - remedies.md
+      - fixes.md
       - recovery.md
       - your-platform.md
   - More ways to run:
@@ -76,12 +76,13 @@ nav:
       - reference/existing-cluster.md
       - reference/files.md
       - reference/exports.md
+      - reference/cascade-in-ci.md
       - reference/scenarios.md
       - reference/steps.md
       - reference/scorecard.md
       - reference/measurements.md
       - reference/shipper-inputs.md
-      - reference/shipper-options.md
+      - reference/shippers-in-experiments.md
       - reference/destinations.md
       - reference/parts.md
       - reference/gossip.md

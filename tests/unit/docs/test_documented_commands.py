@@ -26,7 +26,7 @@ from tests import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
 """These commands only write files below the current folder."""
-OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "helm", "chown", "uv"}
+OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "helm", "chown", "uv", "pipx"}
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
 ALL: dict[str, Any] = dict(all_commands())
@@ -132,7 +132,8 @@ def test_commands_work_in_the_order_of_the_page(page: str, checkout: Path, monke
             (checkout / block.title).parent.mkdir(parents=True, exist_ok=True)
             (checkout / block.title).write_text("\n".join(block.lines), encoding="utf-8")
     for span in spans(PAGES[page]):
-        if span.split()[1:2] == ["run"] and span.split()[2:3] and span.split()[2] in EXPERIMENTS and (line := runnable(span)):
+        _, command, experiment, *_ = *span.split(), "", ""
+        if command in {"run", "sweep", "edge"} and experiment in EXPERIMENTS and (line := runnable(span)):
             assert run(line, monkeypatch) == 0, f"{page}: {line}"
 
 

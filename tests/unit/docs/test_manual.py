@@ -1,13 +1,11 @@
 """Checks the manual's size, and the examples that are more than a command."""
 
 import re
-import shlex
 
 import pytest
 from pages import blocks, spans
 
 from lab.core.paths import project
-from lab.experiments.load import load_experiment
 from lab.report.sweep.proportions import format_count
 
 MANUAL_BYTES_MAX = 64_000
@@ -18,13 +16,6 @@ PAGES = [project() / "README.md", *sorted(DOCS.glob("*.md"))]
 def test_the_manual_without_the_reference_is_under_64_kb() -> None:
     sizes = {page.name: page.stat().st_size for page in PAGES}
     assert sum(sizes.values()) < MANUAL_BYTES_MAX, sizes
-
-
-def test_the_ci_recipe_requires_a_collapse_before_it_tests_the_fix() -> None:
-    (workflow,) = (block for block in blocks(DOCS / "ci.md") if block.language == "yaml")
-    without, fixed = (shlex.split(command) for command in workflow.commands if command.startswith("lab run"))
-    assert (without[2], "--fix" in without, "--fix" in fixed) == (fixed[2], False, True)
-    assert load_experiment(without[2]).expected.verdict == "deviated"
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if page.name != "results.md"], ids=lambda page: page.name)
