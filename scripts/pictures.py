@@ -31,7 +31,10 @@ CHARTS_BY_PICTURE = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """Each picture of an experiment shows these charts of the report."""
-PAGE_TOP_PICTURES = {"sweep.html": ("sweep.html", "sweep", "main > section"), "summary.md": ("report.html", "scorecard", "tbody tr:nth-child(7)")}
+PAGE_TOP_PICTURES = {
+    "sweep.html": ("sweep.html", "sweep", "main > section"),
+    "summary.md": ("report.html", "scorecard", "tbody tr:nth-child(7)"),
+}
 """A folder with one of these files gives one picture: the page, the picture's name, and the part with which it ends."""
 KEEP_ONLY_CHARTS_JS = """(names) => {
   const section = document.querySelector("section.zooms");
